@@ -190,7 +190,7 @@ class Files(Case):
             DEVICE.replace("VALUE", "VALU"): "line 2: unknown answer.*VALU_",
             f'{DEVICE}ok = [\r\n"LABEL",\r\n"TOKEN=false"]': "line 5.*line 2",
             DEVICE[:-5]: "line 2",
-            f"format = 2\n{DEVICE}": "line 1: format 2 is newer",
+            f"format = 3\n{DEVICE}": "line 1: format 3 is newer",
             f'unfinished = "0badcafe"\n{DEVICE}': "unfinished",
             "": "no answers",
         }
@@ -325,7 +325,7 @@ class Clusters(Case):
 
     def test_bad_file_or_standard_leaves_the_twin_as_it_is(self):
         self.twin()
-        self.twin("format = 2\n", ok=False)
+        self.twin("format = 3\n", ok=False)
         self.assertIn("device.toml", self.up("--profile", "standard", ok=False))
         self.assertEqual(self.call(REFUSED), [INVALID])
 
@@ -386,7 +386,7 @@ class Backups(Case):
         self.cluster.home = self.cluster.root / "new"
         self.cluster.config = self.cluster.home / "client.toml"
         self.addClassCleanup(self.strongroom, "down", ok=None)
-        self.strongroom("backup", "restore", "--file", "all.image", "--keys", self.cluster.root)
+        self.strongroom("backup", "restore", "--file", "all.image", "--keys", self.cluster.root, "--all-settings")
         self.assertEqual(self.call(REFUSED, ALLOWED), [INVALID, "ok"])
         self.assertIs(self.twins()["twin"]["weak_defaults"], True)
 
@@ -416,6 +416,12 @@ class Commands(Case):
         self.assertEqual(json.loads(ended.stdout)["error_code"], 0, ended.said)
         runs = {tuple(json.loads(line)) for line in seen.read_text().splitlines()}
         self.assertEqual(runs, {("CKR_TEMPLATE_INCONSISTENT", False, code) for code in ("ok", "CKR_DEVICE_ERROR")})
+
+    def test_explore_names_the_line_that_fails_its_baseline(self):
+        script = 'pkcs11-tool --module "$PKCS11_MODULE" -l -p "$PKCS11_PIN" --keygen --key-type AES:32'
+        self.device.write_text(OTHER.replace("TOKEN=false", "TOKEN=true"))
+        ended = self.cluster.run("strongroom", "explore", "--profile", "device.toml", "sh", "-c", script, ok=False)
+        self.assertIn("the twin refuses: device.toml:2: generate aes", ended.said)
 
     def test_python_kit_takes_a_file_as_a_string_or_a_path(self):
         env = self.cluster.plain | {"PYTHONPATH": str(KIT), "STRONGROOM_BIN_DIR": str(BIN)}

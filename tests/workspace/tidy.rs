@@ -93,6 +93,17 @@ fn crates_without_unsafe_code_say_so() {
 }
 
 #[test]
+fn toml_is_parsed_without_quoting_the_input() {
+    // Findings of `explore` have no secrets, and the second file parses only in its tests.
+    let allowed =
+        ["crates/text/src/parse.rs", "crates/explore/src/known.rs", "crates/daemon/src/aws/config.rs"];
+    let offences = offences(|path, line| {
+        path.contains("/src/") && !allowed.contains(&path) && line.contains("toml::from_")
+    });
+    assert_none(&offences, "the parser's errors repeat passwords; use `strongroom_text::from_toml`:");
+}
+
+#[test]
 fn no_machine_is_named() {
     let paths = ["/root/", "/work/", "/Users/"];
     let offences = offences(|_, line| paths.iter().any(|path| line.contains(path)) || names_a_home(line));

@@ -1,11 +1,11 @@
 //! The keys of a service in a cluster. KMS, Private CA and the XKS proxy use them as any application would,
-//! and find them by label.
+//! and find them by label, among the keys that their crypto user owns.
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use strongroom_client::{
-    CallError, Client, ClusterConfig, CryptoUser, KeyQuery, Route, SendOptions, UserOptions,
+    CallError, Client, ClusterConfig, CryptoUser, KeyIdentifier, KeyQuery, Route, SendOptions, UserOptions,
 };
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Error, Handle, KeyType, Mechanism, MechanismType, ObjectClass,
@@ -55,7 +55,8 @@ impl KeyName {
     }
 
     fn query(&self) -> KeyQuery {
-        KeyQuery { template: self.attributes(), ..KeyQuery::default() }
+        let identifier = if self.id.is_empty() { KeyIdentifier::Label } else { KeyIdentifier::Id };
+        KeyQuery { template: self.attributes(), identifier, ..KeyQuery::default() }
     }
 
     /// Converts the error of a call with this key.
@@ -64,6 +65,10 @@ impl KeyName {
             CallError::NoKey => {
                 Error::new(ReturnCode::KEY_HANDLE_INVALID, format!("the cluster has no key {}", self.label))
             }
+            CallError::AmbiguousKey => Error::new(
+                ReturnCode::ARGUMENTS_BAD,
+                format!("several keys have the label {}: rename or delete all but one", self.label),
+            ),
             error => error.into(),
         }
     }

@@ -8,15 +8,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use strongroom_os::shared_memory::SharedWord;
+use strongroom_os::shared_memory::SharedWordReader;
 use strongroom_wire::{HAS_PLAN, IS_RECORDED, WANTS_REFUSALS, WATCH_FILE};
 
 use crate::client::Client;
 use crate::config::{ClusterConfig, Endpoint};
 
-/// The first daemon that this process uses, and its flags. They are apart, because each call reads the flags.
-static FIRST: OnceLock<Arc<SharedWord>> = OnceLock::new();
-static FIRST_FLAGS: OnceLock<&'static AtomicU32> = OnceLock::new();
+/// The page of the first daemon that this process uses. Each call reads its flags.
+static FIRST: OnceLock<Arc<SharedWordReader>> = OnceLock::new();
 /// The number of other reasons to look at each call: another daemon, a daemon that is reached over TCP and
 /// said so, or a trace file.
 static OTHERS: AtomicU32 = AtomicU32::new(0);
@@ -27,8 +26,7 @@ const WATCHED: u32 = HAS_PLAN | IS_RECORDED;
 /// Reports whether a daemon or the user may want to know about calls.
 #[inline]
 pub fn is_watched() -> bool {
-    FIRST_FLAGS.get().is_some_and(|flags| flags.load(Ordering::Relaxed) & WATCHED != 0)
-        || OTHERS.load(Ordering::Relaxed) != 0
+    FIRST.get().is_some_and(|page| page.load() & WATCHED != 0) || OTHERS.load(Ordering::Relaxed) != 0
 }
 
 /// Makes [`is_watched`] return true from now on.
@@ -39,7 +37,7 @@ pub fn watch_always() {
 /// What the daemon of one cluster wants to know.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
-    page: OnceLock<Arc<SharedWord>>,
+    page: OnceLock<Arc<SharedWordReader>>,
     /// The flags that an answer has set, since the client can't see the page.
     told: AtomicU32,
     /// The number of the plan that the client knows.
@@ -68,7 +66,7 @@ impl Watch {
     }
 
     pub(crate) fn flags(&self) -> u32 {
-        let shown = self.page.get().map_or(0, |page| page.get().load(Ordering::Relaxed));
+        let shown = self.page.get().map_or(0, |page| page.load());
         shown | self.told.load(Ordering::Relaxed)
     }
 
@@ -87,14 +85,13 @@ impl Watch {
 
 /// Maps the page of a daemon. The first stays mapped as long as the process lives, because calls read it
 /// without a lock.
-fn open(path: &Path) -> Option<Arc<SharedWord>> {
-    let page = Arc::new(SharedWord::open(path).ok()?);
+fn open(path: &Path) -> Option<Arc<SharedWordReader>> {
+    let page = Arc::new(SharedWordReader::open(path).ok()?);
     let first = FIRST.get_or_init(|| Arc::clone(&page));
     if first.file() != page.file() {
         watch_always();
         return Some(page);
     }
-    let _ = FIRST_FLAGS.set(first.get());
     Some(Arc::clone(first))
 }
 

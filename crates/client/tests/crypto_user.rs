@@ -4,7 +4,7 @@ mod common;
 
 use std::sync::{Arc, Mutex};
 
-use strongroom_client::{CallError, CryptoUser, KeyQuery, SendOptions, UserOptions};
+use strongroom_client::{CallError, CryptoUser, KeyIdentifier, KeyQuery, SendOptions, UserOptions};
 use strongroom_model::{Blob, Handle, Mechanism, MechanismType, ReturnCode};
 use strongroom_wire::{ClusterInfo, Found, Login, Readiness, Reply, Request, Response};
 
@@ -23,6 +23,10 @@ struct State {
     key: Option<Handle>,
     /// The result of the next request, whose reply also ends the login.
     ends_login_with: Option<Result<Response, ReturnCode>>,
+}
+
+fn query() -> KeyQuery {
+    KeyQuery { identifier: KeyIdentifier::PublicKey, ..KeyQuery::default() }
 }
 
 impl World {
@@ -73,7 +77,7 @@ impl World {
     }
 
     fn sign(&self) -> Result<Blob, CallError> {
-        self.user.sign(&KeyQuery::default(), &Mechanism::plain(MechanismType::ECDSA), b"data", false)
+        self.user.sign(&query(), &Mechanism::plain(MechanismType::ECDSA), b"data", false)
     }
 
     fn count(&self, is_counted: fn(&Request) -> bool) -> usize {
@@ -110,7 +114,7 @@ fn refused_password_is_not_tried_again() {
 fn idempotent_call_is_repeated_even_after_success() {
     let world = World::new(UserOptions::default());
     world.end_login_with(Ok(Response::Found(Found { objects: Vec::new(), more: false })));
-    assert_eq!(world.user.find(&KeyQuery::default()).unwrap().handle, Handle(7));
+    assert_eq!(world.user.find(&query()).unwrap().handle, Handle(7));
 }
 
 #[test]

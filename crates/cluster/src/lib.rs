@@ -48,12 +48,12 @@ mod tests;
 mod transport;
 
 pub use backup::{
-    Backup, BackupRoots, Header as BackupHeader, Image, MAX_IMAGE, RestoreOptions, SealedImage,
+    Backup, BackupRoots, Header as BackupHeader, IMAGE_START, Image, MAX_IMAGE, RestoreOptions, SealedImage,
     Summary as BackupSummary,
 };
 pub use certificates::{
-    Authority, AuthorityKind, Certificates, HardwareRoots, Issue, RENEWAL_PERIOD, Renewal, TlsIdentity,
-    TrustedClients,
+    ApiChain, Authority, AuthorityKind, Certificates, HardwareRoots, Issue, RENEWAL_PERIOD, Renewal,
+    TlsIdentity, TrustedClients,
 };
 pub use cluster::{Cluster, Info};
 pub use create::{CreateOptions, MAX_NAME};

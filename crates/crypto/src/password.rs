@@ -47,7 +47,7 @@ impl HashCost {
     }
 
     /// Returns whether a hash is cheaper than those of this cost; false if it's malformed.
-    fn exceeds(self, phc: &str) -> bool {
+    pub fn exceeds(self, phc: &str) -> bool {
         let work = |params: Params| u64::from(params.m_cost()) * u64::from(params.t_cost());
         let params = PasswordHash::new(phc).ok().and_then(|parsed| Params::try_from(&parsed).ok());
         params.is_some_and(|params| work(params) < work(self.params()))

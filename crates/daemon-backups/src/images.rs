@@ -9,7 +9,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use strongroom_cluster::MAX_IMAGE;
+use strongroom_cluster::{IMAGE_START, MAX_IMAGE, SealedImage};
 use strongroom_daemon_home::files::{self, FileError};
 
 use super::BackupError;
@@ -125,16 +125,37 @@ fn check_space(folder: &Path, size: usize) -> io::Result<()> {
     if free >= LEFT.saturating_add(size as u64) { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
 }
 
+/// Checks by its length and its header that an open file can be an image. It reads from the present position.
+///
+/// # Errors
+///
+/// [`BackupError::Image`] if it can't be one; [`BackupError::File`].
+pub fn check_file(file: &File, path: &Path) -> Result<(), BackupError> {
+    let mut start = Vec::new();
+    let len = file.take(IMAGE_START as u64).read_to_end(&mut start).and_then(|_| file.metadata());
+    let len = len.map_err(|error| FileError::Read { path: path.to_owned(), error })?.len();
+    Ok(SealedImage::check_start(len, &start)?)
+}
+
+/// Reads a file that a user has named, if it can be an image.
+pub(super) fn read_named(path: &Path) -> Result<Vec<u8>, BackupError> {
+    // `read_image` explains a failure to open it, and opening a pipe would wait.
+    if let Some(Ok(file)) = path.is_file().then(|| File::open(path)) {
+        check_file(&file, path)?;
+    }
+    Ok(read_image(path)?)
+}
+
 /// An image, of no more than the largest there can be.
-pub(super) fn read_image(path: &Path) -> Result<Vec<u8>, FileError> {
+fn read_image(path: &Path) -> Result<Vec<u8>, FileError> {
     let read = || {
         let file = File::open(path)?;
         if !file.metadata()?.is_file() {
             return Err(io::Error::other("it isn't a file"));
         }
         let len = usize::try_from(file.metadata()?.len()).ok().filter(|len| *len <= MAX_IMAGE);
-        let mut image =
-            Vec::with_capacity(len.ok_or_else(|| io::Error::other("it's larger than any backup"))?);
+        let mut image = Vec::new();
+        image.try_reserve_exact(len.ok_or_else(|| io::Error::other("it's larger than any backup"))?)?;
         file.take(MAX_IMAGE as u64 + 1).read_to_end(&mut image)?;
         Ok(image)
     };

@@ -39,7 +39,7 @@ use health::Check;
 pub use bucket::{BucketConfig, BucketError};
 pub use creation::RecordSource;
 pub use error::{BackupError, OpenError};
-pub use images::OtherImages;
+pub use images::{OtherImages, check_file};
 pub use opened_image::{OpenedImage, verify_file};
 pub use policy::{BackupPolicy, RetentionError};
 

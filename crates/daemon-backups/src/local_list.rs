@@ -48,8 +48,9 @@ impl LocalList {
         // Of one that was being made when the daemon was killed; but an entry may have been lost, too.
         for path in images.iter().filter(|path| !path.with_extension("json").exists()) {
             tracing::warn!(
-                "{0} is in no list of backups: remove it, or inspect it with `strongroom backup verify --file {0}`",
-                path.display()
+                "{} is in no list of backups: remove it, or inspect it with `strongroom backup verify --file {}`",
+                path.display(),
+                strongroom_os::terminal::quoted_path(path)
             );
         }
         let images = Images::new(folder, bucket);

@@ -8,7 +8,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::{BackupSource, VerifiedBackup};
 use strongroom_daemon_home::{KeyRing, RootKeys};
 
-use super::images::read_image;
+use super::images::read_named;
 use super::{BackupError, Backups};
 
 /// An image that was read and verified completely.
@@ -23,7 +23,7 @@ pub struct OpenedImage {
 
 /// Verifies the image in a file with only these keys, and describes it.
 pub fn verify_file(path: &Path, keys: &KeyRing) -> Result<VerifiedBackup, BackupError> {
-    Ok(describe(open(&read_image(path)?, Some(keys), keys.pairs().next())?.image))
+    Ok(describe(open(&read_named(path)?, Some(keys), keys.pairs().next())?.image))
 }
 
 impl Backups {
@@ -72,7 +72,7 @@ impl Backups {
     fn image(&self, source: &BackupSource) -> Result<Vec<u8>, BackupError> {
         match source {
             BackupSource::Id(id) => self.catalogue.image(id),
-            BackupSource::File(path) => Ok(read_image(path)?),
+            BackupSource::File(path) => read_named(path),
         }
     }
 }

@@ -82,6 +82,18 @@ pub enum BackupCommand {
         /// Whether it may take the place of a cluster without objects.
         replace: bool,
     },
+    /// Does the same as [`Self::RestoreParts`], and also activates the backup's settings that run a program,
+    /// lower the protection or send data elsewhere.
+    RestoreWithAllSettings {
+        /// The image.
+        source: BackupSource,
+        /// The root keys of the home directory where it was made, if it's another one.
+        keys: Option<KeyCopies>,
+        /// The only part to restore.
+        only: Option<Part>,
+        /// Whether clusters without objects may be replaced.
+        replace: bool,
+    },
 }
 
 /// A part of an installation that can be damaged and restored by itself.

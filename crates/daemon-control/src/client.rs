@@ -8,6 +8,7 @@ use serde::Deserialize;
 use strongroom_daemon_home::{Home, HomeError, check_socket_path};
 use strongroom_model::limits;
 use strongroom_os::socket::is_absent;
+use strongroom_os::terminal::quoted_path;
 use strongroom_wire::{Frames, Stream, decode, encode};
 use zeroize::Zeroize;
 
@@ -27,7 +28,7 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(5);
 #[non_exhaustive]
 pub enum ControlError {
     /// No daemon serves this home directory.
-    #[error("no daemon serves {}: start one with `strongroom up --home {}`", home.display(), home.display())]
+    #[error("no daemon serves {}: start one with `strongroom up --home {}`", home.display(), quoted_path(home))]
     NotRunning {
         /// The home directory.
         home: PathBuf,
@@ -39,7 +40,7 @@ pub enum ControlError {
     #[error("{0}")]
     Refused(String),
     /// The daemon has another version.
-    #[error("the daemon of {0} has another version than this command: stop it with `kill {1}`, which loses no acknowledged change, and start this version with `strongroom up --home {0}`", home.display(), pid.as_deref().unwrap_or("PID"))]
+    #[error("the daemon of {0} has another version than this command: stop it with `kill {1}`, which loses no acknowledged change, and start this version with `strongroom up --home {2}`", home.display(), pid.as_deref().unwrap_or("PID"), quoted_path(home))]
     Version {
         /// The home directory.
         home: PathBuf,

@@ -217,6 +217,14 @@ pub enum ControlRequest {
     },
     /// Returns what the AWS APIs have, if the daemon allows fault plans: [`ControlResponse::AwsResources`].
     AwsResources,
+    /// Does the same as [`Self::AllowRemoteFaults`], and also allows faults that affect other clusters and the
+    /// AWS APIs.
+    AllowDaemonWideFaults {
+        /// The cluster's name.
+        cluster: String,
+        /// The port for clients that use TLS; 0 selects a free one.
+        port: u16,
+    },
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.

@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use strongroom_os::files::{User, command_to_restrict, describe_mode};
+use strongroom_os::terminal::quoted_path;
 
 use super::key_source::KeyCommandError;
 use super::root_keys::KeyFileError;
@@ -47,7 +48,7 @@ pub enum HomeError {
         owner: User,
     },
     /// The directory is another user's, but this one can create a folder in it.
-    #[error("{0} belongs to {owner}, and other users can read or write it: use a directory inside it, with `--home {0}/strongroom`", path.display())]
+    #[error("{0} belongs to {owner}, and other users can read or write it: use a directory inside it, with `--home {1}`", path.display(), quoted_path(path.join("strongroom")))]
     SharedVolume {
         /// The directory.
         path: PathBuf,
@@ -56,7 +57,7 @@ pub enum HomeError {
     },
     /// Another daemon serves this home directory.
     #[error("another daemon serves {} ({}): stop it with `strongroom down --home {}`, or choose another directory with --home",
-        home.display(), pid.map_or_else(|| "process id unknown".to_owned(), |pid| format!("process {pid}")), home.display())]
+        home.display(), pid.map_or_else(|| "process id unknown".to_owned(), |pid| format!("process {pid}")), quoted_path(home))]
     Busy {
         /// The home directory.
         home: PathBuf,

@@ -224,6 +224,16 @@ impl Home {
         self.authorities().join("customerCA.crt")
     }
 
+    /// The certificate that clients of the AWS APIs trust. It's valid only for the APIs' names.
+    pub fn api_ca(&self) -> PathBuf {
+        self.authorities().join("aws-apis.crt")
+    }
+
+    /// The same certificate, after the one that links it to [`Self::customer_ca`].
+    pub fn api_chain(&self) -> PathBuf {
+        self.authorities().join("aws-apis-chain.crt")
+    }
+
     /// The clusters' audit logs.
     pub fn audit(&self) -> PathBuf {
         self.0.join("audit")

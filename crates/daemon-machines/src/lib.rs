@@ -18,6 +18,6 @@ mod stores;
 pub use error::{MachinesError, SetupError};
 pub use joining::{JoinError, join};
 pub use leaving::{leave, leave_at_next_start};
-pub use offline::{accept_older, accepted_marker, use_etcd};
+pub use offline::{accept_older, accepted_clusters, accepted_marker, use_etcd};
 pub use records::{AdoptError, DamagedRecords};
 pub use stores::{Messages, SharedStores, own_address};

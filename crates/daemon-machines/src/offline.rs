@@ -25,6 +25,12 @@ pub fn accepted_marker(home: &Home, name: &str) -> PathBuf {
     home.shared().join(format!("{name}.accepted"))
 }
 
+/// Returns the clusters in etcd whose older state the next start accepts.
+pub fn accepted_clusters(home: &Home) -> Vec<String> {
+    let files = fs::read_dir(home.shared()).into_iter().flatten().flatten();
+    files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".accepted")?.to_owned())).collect()
+}
+
 /// Makes the next start accept the state that etcd has of a cluster, even if it's older than what this
 /// machine has acknowledged. The daemon must not run.
 ///

@@ -4,10 +4,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use strongroom_client::MAX_CONFIG_MIB;
 use strongroom_daemon_backups::{BackupPolicy, RetentionError};
 use strongroom_daemon_home::{HomeError, KeyCommand};
+use strongroom_model::Blob;
 use strongroom_os::files::{self, PRIVATE};
-use strongroom_text::NotText;
+use strongroom_text::{NotText, ParseError};
 
 use crate::ServeError;
 use crate::aws::{AwsConfig, XksConfig};
@@ -63,9 +65,8 @@ pub enum ConfigError {
     Unreadable(io::Error),
     #[error("it {0}")]
     NotText(NotText),
-    /// The parser's message. Its error isn't kept, because that holds the whole file, which can have secrets.
-    #[error("{0}")]
-    Toml(String),
+    #[error(transparent)]
+    Toml(ParseError),
     #[error(transparent)]
     Backups(#[from] RetentionError),
     #[error(transparent)]
@@ -80,10 +81,11 @@ pub enum ConfigError {
 impl Config {
     pub(crate) fn read(file: &Path) -> Result<Self, ServeError> {
         let problem = |problem| ServeError::Config { file: file.to_owned(), problem };
-        let text = std::fs::read(file).map_err(|error| problem(ConfigError::Unreadable(error)))?;
+        let text = files::read_at_most(file, MAX_CONFIG_MIB).map(Blob::from);
+        let text = text.map_err(|error| problem(ConfigError::Unreadable(error)))?;
         let text = strongroom_text::decode(&text).map_err(|why| problem(ConfigError::NotText(why)))?;
         let config: Self =
-            toml::from_str(&text).map_err(|error| problem(ConfigError::Toml(error.to_string())))?;
+            strongroom_text::from_toml(&text).map_err(|error| problem(ConfigError::Toml(error)))?;
         if config.has_secrets() {
             check_is_private(file)?;
         }

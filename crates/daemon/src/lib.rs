@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+mod audited_requests;
 mod aws;
 mod cluster;
 mod config;

@@ -6,7 +6,9 @@ use std::sync::mpsc::Sender;
 
 use strongroom_daemon_control::{ControlRequest, ControlResponse, Handler, RequestError, Status};
 
+use crate::audited_requests::AuditedRequest;
 use crate::manager::ClusterManager;
+use crate::manager::fault_plans::Reach;
 use crate::monitoring::Monitors;
 
 /// Carries out the requests of the control socket.
@@ -22,6 +24,24 @@ pub(crate) struct RequestHandler {
 
 impl Handler for RequestHandler {
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
+        let audited = AuditedRequest::of(&request);
+        let response = self.carry_out(request);
+        if let Some(request) = audited
+            && let Some(action) = request.record(response.is_ok())
+        {
+            for service in self.manager.services() {
+                let name = service.cluster().name();
+                if request.cluster.as_ref().is_none_or(|cluster| cluster == name) {
+                    self.manager.audit(name, &action);
+                }
+            }
+        }
+        response
+    }
+}
+
+impl RequestHandler {
+    fn carry_out(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
         let response = match request {
             ControlRequest::Status => {
                 Ok(ControlResponse::Status(Status { aws: self.aws, ..self.manager.status() }))
@@ -86,10 +106,17 @@ impl Handler for RequestHandler {
                 self.manager.delete_unserved(&cluster).map(ControlResponse::SetAside)
             }
             ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
-            ControlRequest::FaultPlan { cluster, command } => self.manager.plan_command(&cluster, command),
-            ControlRequest::AllowRemoteFaults { cluster, port } => {
-                self.manager.allow_remote_faults(&cluster, port).map(ControlResponse::FaultPort)
+            ControlRequest::FaultPlan { cluster, command } => {
+                self.manager.plan_command(&cluster, command, Reach::Daemon)
             }
+            ControlRequest::AllowRemoteFaults { cluster, port } => self
+                .manager
+                .allow_remote_faults(&cluster, port, Reach::Cluster)
+                .map(ControlResponse::FaultPort),
+            ControlRequest::AllowDaemonWideFaults { cluster, port } => self
+                .manager
+                .allow_remote_faults(&cluster, port, Reach::Daemon)
+                .map(ControlResponse::FaultPort),
             ControlRequest::FailedCalls { cluster, limit } => {
                 self.monitors.failed_calls(&cluster, limit.into()).map(ControlResponse::FailedCalls)
             }

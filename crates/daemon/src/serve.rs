@@ -7,11 +7,13 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 use strongroom_crypto::password::HashCost;
+use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::ControlServer;
 use strongroom_daemon_home::{Home, HomeError, KeySource, default_home};
 use strongroom_os::files::remove_tree_in_use;
 use strongroom_os::process::on_stop_signals;
 
+use crate::audited_requests::ACCEPT_STORE;
 use crate::aws::Aws;
 use crate::config::{Config, ConfigError};
 use crate::logging::LogFile;
@@ -66,6 +68,10 @@ pub struct ServeOptions {
 ///
 /// See [`ServeError`]. Each message says what to do.
 pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
+    if options.config.is_none() {
+        // Root must not even read the configuration in another user's home directory.
+        Home::new(options.home.clone().unwrap_or_else(default_home)).prepare()?;
+    }
     let (home, config) = configure(options)?;
     home.prepare()?;
     let log = logging::start(&home, options.log_to_file, config.log.as_deref())?;
@@ -86,6 +92,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     };
     let key_source = KeySource::choose(config.root_keys);
     let config_file = options.config.clone().unwrap_or_else(|| home.config());
+    let accepted = strongroom_daemon_machines::accepted_clusters(&home);
     let manager = Arc::new(ClusterManager::start_configured(
         &home,
         config.backups,
@@ -94,6 +101,9 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         &key_source,
         config_file.clone(),
     )?);
+    for cluster in accepted {
+        manager.audit(&cluster, &OwnerAction::Other(ACCEPT_STORE.to_owned()));
+    }
     // `strongroom up` and `run` log to a file. They are for tests, `serve` is also for keys that matter.
     manager.allow_plans(options.log_to_file || config.fault_plans);
     let mut aws = config.aws;

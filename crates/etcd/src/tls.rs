@@ -40,10 +40,14 @@ impl TlsFiles {
     }
 }
 
+/// The largest file with certificates or a key, in MiB.
+const MAX_FILE_MIB: u64 = 16;
+
 /// Reads a file in any form that editors and OpenSSL save. Returns the wanted blocks as PEM. `label` is for files in DER.
 fn pem(file: &Path, label: &str, is_wanted: impl Fn(&Block<'_>) -> bool) -> Result<String, String> {
     let problem = |problem: &str| format!("{} {problem}", file.display());
-    let bytes = std::fs::read(file).map_err(|error| problem(&format!("can't be read: {error}")))?;
+    let bytes = strongroom_os::files::read_at_most(file, MAX_FILE_MIB)
+        .map_err(|error| problem(&format!("can't be read: {error}")))?;
     let encode = |label: &str, der: &[u8]| {
         pem_rfc7468::encode_string(label, LineEnding::LF, der).map_err(|error| problem(&error.to_string()))
     };

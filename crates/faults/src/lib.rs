@@ -15,6 +15,7 @@ mod parse;
 mod plan;
 mod possible;
 mod queue;
+mod reach;
 mod read;
 mod words;
 
@@ -29,5 +30,6 @@ pub use plan::{
 };
 pub use possible::Inventory;
 pub use queue::{Queue, Turn};
+pub use reach::Neighbors;
 pub use read::{InvalidPlan, duration};
 pub use words::{MODULE_FUNCTIONS, can_fail};

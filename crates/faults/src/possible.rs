@@ -5,6 +5,7 @@ use std::time::Duration;
 use strongroom_model::NodeId;
 
 use crate::plan::{Event, Fault, Nodes, Plan};
+use crate::reach::Neighbors;
 use crate::read::InvalidPlan;
 
 /// What a cluster has that a plan can name.
@@ -29,6 +30,24 @@ impl Plan {
     /// The first fault that can't happen, with its place.
     pub fn check(&self, inventory: &Inventory) -> Result<(), InvalidPlan> {
         self.faults.iter().try_for_each(|fault| fault.check(inventory))
+    }
+
+    /// Checks that no fault affects a neighbor of the cluster, as a remote client's plan must not.
+    ///
+    /// # Errors
+    ///
+    /// The first fault that does, with its place.
+    pub fn check_confined(&self, neighbors: Neighbors) -> Result<(), InvalidPlan> {
+        for fault in &self.faults {
+            if let Some((member, how)) = fault.spreads_to(neighbors) {
+                let message = format!(
+                    "remote faults must stay in their cluster, but {how}: load the plan as the daemon's user, or add \
+                     --daemon-wide-faults to `strongroom up --remote-faults`"
+                );
+                return Err(fault.problem(member, message));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -4,8 +4,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use strongroom_client::{
-    Call, CallError, Client, ClusterConfig, CryptoUser, KeyQuery, Route, SendOptions, UserOptions,
-    process_log,
+    Call, CallError, Client, ClusterConfig, CryptoUser, KeyIdentifier, KeyQuery, Route, SendOptions,
+    UserOptions, process_log,
 };
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, KeyType, Mechanism, ObjectClass, ObjectInfo, ReturnCode,
@@ -104,7 +104,12 @@ impl Hsm {
             PublicKey::from_info(&public_key_info).and_then(Algorithm::of).ok_or(KspError::NotSupported)?;
         let place = if key.token {
             let template = halves(ObjectClass::PrivateKey, &label, &public_key_info);
-            Place::Token(KeyQuery { template, usage: None, handle: Some(handle) })
+            Place::Token(KeyQuery {
+                template,
+                identifier: KeyIdentifier::PublicKey,
+                usage: None,
+                handle: Some(handle),
+            })
         } else {
             Place::Session { handle, serial: self.serial() }
         };

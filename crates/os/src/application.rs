@@ -3,9 +3,15 @@
 use std::io;
 use std::path::Path;
 
-/// Reports whether the process runs a setuid or setgid program. Such a program must ignore the environment,
-/// which its caller controls.
+/// Reports whether the process runs a program that is setuid or setgid, or has file capabilities. Such a
+/// program must ignore the environment, which its caller controls.
+#[allow(unsafe_code)]
 pub fn is_privileged() -> bool {
+    #[cfg(target_os = "linux")]
+    // SAFETY: the function only reads the auxiliary vector, and returns 0 for an unknown entry.
+    if unsafe { libc::getauxval(libc::AT_SECURE) } != 0 {
+        return true;
+    }
     #[cfg(unix)]
     {
         use rustix::process::{getegid, geteuid, getgid, getuid};

@@ -21,7 +21,7 @@ pub fn is_portable() -> bool {
     let mut mode = MODE.load(Ordering::Relaxed);
     if mode == UNKNOWN {
         let is_set = std::env::var_os(PORTABLE_VARIABLE).is_some_and(|value| !value.is_empty());
-        mode = if is_set { PORTABLE } else { NATIVE };
+        mode = if is_set && !crate::application::is_privileged() { PORTABLE } else { NATIVE };
         MODE.store(mode, Ordering::Relaxed);
     }
     mode == PORTABLE

@@ -4,7 +4,7 @@
 use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use memmap2::{MmapOptions, MmapRaw};
@@ -20,15 +20,19 @@ use crate::files::{self, Identity, IfExists};
 /// The size of the file of a [`SharedWord`].
 const PAGE: usize = 4096;
 
-/// The first word of a file, which one process writes and others read without a system call.
+/// The first word of a file, which this process writes and others read without a system call.
 #[derive(Debug)]
-pub struct SharedWord {
+pub struct SharedWord(SharedWordReader);
+
+/// Such a word in a read-only mapping, where a store would end the process.
+#[derive(Debug)]
+pub struct SharedWordReader {
     page: MmapRaw,
     file: Identity,
 }
 
 impl SharedWord {
-    /// Opens or creates the file, for the writer. Other users can read it.
+    /// Opens or creates the file. Other users can read it.
     ///
     /// # Errors
     ///
@@ -39,10 +43,18 @@ impl SharedWord {
         if file.metadata()?.len() < PAGE as u64 {
             file.set_len(PAGE as u64)?;
         }
-        Ok(Self { page: MmapOptions::new().len(PAGE).map_raw(&file)?, file: file.identity()? })
+        let page = MmapOptions::new().len(PAGE).map_raw(&file)?;
+        Ok(Self(SharedWordReader { page, file: file.identity()? }))
     }
 
-    /// Opens the file, for a reader, who must not write the word. It keeps no descriptor.
+    /// Returns the word.
+    pub fn get(&self) -> &AtomicU32 {
+        self.0.word()
+    }
+}
+
+impl SharedWordReader {
+    /// Opens the file. It keeps no descriptor.
     ///
     /// # Errors
     ///
@@ -55,18 +67,23 @@ impl SharedWord {
         Ok(Self { page: MmapOptions::new().len(PAGE).map_raw_read_only(&file)?, file: file.identity()? })
     }
 
-    /// Returns the word.
+    /// Returns the value of the word. A relaxed load is the only access that read-only memory allows.
     #[inline]
-    #[allow(unsafe_code)]
-    pub fn get(&self) -> &AtomicU32 {
-        // SAFETY: a page is aligned and lives as long as `self`, and all processes access the word
-        // atomically.
-        unsafe { &*self.page.as_ptr().cast() }
+    pub fn load(&self) -> u32 {
+        self.word().load(Ordering::Relaxed)
     }
 
     /// Identifies the file, whatever its path.
     pub const fn file(&self) -> Identity {
         self.file
+    }
+
+    #[inline]
+    #[allow(unsafe_code)]
+    fn word(&self) -> &AtomicU32 {
+        // SAFETY: a page is aligned and lives as long as `self`, and all processes access the word
+        // atomically.
+        unsafe { &*self.page.as_ptr().cast() }
     }
 }
 
@@ -117,23 +134,21 @@ pub fn wake(word: &AtomicU32) {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::Ordering;
-
     use super::*;
 
     #[test]
     fn readers_see_the_word_also_after_the_writers_restart() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("watch");
-        assert!(SharedWord::open(&path).is_err());
+        assert!(SharedWordReader::open(&path).is_err());
         let writer = SharedWord::create(&path).unwrap();
-        let reader = SharedWord::open(&path).unwrap();
-        assert_eq!((reader.get().load(Ordering::Relaxed), reader.file()), (0, writer.file()));
+        let reader = SharedWordReader::open(&path).unwrap();
+        assert_eq!((reader.load(), reader.file()), (0, writer.0.file()));
         writer.get().store(1, Ordering::Relaxed);
-        assert_eq!(reader.get().load(Ordering::Relaxed), 1);
+        assert_eq!(reader.load(), 1);
         let restarted = SharedWord::create(&path).unwrap();
         assert_eq!(restarted.get().fetch_add(1, Ordering::Relaxed), 1);
-        assert_eq!(reader.get().load(Ordering::Relaxed), 2);
-        assert_ne!(SharedWord::create(&dir.path().join("other")).unwrap().file(), reader.file());
+        assert_eq!(reader.load(), 2);
+        assert_ne!(SharedWord::create(&dir.path().join("other")).unwrap().0.file(), reader.file());
     }
 }

@@ -7,6 +7,8 @@ use strongroom_model::Blob;
 const MAGIC: &[u8] = b"SQLite format 3\0";
 /// The length of the header, which the first page has before its own content.
 const HEADER: usize = 100;
+/// SQLite's own default limit. A column can take one byte of the file, and many more of memory.
+const MAX_COLUMNS: usize = 2000;
 /// The types of pages.
 const INTERIOR: u8 = 0x05;
 const LEAF: u8 = 0x0d;
@@ -83,6 +85,8 @@ impl<'a> Database<'a> {
         let mut waiting = vec![root];
         // Each page is in one place of one tree.
         let mut left = self.bytes.len() / self.page_size;
+        // Each byte belongs to one row, so that a small file can't take much memory.
+        let mut unread = self.bytes.len();
         while let Some(number) = waiting.pop() {
             left = left.checked_sub(1).ok_or("its pages form a cycle")?;
             let page = self.page(number)?;
@@ -98,11 +102,14 @@ impl<'a> Database<'a> {
                     let mut children = children.chain([last]).collect::<Result<Vec<u32>, String>>()?;
                     children.reverse();
                     waiting.extend(children);
+                    if waiting.len() > left {
+                        return Err("its pages form a cycle".to_owned());
+                    }
                 }
                 LEAF => {
                     for cell in 0..cells {
                         let at = page.short(start + 8 + 2 * cell)?;
-                        rows.push(self.row(&page, usize::from(at))?);
+                        rows.push(self.row(&page, usize::from(at), &mut unread)?);
                     }
                 }
                 kind => return Err(format!("page {number} has the type {kind}, which no table has")),
@@ -111,11 +118,12 @@ impl<'a> Database<'a> {
         Ok(rows)
     }
 
-    /// Reads a row that begins at this place of a page.
-    fn row(&self, page: &Page<'_>, at: usize) -> Result<Row, String> {
-        let (len, at) = page.varint(at)?;
+    /// Reads a row that begins at this place of a page, and subtracts its bytes from those that are `unread`.
+    fn row(&self, page: &Page<'_>, start: usize, unread: &mut usize) -> Result<Row, String> {
+        let (len, at) = page.varint(start)?;
         let (id, at) = page.varint(at)?;
         let len = usize::try_from(len).ok().filter(|len| *len <= self.bytes.len()).ok_or(TOO_LONG)?;
+        *unread = unread.checked_sub(len + (at - start)).ok_or("its rows are longer than the file")?;
         let here = self.kept_on_page(len);
         let mut content = Blob::from(page.bytes(at, here)?);
         if here < len {
@@ -193,6 +201,9 @@ fn columns(row: &Page<'_>) -> Result<Vec<Column>, String> {
     let mut value_at = header;
     let mut columns = Vec::new();
     while at < header {
+        if columns.len() == MAX_COLUMNS {
+            return Err(format!("a row has more than {MAX_COLUMNS} columns"));
+        }
         let (kind, next) = row.varint(at)?;
         at = next;
         let len = match kind {
@@ -288,6 +299,21 @@ mod tests {
             let expected = format!("{}end", "0".repeat(len));
             assert_eq!(row.columns, [Column::Bytes(Blob::from(expected.as_bytes()))], "{len}");
         }
+    }
+
+    #[test]
+    #[cfg_attr(not(feature = "external-tools"), ignore = "needs sqlite3")]
+    fn row_that_is_listed_many_times_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let commands = "pragma page_size = 4096; create table t (a); insert into t values (zeroblob(41000));";
+        let mut bytes = create(folder.path(), commands);
+        // The table's page has its number of cells at offset 3, and their places from offset 8 on.
+        let page = &mut bytes[4096..];
+        page[4] = 100;
+        let place = [page[8], page[9]];
+        page[8..208].copy_from_slice(&place.repeat(100));
+        let error = Database::open(&bytes).unwrap().table("t").unwrap_err();
+        assert_eq!(error, "its rows are longer than the file");
     }
 
     #[test]

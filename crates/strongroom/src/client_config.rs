@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use strongroom_client::MAX_CONFIG_MIB;
 use strongroom_daemon_control::{ClusterCertificates, ClusterStatus, ControlRequest, NodeStatus, call};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_home::files::PUBLIC;
@@ -133,9 +134,9 @@ pub(crate) fn restore(
 
 /// Reads the configuration. Returns `None` if there is no file.
 fn read(home: &Home) -> Result<Option<Table>, CliError> {
-    let Some(content) = files::read(&home.client_config())? else { return Ok(None) };
+    let Some(content) = files::read_within(&home.client_config(), MAX_CONFIG_MIB)? else { return Ok(None) };
     let text = String::from_utf8(content).map_err(|_| damaged(home, "it isn't text"))?;
-    text.parse().map(Some).map_err(|error| damaged(home, &format!("{error}")))
+    strongroom_text::from_toml(&text).map(Some).map_err(|error| damaged(home, &format!("{error}")))
 }
 
 fn write(home: &Home, config: &Table) -> Result<(), CliError> {
@@ -171,7 +172,9 @@ fn first(home: &Home) -> Option<String> {
 /// Returns true if the configuration has the cluster and one of its sockets exists, or if it can't be parsed: the caller reports
 /// that later.
 fn knows(home: &Home, wanted: Option<&str>) -> bool {
-    let Some(text) = files::read(&home.client_config()).ok().flatten() else { return false };
+    let Some(text) = files::read_within(&home.client_config(), MAX_CONFIG_MIB).ok().flatten() else {
+        return false;
+    };
     let Some(config) = String::from_utf8(text).ok().and_then(|text| text.parse::<Table>().ok()) else {
         return true;
     };

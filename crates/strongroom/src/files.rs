@@ -1,29 +1,46 @@
-//! Reads and writes whole files.
+//! Reads and writes whole files: those in the home directory as its owner, and others as the caller.
 
-use std::fs::{self, File};
-use std::io::{self, Read};
 use std::path::Path;
+use std::{fs, io};
 
 use strongroom_model::Blob;
-use strongroom_os::terminal;
+use strongroom_os::files::read_at_most;
+pub(crate) use strongroom_os::terminal::quoted_path as quoted;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
+use crate::privileges::as_caller;
 
-/// The maximum size of a file with tokens, keys or signatures.
-const MAX_FILE: u64 = 1024 * 1024;
+/// The maximum size of a file with tokens, keys or signatures, in MiB.
+const MAX_SMALL_MIB: u64 = 1;
+/// The maximum size of a file with settings, passwords or a report, in MiB.
+const MAX_SETTINGS_MIB: u64 = 256;
+/// The maximum size of data to sign or verify, in MiB. It's all in memory.
+const MAX_DATA_MIB: u64 = 8192;
 
 /// Replaces a file atomically and durably. Readers see the old or the new content, even after a crash. The umask has no effect
 /// on `mode`.
 pub(crate) fn replace(path: &Path, mode: u32, content: &[u8]) -> Result<(), CliError> {
-    write_beside(path, mode, content).map_err(|error| {
+    as_caller(path, || write_beside(path, mode, content)).map_err(|error| {
         CliError::new(ErrorCode::File, format!("{} can't be written: {error}", path.display()))
     })
 }
 
-/// Returns the content of a file, or `None` if it doesn't exist.
+/// Creates a directory that a user has named, and those above it.
+pub(crate) fn create_folders(path: &Path) -> Result<(), CliError> {
+    as_caller(path, || fs::create_dir_all(path)).map_err(|error| {
+        CliError::new(ErrorCode::File, format!("the directory {} can't be created: {error}", path.display()))
+    })
+}
+
+/// Returns the content of a file with settings, or `None` if it doesn't exist.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, CliError> {
-    match fs::read(path) {
+    read_within(path, MAX_SETTINGS_MIB)
+}
+
+/// Does the same as [`read`], with another limit.
+pub(crate) fn read_within(path: &Path, limit_mib: u64) -> Result<Option<Vec<u8>>, CliError> {
+    match as_caller(path, || read_at_most(path, limit_mib)) {
         Ok(content) => Ok(Some(content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => {
@@ -39,32 +56,21 @@ pub(crate) fn or_set_aside<T: Default>(path: &Path, read: Result<T, CliError>) -
     })
 }
 
-/// Reads a file of any size that a user has named.
-pub(crate) fn read_data(path: &Path) -> Result<Blob, CliError> {
-    read(path)?
+/// Reads a file that a user has named, of at most so many MiB.
+pub(crate) fn read_named(path: &Path, limit_mib: u64) -> Result<Blob, CliError> {
+    read_within(path, limit_mib)?
         .map(Blob::from)
         .ok_or_else(|| CliError::new(ErrorCode::File, format!("there is no file {}", path.display())))
 }
 
-/// Reads a file that a user has named, up to the maximum size.
+/// Reads a file with data that a user has named.
+pub(crate) fn read_data(path: &Path) -> Result<Blob, CliError> {
+    read_named(path, MAX_DATA_MIB)
+}
+
+/// Reads a file with tokens, keys or signatures that a user has named.
 pub(crate) fn read_small(path: &Path) -> Result<Blob, CliError> {
-    let failed = |error: io::Error| {
-        let message = match error.kind() {
-            io::ErrorKind::NotFound => format!("there is no file {}", path.display()),
-            _ => format!("{} can't be read: {error}", path.display()),
-        };
-        CliError::new(ErrorCode::File, message)
-    };
-    let file = File::open(path).map_err(failed)?;
-    let mut content = Vec::new();
-    file.take(MAX_FILE + 1).read_to_end(&mut content).map_err(failed)?;
-    if content.len() as u64 > MAX_FILE {
-        return Err(CliError::new(
-            ErrorCode::File,
-            format!("{} has more than 1 MiB, too much for such a file", path.display()),
-        ));
-    }
-    Ok(Blob::from(content))
+    read_named(path, MAX_SMALL_MIB)
 }
 
 /// Reads a small file with the output of another command. An empty one tells that the command failed.
@@ -81,11 +87,6 @@ pub(crate) fn read_output(path: &Path) -> Result<Blob, CliError> {
 pub(crate) fn read_text(path: &Path) -> Result<Zeroizing<String>, CliError> {
     strongroom_text::decode(&read_small(path)?)
         .map_err(|why| CliError::new(ErrorCode::FileContent, format!("{} {why}", path.display())))
-}
-
-/// Returns a path or another word as a shell needs it.
-pub(crate) fn quoted(word: impl AsRef<Path>) -> String {
-    terminal::quoted(&word.as_ref().display().to_string())
 }
 
 fn write_beside(path: &Path, mode: u32, content: &[u8]) -> io::Result<()> {

@@ -10,6 +10,8 @@ use crate::error::{CliError, ErrorCode};
 
 /// The first capacity for a line, which can have a password. Few lines are longer, so few leave a copy in memory.
 const LINE_CAPACITY: usize = 1024;
+/// The longest line, in bytes. One of interactive mode can have data in Base64.
+const MAX_LINE: usize = 16 << 20;
 
 thread_local! {
     /// The encoding of standard input, which its first line shows.
@@ -33,7 +35,11 @@ pub(crate) fn without_mark(line: &str) -> &str {
 
 fn read_line(from: &mut impl BufRead, known: &mut Option<Encoding>) -> io::Result<Option<Zeroizing<String>>> {
     let mut bytes = Zeroizing::new(Vec::with_capacity(LINE_CAPACITY));
-    while from.read_until(b'\n', &mut bytes)? > 0 {
+    while from.by_ref().take((MAX_LINE + 1 - bytes.len()) as u64).read_until(b'\n', &mut bytes)? > 0 {
+        if bytes.len() >= MAX_LINE {
+            let message = format!("a line has more than {} MiB", MAX_LINE >> 20);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        }
         let encoding = *known.get_or_insert_with(|| Encoding::of(&bytes).0);
         if encoding == Encoding::Utf16Le && bytes.len() % 2 == 1 {
             // The second half of the line end, or of another character.
@@ -97,5 +103,7 @@ mod tests {
     fn a_line_that_isnt_text_is_refused_by_its_cause() {
         assert!(lines(b"K\xe4se\n").unwrap_err().to_string().contains("save it as UTF-8"));
         assert!(lines(b"\0a\0b\0\n").unwrap_err().to_string().contains("NUL"));
+        let endless = read_line(&mut io::BufReader::new(io::repeat(b'x')), &mut None);
+        assert!(endless.unwrap_err().to_string().contains("more than 16 MiB"));
     }
 }

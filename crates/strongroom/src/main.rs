@@ -20,6 +20,7 @@ mod key_length;
 mod module_path;
 mod output;
 mod password;
+mod privileges;
 mod prompt;
 mod secrets;
 mod session;

@@ -7,7 +7,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
-use strongroom_os::files::{IfExists, PRIVATE, access, command_to_restrict, create, give_to_owner_of};
+use strongroom_os::files::{IfExists, PRIVATE, access, command_to_restrict, create};
 use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 use crate::error::{CliError, ErrorCode};
@@ -17,18 +17,10 @@ use crate::files;
 pub(crate) fn lock(home: &Home) -> Result<File, CliError> {
     let path = home.path().join("up.lock");
     let file = create(&path, PRIVATE, IfExists::Keep);
-    let locked = file.and_then(|file| {
-        give_to_owner(home, &file)?;
-        strongroom_os::files::lock(&file).map(|()| file)
-    });
+    let locked = file.and_then(|file| strongroom_os::files::lock(&file).map(|()| file));
     locked.map_err(|error| {
         CliError::new(ErrorCode::File, format!("{} can't be locked: {error}", path.display()))
     })
-}
-
-/// Gives a file in the home directory to the owner of that. Root may have created it, and the daemon may run as another user.
-pub(crate) fn give_to_owner(home: &Home, file: &File) -> io::Result<()> {
-    give_to_owner_of(home.path(), file)
 }
 
 /// The secrets of all clusters in a home directory, by name.
@@ -91,8 +83,7 @@ impl Secrets {
             )
         };
         let text = strongroom_text::decode(&content).map_err(|why| damaged(format!("it {why}")))?;
-        // The error has a position, but no content.
-        serde_json::from_str(&text).map_err(|error| damaged(error.to_string()))
+        strongroom_text::from_json(&text).map_err(|error| damaged(error.to_string()))
     }
 
     /// Does the same as [`Self::load`], but returns no secrets to users who can't read the file: they can manage keys, too.
@@ -140,15 +131,7 @@ impl Secrets {
         content.push(b'\n');
         let outcome = files::replace(&home.secrets(), PRIVATE, &content);
         content.zeroize();
-        outcome?;
-        let owned = File::open(home.secrets()).and_then(|file| give_to_owner(home, &file));
-        owned.map_err(|error| {
-            let path = home.secrets();
-            CliError::new(
-                ErrorCode::File,
-                format!("{} can't be given to the daemon's user: {error}", path.display()),
-            )
-        })
+        outcome
     }
 
     pub(crate) fn of(&self, cluster: &str) -> Option<&ClusterSecrets> {

@@ -38,7 +38,7 @@ impl TwinFile {
         if new.cloudhsm_options(CloudHsmOptions::default()) != CloudHsmOptions::default() {
             return refuse("--hsm-type, --mode and --quirk are for --profile cloudhsm, not for a twin");
         }
-        load(path, new.weak_defaults)?;
+        crate::privileges::as_caller(path, || load(path, new.weak_defaults))?;
         Ok(Some(Self {
             name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             content: files::read_data(path)?,

@@ -5,8 +5,10 @@
 
 mod encoding;
 mod hidden;
+mod parse;
 mod pem;
 
 pub use encoding::{Encoding, NotText, decode};
 pub use hidden::{is_hidden, visible};
+pub use parse::{ParseError, from_json, from_toml};
 pub use pem::{Block, blocks, is_der, objects};

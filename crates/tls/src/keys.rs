@@ -56,7 +56,7 @@ impl Pair {
         let parsed = parsed.ok_or_else(|| {
             invalid(format!(
                 "it has no private key without a passphrase; `openssl pkey -in {} -out new.key` saves one without it",
-                key.display()
+                strongroom_os::terminal::quoted_path(key)
             ))
         })?;
         let key = parsed.clone_key();

@@ -45,7 +45,7 @@ class Clients(unittest.TestCase):
         address = f"127.0.0.1:{free_port()}"
         described = json.loads(run_with_https("--aws", address, "--secure-password-hashes"))["data"]
         self.assertEqual(described["aws_endpoint"], f"https://{address}")
-        self.assertEqual(described["environment"]["AWS_CA_BUNDLE"], described["home"] + "/authorities/customerCA.crt")
+        self.assertEqual(described["environment"]["AWS_CA_BUNDLE"], described["home"] + "/authorities/aws-apis.crt")
 
     def test_run_keeps_the_bundle_of_a_kept_endpoint(self):
         program = f"""if True:
@@ -64,6 +64,7 @@ class Clients(unittest.TestCase):
 
     def test_certificate_passes_strict_verification_only_for_its_names(self):
         root = x509.load_pem_x509_certificate(self.service.ca.read_bytes())
+        between = x509.load_pem_x509_certificate(self.service.chain.read_bytes())
         policy = verification.PolicyBuilder().store(verification.Store([root]))
         names = [x509.DNSName(name) for name in ["localhost", "kms.example"]]
         names += [x509.IPAddress(ipaddress.ip_address(name)) for name in ["127.0.0.1", "::1", "192.0.2.7"]]
@@ -72,9 +73,21 @@ class Clients(unittest.TestCase):
             context.minimum_version = context.maximum_version = version
             for name in names:
                 found = self.service.certificate(str(name.value), context)
-                self.assertEqual(policy.build_server_verifier(name).verify(found, []), [found, root])
+                self.assertEqual(policy.build_server_verifier(name).verify(found, [between]), [found, between, root])
         with self.assertRaisesRegex(ssl.SSLCertVerificationError, "mismatch"):
             self.service.certificate("other.example")
+
+    def test_clients_that_trust_the_homes_ca_keep_working(self):
+        self.service.certificate(context=strict(self.service.home / "authorities/customerCA.crt"))
+
+    def test_ca_for_clients_is_constrained_to_the_names_of_the_apis(self):
+        chain = x509.load_pem_x509_certificates(self.service.chain.read_bytes())
+        self.assertEqual(chain[1:], x509.load_pem_x509_certificates(self.service.ca.read_bytes()))
+        for certificate in chain:
+            extension = certificate.extensions.get_extension_for_class(x509.NameConstraints)
+            permitted = {str(name.value) for name in extension.value.permitted_subtrees}
+            self.assertEqual(permitted, {"localhost", "kms.example", "127.0.0.0/8", "::1/128", "192.0.2.7/32"})
+            self.assertTrue(extension.critical)
 
     def test_crls_and_ocsp_stay_on_http(self):
         pca = self.service.client("acm-pca")

@@ -41,7 +41,8 @@ class Service(AwsDaemon):
     def __init__(self, settings=""):
         super().__init__(f"https = true\n{settings}\n{CREDENTIALS}")
         self.url = f"https://127.0.0.1:{self.port}"
-        self.ca = self.home / "authorities/customerCA.crt"
+        self.ca = self.home / "authorities/aws-apis.crt"
+        self.chain = self.home / "authorities/aws-apis-chain.crt"
 
     def start(self):
         super().start()

@@ -50,7 +50,7 @@ class Upkeep(unittest.TestCase):
             service.file(f"+{days}d").replace(clock)
             found = service.file(service.certificate(context=self.context).public_bytes(Encoding.PEM))
             checks = ["-x509_strict", "-purpose", "sslserver", "-attime", int(time.time()) + days * 86400]
-            service.run("openssl", "verify", *checks, "-CAfile", service.ca, found)
+            service.run("openssl", "verify", *checks, "-untrusted", service.chain, "-CAfile", service.ca, found)
 
     def test_ca_outlasts_a_rotation_of_the_root_keys(self):
         self.service.strongroom("up")
@@ -74,7 +74,7 @@ class Upkeep(unittest.TestCase):
     def test_damaged_ca_stops_only_https_until_its_restore(self):
         service = self.service
         self.back_up()
-        service.ca.with_suffix(".key").write_bytes(b"damaged")
+        service.ca.with_name("customerCA.key").write_bytes(b"damaged")
         service.restart()
         self.assertRaises((ssl.SSLError, ConnectionError), self.assert_trusted)
         self.assertEqual(service.client("kms", service.endpoint).list_keys()["Keys"], [])

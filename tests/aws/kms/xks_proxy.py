@@ -81,6 +81,27 @@ assert subprocess.run(["curl", "--silent", "--cacert", f"{FOLDER}/ca.crt", "--co
                        "/dev/null", "--write-out", "%{http_code}", "https://own.test/ours/kms/xks/v1/health"],
                       check=True, capture_output=True, text=True).stdout == "405"
 
+# Only the user's own key counts: no object that was imported without a login, and no key that another user has shared.
+with open(f"{FOLDER}/known", "wb") as file:
+    file.write(bytes(32))
+module = os.path.join(os.path.dirname(os.environ["STRONGROOM"]), "libstrongroom_pkcs11.so")
+subprocess.run(["pkcs11-tool", "--module", module, "--token-label", "default", "--write-object", file.name, "--type", "secrkey",
+                "--key-type", "AES:32", "--label", "payments", "--usage-decrypt", "--sensitive"], check=True, capture_output=True,
+               env={**os.environ, "STRONGROOM_CONFIG": os.path.join(os.environ["STRONGROOM_HOME"], "client.toml")})
+generate = ["key", "generate-symmetric", "aes", "--label", "payments", "--key-length-bytes", "32", "--attributes", "encrypt=true"]
+del os.environ["STRONGROOM_ROLE"], os.environ["STRONGROOM_PIN"]
+strongroom("user", "create", "--username", "eve", "--role", "crypto-user", "--password", "eves-password")
+os.environ.update(STRONGROOM_ROLE="crypto-user", STRONGROOM_PIN="eve:eves-password")
+strongroom(*generate, "--share-crypto-users", "app")
+os.environ["STRONGROOM_PIN"] = "app:app-password"
+refused("KeyNotFoundException", 404, "/keys/payments/encrypt", request)
+strongroom(*generate)
+assert call("/keys/payments/encrypt", request)[0] == 200
+for _ in range(2):
+    strongroom(*generate[:4], "twice", *generate[5:])
+status, answer = call("/keys/twice/encrypt", request)
+assert status != 200 and "several keys" in answer["errorMessage"], answer
+
 # With a password that isn't the user's any more, nothing works, and the proxy says so. It doesn't try until the user is locked.
 change = ["user", "change-password", "--username", "app", "--role", "crypto-user", "--password"]
 strongroom(*change, "other-password")

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use rustix::fs::{FlockOperation, fcntl_lock};
 use strongroom_testkit::{Cluster, DEFAULT_TIMEOUT, run, run_with};
 
-use super::{PIN, SoftHsm, clusters, data};
+use super::{PIN, SoftHsm, clusters, data, program};
 
 /// The files of objects, and of the tokens themselves.
 fn object_files(softhsm: &SoftHsm<'_>) -> Vec<PathBuf> {
@@ -98,4 +98,23 @@ fn tokens_named_by_the_configuration_become_clusters() {
     }
     let again = softhsm.refusal(&["--pin", PIN, "--token", "one"]);
     assert!(again.contains("cluster one already exists"), "{again}");
+}
+
+#[test]
+fn object_that_looks_like_the_mark_of_an_import_deletes_no_cluster() {
+    let cluster = Cluster::start();
+    let softhsm = SoftHsm::new(&cluster);
+    softhsm.create("default", PIN);
+    let mut plant = cluster.command(program("pkcs11-tool", "opensc"));
+    plant.arg("--module").arg(cluster.module()).arg("--write-object").arg(softhsm.config());
+    run(plant.args([
+        "--type",
+        "data",
+        "--label",
+        "unfinished import",
+        "--application-label",
+        "strongroom import",
+    ]));
+    let refusal = softhsm.refusal(&["--pin", PIN]);
+    assert!(refusal.contains("cluster default already exists"), "{refusal}");
 }

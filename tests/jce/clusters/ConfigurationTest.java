@@ -28,6 +28,18 @@ class ConfigurationTest extends Clusters {
     private static final String CA = Admin.FOLDER.resolve("home/authorities/customerCA.crt").toString();
 
     @Test
+    void keyStoreIgnoresPublicObjectsOfOtherUsers() throws Exception {
+        Hsm web = login("owner", "standard", PIN);
+        Hsm second = login("stranger", "standard", "second:" + PASSWORD);
+        String label = label();
+        second.secret("AES", bytes(16), LABEL, label, TOKEN, true, PRIVATE, false);
+        assertNotNull(second.store().getKey(label, null));
+        assertNull(web.store().getKey(label, null));
+        SecretKey own = web.secret("AES", bytes(16), LABEL, label, TOKEN, true);
+        assertEquals(own, web.store().getKey(label, null));
+    }
+
+    @Test
     void eachProviderHasItsOwnClusterUserAndKeys() throws Exception {
         Hsm web = login("first", "default", PIN);
         Hsm second = login("second", "default", "second:" + PASSWORD + ":ä");

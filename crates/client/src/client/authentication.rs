@@ -122,6 +122,11 @@ impl Client {
         Ok(())
     }
 
+    /// Returns the name that the login has given; `None` for the default user, and without a login.
+    pub(crate) fn login_name(&self) -> Option<UserName> {
+        self.state.read().login.as_ref()?.user.clone()
+    }
+
     /// Returns the role of the user who is logged in.
     pub fn identity(&self) -> Option<Role> {
         if self.generation.load(Ordering::Acquire) == NOBODY {

@@ -48,7 +48,7 @@ const SOCKETS: &str = "s";
 
 /// Reads the file's text. Relative paths begin at `folder`.
 pub(super) fn parse(text: &str, folder: Option<&Path>) -> Result<Config, String> {
-    let file: File = toml::from_str(text).map_err(|error| error.to_string().trim_end().to_owned())?;
+    let file: File = strongroom_text::from_toml(text).map_err(|error| error.to_string())?;
     if file.cluster.is_empty() {
         return Err("there is no cluster; add a [[cluster]] table with a name and nodes".to_owned());
     }

@@ -73,7 +73,7 @@ const fn enabled() -> bool {
 
 /// Reads the file's text. Relative paths begin at `folder`. Errors advise to run `tool`.
 pub(super) fn parse(text: &str, folder: Option<&Path>, tool: &str) -> Result<Config, String> {
-    let file: File = serde_json::from_str(text)
+    let file: File = strongroom_text::from_json(text)
         .map_err(|error| format!("{error}; `{tool} --config FILE.cfg -a ADDRESS` writes such a file"))?;
     if file.clusters.is_empty() {
         return Err(format!("\"clusters\" is empty; `{tool}` adds one"));

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
 use strongroom_model::{Error, ReturnCode};
+use strongroom_os::terminal::quoted_path;
 
 use super::FILE;
 
@@ -99,7 +100,11 @@ fn closed_folder(path: &Path) -> Option<&Path> {
 }
 
 fn open_folder(folder: &Path) -> String {
-    format!("this user can't access {0}, so have its owner run `chmod o+x {0}`", folder.display())
+    format!(
+        "this user can't access {}, so have its owner run `chmod o+x {}`",
+        folder.display(),
+        quoted_path(folder)
+    )
 }
 
 fn remedy_for_search(looked: &[PathBuf]) -> String {
@@ -113,7 +118,7 @@ fn remedy_for_file(path: &Path, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::NotFound => format!("run `strongroom up` to create a cluster and its {FILE}"),
         io::ErrorKind::PermissionDenied => closed_folder(path)
-            .map_or_else(|| format!("have its owner run `chmod o+r {}`", path.display()), open_folder),
+            .map_or_else(|| format!("have its owner run `chmod o+r {}`", quoted_path(path)), open_folder),
         _ => format!("set STRONGROOM_CONFIG to the path of a {FILE}"),
     }
 }

@@ -28,6 +28,8 @@ pub use tls::{Tls, TlsFiles};
 
 /// The name of the file in each directory that the client searches.
 const FILE: &str = "client.toml";
+/// The largest configuration file, in MiB. It has room for thousands of clusters.
+pub const MAX_CONFIG_MIB: u64 = 4;
 /// The default of `reconnect_ms`.
 const RECONNECT_MS: u64 = 3000;
 /// The default of `call_timeout_ms`. A commit to a slow disk or an overloaded node can take seconds.

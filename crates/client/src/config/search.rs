@@ -100,8 +100,8 @@ impl Config {
     }
 
     fn read(path: &Path, check: fn(&Path, &str) -> Result<Self, ConfigError>) -> Result<Self, ConfigError> {
-        let file =
-            std::fs::read(path).map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
+        let file = strongroom_os::files::read_at_most(path, super::MAX_CONFIG_MIB)
+            .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
         let text = strongroom_text::decode(&file).map_err(|why| ConfigError::Invalid {
             path: Some(path.to_owned()),
             message: format!("it {why}"),

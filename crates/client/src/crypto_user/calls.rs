@@ -5,17 +5,20 @@ use std::sync::PoisonError;
 use strongroom_model::{AttributeType, Attributes, Blob, Handle, Mechanism, ObjectInfo, Value};
 use strongroom_wire::{AttributeResult, Operation, Request, Response, UnexpectedResponse};
 
+use super::trust::KeyIdentifier;
 use super::{Attempt, CallError, CryptoUser};
 use crate::{Call, Route, Search, SendOptions};
 
-/// The most matching keys that a search compares.
-const MAX_CANDIDATES: u32 = 16;
+/// The most trusted keys that a search compares.
+const MAX_CANDIDATES: usize = 16;
 
 /// Names a token key by its attributes. Unlike a handle, they stay valid when the cluster is restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyQuery {
     /// The attributes of the key.
     pub template: Attributes,
+    /// What among them identifies the key.
+    pub identifier: KeyIdentifier,
     /// If several keys match, one that allows this usage is preferred.
     pub usage: Option<AttributeType>,
     /// If that still leaves several, the one with this handle is preferred.
@@ -118,7 +121,7 @@ impl CryptoUser {
         self.with_login(|attempt| attempt.handle(key))
     }
 
-    /// Returns all token and session objects with these attributes.
+    /// Returns the token and session objects with these attributes that are the user's own, or shared with it.
     pub fn find_all(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CallError> {
         let find = |session| {
             let mut search = Search::new(&self.client, template.clone());
@@ -134,7 +137,10 @@ impl CryptoUser {
             }
             Ok((node, objects))
         };
-        self.with_login(|_| self.announced(Call::of("C_FindObjects"), find).map_err(CallError::Search))
+        self.with_login(|attempt| {
+            let found = self.announced(Call::of("C_FindObjects"), find).map_err(CallError::Search)?;
+            attempt.own_or_shared(found)
+        })
     }
 
     /// Returns the value of an attribute that consists of bytes.
@@ -157,13 +163,14 @@ impl Attempt<'_> {
     }
 
     fn find(&self, key: &KeyQuery) -> Result<ObjectInfo, CallError> {
-        let limit = if key.usage.is_some() || key.handle.is_some() { MAX_CANDIDATES } else { 1 };
-        let request = Request::Find { template: key.template.clone(), after: None, limit };
-        let response = self.send(Some(Call::of("C_FindObjects")), &request, SendOptions::default());
-        let best =
-            response.map_err(CallError::Search)?.into_found()?.objects.into_iter().max_by_key(|object| {
-                (key.usage.is_some_and(|usage| object.usage.allows(usage)), key.handle == Some(object.handle))
-            });
+        let candidates = self.candidates(key)?;
+        if key.identifier == KeyIdentifier::Label && candidates.len() > 1 {
+            return Err(CallError::AmbiguousKey);
+        }
+        // Among equals, the oldest key wins.
+        let best = candidates.into_iter().rev().max_by_key(|object| {
+            (key.usage.is_some_and(|usage| object.usage.allows(usage)), key.handle == Some(object.handle))
+        });
         let mut handles = self.user.handles.write().unwrap_or_else(PoisonError::into_inner);
         match &best {
             Some(best) => handles.insert(key.clone(), (self.login, best.handle)),
@@ -171,8 +178,27 @@ impl Attempt<'_> {
         };
         best.ok_or(CallError::NoKey)
     }
+
+    /// Returns the first trusted keys that match. Any number of strangers' keys can come before them.
+    fn candidates(&self, key: &KeyQuery) -> Result<Vec<ObjectInfo>, CallError> {
+        let mut candidates = Vec::new();
+        let mut after = None;
+        loop {
+            let request =
+                Request::Find { template: key.template.clone(), after, limit: MAX_CANDIDATES as u32 };
+            let call = after.is_none().then(|| Call::of("C_FindObjects"));
+            let response = self.send(call, &request, SendOptions::default());
+            let found = response.map_err(CallError::Search)?.into_found()?;
+            let last = found.objects.last().map(|object| object.handle);
+            candidates.extend(self.trusted_for(key.identifier, found.objects)?);
+            if !found.more || last <= after || candidates.len() >= MAX_CANDIDATES {
+                return Ok(candidates);
+            }
+            after = last;
+        }
+    }
 }
 
-fn to_node_of(handle: Handle) -> SendOptions<'static> {
+pub(super) fn to_node_of(handle: Handle) -> SendOptions<'static> {
     SendOptions { route: Route::Of(handle), ..SendOptions::default() }
 }

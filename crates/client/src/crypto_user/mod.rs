@@ -5,6 +5,7 @@
 
 mod calls;
 mod login_gate;
+mod trust;
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -16,6 +17,7 @@ use strongroom_wire::{Login, Request, Response, UnexpectedResponse};
 
 pub use self::calls::KeyQuery;
 use self::login_gate::LoginGate;
+pub use self::trust::KeyIdentifier;
 use crate::{Call, Client, SendOptions};
 
 /// A [`Client`] that keeps a password, and logs in again whenever its login has ended.
@@ -59,6 +61,8 @@ pub enum CallError {
     Search(Error),
     /// The cluster has no key that matches the query.
     NoKey,
+    /// The user has several keys with the label of the query.
+    AmbiguousKey,
     /// The request itself failed.
     Request(Error),
 }
@@ -262,6 +266,7 @@ impl From<CallError> for Error {
                 Self::new(ReturnCode::DEVICE_ERROR, "another cluster has replaced this one")
             }
             CallError::NoKey => Self::new(ReturnCode::KEY_HANDLE_INVALID, "the cluster has no such key"),
+            CallError::AmbiguousKey => Self::new(ReturnCode::ARGUMENTS_BAD, "several keys have this label"),
         }
     }
 }

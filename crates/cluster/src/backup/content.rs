@@ -34,7 +34,7 @@ pub(super) struct Content {
     masking: Blob,
     /// The next free handle for a token object.
     next_handle: u64,
-    records: Vec<(RecordKey, Record)>,
+    pub(super) records: Vec<(RecordKey, Record)>,
     /// The wrong passwords of each user, if nodes count them separately: the highest count.
     failures: BTreeMap<(Role, UserName), u32>,
 }

@@ -16,6 +16,7 @@ use strongroom_formats::{HOME, READABLE_SINCE, read, records_in, v2};
 use strongroom_model::{Blob, Hash, KeyType, Mechanism, MechanismType};
 
 use super::Backup;
+use super::consistency::contradiction;
 use super::content::Content;
 use crate::ClusterError;
 
@@ -27,6 +28,8 @@ const WITH_INSTALLATION: u32 = 3;
 const VERSION_LEN: usize = 16;
 /// The greatest length of the header, in bytes.
 const MAX_HEADER: usize = 1024;
+/// More bytes than an image has before its content.
+pub const IMAGE_START: usize = 2 * MAX_HEADER;
 const KEY_LEN: usize = 32;
 const WRAPPED_LEN: usize = KEY_LEN + 8;
 const ROOTS_ID: usize = 16;
@@ -144,9 +147,7 @@ impl<'a> SealedImage<'a> {
     /// [`ClusterError::Backup`] if it's no image, is cut short, or has a later format.
     pub fn parse(image: &'a [u8]) -> Result<Self, ClusterError> {
         let short = || refused("it's truncated: use another copy".to_owned());
-        if image.len() > MAX_IMAGE {
-            return Err(refused(format!("it has {} bytes, more than any backup", image.len())));
-        }
+        check_length(image.len() as u64)?;
         let (magic, rest) = image.split_first_chunk::<16>().ok_or_else(short)?;
         if magic != MAGIC {
             return Err(refused("it isn't a backup".to_owned()));
@@ -170,6 +171,15 @@ impl<'a> SealedImage<'a> {
         let (wrapped, sealed) = rest.split_at_checked(WRAPPED_LEN).ok_or_else(short)?;
         let header = read(records_in(format), header).map_err(|_| changed())?;
         Ok(Self { format, header, wrapped, associated: &image[..image.len() - sealed.len()], sealed })
+    }
+
+    /// Checks a file by its length and its first [`IMAGE_START`] bytes, before anybody reads or copies the rest.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::parse`].
+    pub fn check_start(len: u64, start: &[u8]) -> Result<(), ClusterError> {
+        check_length(len).and_then(|()| SealedImage::parse(start).map(drop))
     }
 
     /// Returns whether the header names these root keys.
@@ -196,7 +206,8 @@ impl<'a> SealedImage<'a> {
     ///
     /// # Errors
     ///
-    /// [`ClusterError::OtherBackupKeys`]; [`ClusterError::Backup`] if the image was changed.
+    /// [`ClusterError::OtherBackupKeys`]; [`ClusterError::Backup`] if the image was changed, or contradicts
+    /// itself.
     pub fn open(self, roots: &BackupRoots) -> Result<Image, ClusterError> {
         let (plain, records) = (self.decrypt(roots)?, records_in(self.format));
         let stored = if self.format < WITH_INSTALLATION {
@@ -213,7 +224,13 @@ impl<'a> SealedImage<'a> {
             |(layout, content)| Content::from_stored(content).map(|content| Backup { layout, content });
         let clusters = clusters.into_iter().map(cluster).collect::<Result<_, _>>().map_err(|_| changed())?;
         let v2::BackupHeader { id, created, serial, .. } = self.header;
-        Ok(Image { header: Header { id, created, serial }, clusters, installation })
+        let image = Image { header: Header { id, created, serial }, clusters, installation };
+        match contradiction(&image) {
+            Some(what) => {
+                Err(refused(format!("it has {what}, which Strongroom never writes: use another backup")))
+            }
+            None => Ok(image),
+        }
     }
 
     fn decrypt(&self, roots: &BackupRoots) -> Result<Blob, ClusterError> {
@@ -224,6 +241,13 @@ impl<'a> SealedImage<'a> {
             strongroom_crypto::unwrap(&roots.persistent, &key_wrap(), self.wrapped).map_err(|_| changed())?;
         SealingKey::from_bytes(own)?.open(self.associated, self.sealed).map_err(|_| changed())
     }
+}
+
+fn check_length(len: u64) -> Result<(), ClusterError> {
+    if len > MAX_IMAGE as u64 {
+        return Err(refused(format!("it has {len} bytes, and is larger than any backup")));
+    }
+    Ok(())
 }
 
 /// Returns the error for an image of a later format, with the version that reads it.

@@ -4,6 +4,7 @@
 //! encrypted ("AWS CloudHSM cluster backups": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/backups.html>).
 //! The key for that is derived from two root keys.
 
+mod consistency;
 mod content;
 mod image;
 
@@ -16,10 +17,11 @@ use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_formats::v2;
 use strongroom_model::{CloudHsmOptions, NodeId};
 use strongroom_node::Clock;
+use strongroom_node::state::Record;
 use strongroom_store::Store;
 
 pub use content::Summary;
-pub use image::{BackupRoots, Header, Image, MAX_IMAGE, SealedImage};
+pub use image::{BackupRoots, Header, IMAGE_START, Image, MAX_IMAGE, SealedImage};
 
 use crate::create::check_shape;
 use crate::members::{Members, check_numbers};
@@ -151,6 +153,13 @@ impl Backup {
     /// Returns the cluster's certificate as PEM, if it had one.
     pub fn certificate(&self) -> Option<String> {
         self.content.identity()?.cluster.as_ref().map(|der| to_pem(PemKind::Certificate, der))
+    }
+
+    /// Returns the number of users whose password hashes are cheaper than those of this cost.
+    pub fn cheaper_hashes(&self, cost: HashCost) -> usize {
+        let is_cheaper =
+            |record: &&Record| matches!(record, Record::User(user) if cost.exceeds(&user.password));
+        self.content.records.iter().map(|(_, record)| record).filter(is_cheaper).count()
     }
 
     /// Returns the number of users and objects.

@@ -12,10 +12,10 @@ use strongroom_model::{
 /// The validity of the certificates that they sign, in days: ten years, as in AWS's example for customers.
 const DAYS: u64 = 3652;
 /// The validity of their own certificates, in days.
-const ROOT_DAYS: u64 = 2 * DAYS;
-const DAY: u64 = 24 * 3600;
+pub(super) const ROOT_DAYS: u64 = 2 * DAYS;
+pub(super) const DAY: u64 = 24 * 3600;
 /// How long before its creation a certificate becomes valid, in seconds, because clocks differ.
-const EARLIER: u64 = 3600;
+pub(super) const EARLIER: u64 = 3600;
 /// The size of RSA keys, in bits.
 const RSA_BITS: u64 = 2048;
 /// The OID of secp256r1, as in `CKA_EC_PARAMS`.

@@ -6,6 +6,7 @@
 //! profiles get their certificate at once from an authority in the home directory. `docs/guides/cluster-certificates.md` explains this to
 //! users.
 
+mod api_chain;
 mod authority;
 mod check;
 mod hardware;
@@ -20,6 +21,7 @@ use strongroom_crypto::{random, to_pkcs8};
 use strongroom_model::{Blob, Mode, hex};
 use strongroom_node::state::{Change, CommitError, Expect, Identity, Record, RecordKey, TrustAnchor};
 
+pub use api_chain::ApiChain;
 pub use authority::{Authority, AuthorityKind};
 pub use hardware::HardwareRoots;
 pub use renewal::{RENEWAL_PERIOD, Renewal};

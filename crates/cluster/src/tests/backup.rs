@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use strongroom_crypto::password::HashCost;
+use strongroom_formats::v2::NamedBytes;
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Role};
 use strongroom_node::state::{Change, Expect, Record, RecordKey};
 use strongroom_store::Fault;
@@ -108,6 +109,23 @@ fn modified_or_truncated_image_is_refused() {
     for other in [roots(9, 2), roots(1, 9), roots(2, 1)] {
         assert!(refusal(&image, &other).contains("--keys FOLDER"));
     }
+}
+
+#[test]
+fn image_with_duplicates_is_refused() {
+    let fixture = Fixture::new();
+    let cluster = fixture.create(&empty()).unwrap();
+    let refused = |change: &dyn Fn(&mut Image)| {
+        let sealed = cluster.back_up(&roots(1, 2), "backup-one", 99).unwrap();
+        let mut image = Image::read(&roots(1, 2), &sealed).unwrap();
+        change(&mut image);
+        refusal(&image.seal(&roots(1, 2)).unwrap(), &roots(1, 2))
+    };
+    let file = || NamedBytes { name: "config.toml".to_owned(), content: Blob::new() };
+    assert!(refused(&|image| image.clusters.push(cluster.snapshot().unwrap())).contains("two clusters"));
+    assert!(refused(&|image| image.clusters[0].layout.nodes.push((0, None))).contains("two nodes"));
+    assert!(refused(&|image| image.clusters[0].layout.next_node = 0).contains("counts as unused"));
+    assert!(refused(&|image| image.installation.files = vec![file(), file()]).contains("two files"));
 }
 
 #[test]

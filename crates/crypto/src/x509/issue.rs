@@ -26,7 +26,7 @@ use x509_cert::spki::{
 };
 use x509_cert::time::{Time, Validity};
 
-use super::{Certificate, signature};
+use super::{Certificate, PermittedNames, signature};
 use crate::operation::{Input, sign};
 use crate::{Key, random};
 
@@ -39,6 +39,8 @@ const CLIENT_AUTH: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.5.5.
 pub enum Usage {
     /// Signing certificates. The number limits the CAs between this one and an end certificate; `None` for no limit.
     Authority(Option<u8>),
+    /// Signing certificates of TLS servers, but only for these names.
+    ServerAuthority(PermittedNames),
     /// A TLS server with these DNS names and IP addresses.
     Server(Vec<String>),
     /// A TLS client.
@@ -138,6 +140,7 @@ impl BuilderProfile for Profile<'_> {
         let mut all = Vec::new();
         let (ca, path_len_constraint) = match self.usage {
             Usage::Authority(path) => (true, *path),
+            Usage::ServerAuthority(_) => (true, None),
             Usage::Server(_) | Usage::Client => (false, None),
         };
         let usages = match ca {
@@ -151,6 +154,14 @@ impl BuilderProfile for Profile<'_> {
         add(AuthorityKeyIdentifier::try_from(issuers)?.to_extension(&self.subject, &[])?);
         let purpose = match self.usage {
             Usage::Authority(_) => return Ok(all),
+            Usage::ServerAuthority(names) => {
+                add(names.extension()?);
+                // Some verifiers refuse a root that has a purpose.
+                if self.subject == self.issuer {
+                    return Ok(all);
+                }
+                SERVER_AUTH
+            }
             Usage::Server(_) => SERVER_AUTH,
             Usage::Client => CLIENT_AUTH,
         };

@@ -5,6 +5,7 @@
 
 mod certificate;
 mod issue;
+mod name_constraints;
 mod pem;
 mod signature;
 #[cfg(test)]
@@ -12,5 +13,6 @@ mod tests;
 
 pub use certificate::{Certificate, MAX_CERTIFICATE};
 pub use issue::{CertificateOrder, Issuer, Usage, request};
+pub use name_constraints::PermittedNames;
 pub use pem::{PemKind, from_pem, is_blank, to_pem};
 pub use signature::{ecdsa_der, ecdsa_numbers};

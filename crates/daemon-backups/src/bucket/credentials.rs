@@ -173,13 +173,16 @@ fn with_causes(error: &Error) -> String {
     text
 }
 
+/// The largest file with credentials or profiles, in MiB.
+const MAX_FILE_MIB: u64 = 16;
+
 /// Reads files for the sources.
 #[derive(Debug)]
 struct Files;
 
 impl FileRead for Files {
     async fn file_read(&self, path: &str) -> Result<Vec<u8>, Error> {
-        Ok(std::fs::read(path)?)
+        Ok(strongroom_os::files::read_at_most(path.as_ref(), MAX_FILE_MIB)?)
     }
 }
 

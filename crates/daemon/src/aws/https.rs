@@ -1,14 +1,18 @@
 //! The certificates with which the AWS APIs serve HTTPS. They're issued when a client needs one, and are
-//! kept only in memory.
+//! kept only in memory. Only the chain above them is in files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::net::IpAddr;
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use strongroom_aws::ApiConfig;
-use strongroom_cluster::{Authority, SystemClock};
+use strongroom_cluster::{ApiChain, Authority, SystemClock};
+use strongroom_crypto::x509::PermittedNames;
+use strongroom_daemon_home::{HomeError, files};
 use strongroom_http::{CertificateSource, ServerConfig, Tls};
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_node::Clock;
@@ -27,6 +31,7 @@ const MAX_CERTIFICATES: usize = 16;
 struct ApiCertificates {
     manager: Arc<ClusterManager>,
     names: BTreeSet<String>,
+    permitted: PermittedNames,
     issued: Mutex<BTreeMap<IpAddr, Issued>>,
 }
 
@@ -45,7 +50,9 @@ pub(super) fn tls(manager: &Arc<ClusterManager>, config: &ApiConfig) -> Tls {
     let mut names: BTreeSet<_> = config.host_names.iter().map(|name| name.to_ascii_lowercase()).collect();
     names.extend(LOOPBACK.map(str::to_owned));
     names.insert(config.listen.ip().to_string());
-    let certificates = ApiCertificates { manager: Arc::clone(manager), names, issued: Mutex::default() };
+    let permitted = permitted(config);
+    let certificates =
+        ApiCertificates { manager: Arc::clone(manager), names, permitted, issued: Mutex::default() };
     // Clients need the authority's file before they connect. A damaged one must not stop the daemon,
     // because a restore needs that.
     if let Err(error) = certificates.current(config.listen.ip()) {
@@ -70,14 +77,63 @@ impl ApiCertificates {
         names.insert(local.to_string());
         let validity = now.saturating_sub(MARGIN)..=now + MARGIN;
         let (certificate, key) = authority.certify_apis(names.into_iter().collect(), validity)?;
+        let intermediate = self.chain(&authority, now)?.intermediate.der().to_vec();
         let config =
-            ServerTls::new(Pair::new(vec![certificate], &key)?, &ClientTrust::default(), true)?.config();
+            ServerTls::new(Pair::new(vec![certificate, intermediate], &key)?, &ClientTrust::default(), true)?
+                .config();
         if issued.len() == MAX_CERTIFICATES {
             issued.clear();
         }
         issued.insert(local, Issued { authority, time: now, config: Arc::clone(&config) });
         Ok(config)
     }
+
+    /// Reads the chain, or creates one if there is none for this authority and these names. Writes the file that
+    /// clients trust.
+    fn chain(&self, authority: &Authority, now: u64) -> Result<ApiChain, Box<dyn Error>> {
+        let home = self.manager.home();
+        let write = |path: &Path, text: String| {
+            let is_there = fs::read_to_string(path).is_ok_and(|present| present == text);
+            let written =
+                if is_there { Ok(()) } else { files::replace(path, text.as_bytes(), files::PUBLIC) };
+            written.map_err(|error| HomeError::io("write", path, error))
+        };
+        let saved = fs::read_to_string(home.api_chain()).ok();
+        let chain = match saved.and_then(|text| ApiChain::from_pem(&text, authority, &self.permitted)) {
+            Some(chain) => chain,
+            None => {
+                if home.api_ca().exists() {
+                    tracing::warn!(
+                        "the AWS APIs have a new CA: give their clients {}",
+                        home.api_ca().display()
+                    );
+                }
+                ApiChain::new(authority, &self.permitted, now)?
+            }
+        };
+        write(&home.api_chain(), chain.to_pem())?;
+        write(&home.api_ca(), chain.root.to_pem())?;
+        Ok(chain)
+    }
+}
+
+/// Returns the names that the certificates of a configuration can have.
+fn permitted(config: &ApiConfig) -> PermittedNames {
+    let mut permitted = PermittedNames {
+        domains: ["localhost".to_owned()].into(),
+        networks: [(Ipv4Addr::new(127, 0, 0, 0).into(), 8), (Ipv6Addr::LOCALHOST.into(), 128)].into(),
+    };
+    for name in &config.host_names {
+        match name.parse::<IpAddr>() {
+            Ok(address) => permitted.networks.insert((address, if address.is_ipv4() { 32 } else { 128 })),
+            Err(_) => permitted.domains.insert(name.to_ascii_lowercase()),
+        };
+    }
+    // A machine's addresses change, and its clients must not need a new file then.
+    if !config.listen.ip().is_loopback() {
+        permitted.networks.clear();
+    }
+    permitted
 }
 
 impl CertificateSource for ApiCertificates {

@@ -53,6 +53,8 @@ pub(crate) struct ClusterService {
     cluster: Arc<Cluster>,
     tls_policy: Arc<TlsPolicy>,
     fault_server: Mutex<Option<fault_server::FaultServer>>,
+    /// The last plan of a client whose faults must stay in this cluster.
+    pub(crate) confined_plan: Mutex<std::sync::Weak<strongroom_daemon_listener::RunningPlan>>,
     interceptor: Arc<ClusterInterceptor>,
     node_entries: Mutex<BTreeMap<NodeId, NodeEntry>>,
     /// What the timeline knows of the nodes. Taken before `node_entries`.
@@ -122,6 +124,7 @@ impl ClusterService {
             cluster,
             tls_policy,
             fault_server: Mutex::default(),
+            confined_plan: Mutex::default(),
             interceptor,
             node_entries: Mutex::default(),
             conditions: Mutex::default(),

@@ -9,6 +9,7 @@ use strongroom_daemon_control::{BackupCommand, BackupInfo, BackupReason, Control
 use strongroom_monitor::Moment;
 use strongroom_node::Clock;
 
+use super::restore_files::Settings;
 use super::root_keys::given_keys;
 use super::{ClusterManager, ManagerError};
 
@@ -33,6 +34,10 @@ impl ClusterManager {
     pub fn backup(&self, command: BackupCommand) -> Result<ControlResponse, ManagerError> {
         let backups = &self.backups;
         let now = SystemClock.now();
+        let settings = match command {
+            BackupCommand::RestoreWithAllSettings { .. } => Settings::All,
+            _ => Settings::Harmless,
+        };
         let info = match command {
             BackupCommand::Create { cluster } => {
                 let _alone = self.maintenance.lock();
@@ -44,11 +49,12 @@ impl ClusterManager {
                 let _alone = self.maintenance.lock();
                 Ok(self.audited(self.back_up_whole()?, |id| OwnerAction::CreateBackup { id }))
             }
-            BackupCommand::RestoreParts { source, keys, only, replace } => {
+            BackupCommand::RestoreParts { source, keys, only, replace }
+            | BackupCommand::RestoreWithAllSettings { source, keys, only, replace } => {
                 let _alone = self.maintenance.lock();
                 let opened = self.open_image(&source, keys.as_ref())?;
                 return self
-                    .restore_parts(opened, only.as_ref(), replace)
+                    .restore_parts(opened, only.as_ref(), replace, settings)
                     .map(ControlResponse::RestoredParts);
             }
             BackupCommand::List { cluster } => {
@@ -133,7 +139,7 @@ impl ClusterManager {
     }
 
     /// Records an action of the daemon's owner. A full disk must not stop a rescue, so the record may wait.
-    pub(super) fn audit(&self, cluster: &str, action: &OwnerAction) {
+    pub(crate) fn audit(&self, cluster: &str, action: &OwnerAction) {
         if let Err(error) = self.logs.record_owner(cluster, action) {
             tracing::warn!("the audit log of cluster {cluster} gets a record later: {error}");
         }

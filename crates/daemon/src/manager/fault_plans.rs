@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::{fs, io};
 
+use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::{
     ClusterStatus, ControlResponse, Fault, FaultPlanCommand, FaultPlanStatus, FaultRequest, RequestError,
 };
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_listener::RunningPlan;
-use strongroom_faults::{Capacity, DueEvent, Event, InvalidPlan, Inventory, Nodes, Plan};
-use strongroom_model::HsmType;
+use strongroom_faults::{Capacity, DueEvent, Event, InvalidPlan, Inventory, Neighbors, Nodes, Plan};
+use strongroom_model::{HsmType, is_service_cluster};
 use strongroom_monitor::{Mark, MarkKind, Moment};
 use strongroom_os::files::{read_at, write_at};
 
@@ -38,6 +39,15 @@ pub enum PlanError {
     NoNode { cluster: String },
 }
 
+/// What somebody's faults may affect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// Only the cluster of the plan.
+    Cluster,
+    /// Also the daemon's other clusters, and the AWS APIs.
+    Daemon,
+}
+
 /// Why an event of a plan can't begin or end.
 #[derive(Debug, thiserror::Error)]
 enum EventError {
@@ -57,9 +67,10 @@ impl ClusterManager {
         self: &Arc<Self>,
         cluster: &str,
         command: FaultPlanCommand,
+        reach: Reach,
     ) -> Result<ControlResponse, ManagerError> {
         match command {
-            FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text),
+            FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text, reach),
             FaultPlanCommand::Status => self.plan_status(cluster),
             FaultPlanCommand::Clear => self.clear_plan(cluster),
         }
@@ -71,6 +82,7 @@ impl ClusterManager {
         self: &Arc<Self>,
         cluster: &str,
         port: u16,
+        reach: Reach,
     ) -> Result<Option<u16>, ManagerError> {
         self.check_allows_plans()?;
         let service = self.cluster_of(cluster)?;
@@ -89,7 +101,7 @@ impl ClusterManager {
                     fault,
                     "A remote client ran `strongroom fault node`",
                 )?),
-                FaultRequest::Plan(command) => manager.plan_command(&name, command)?,
+                FaultRequest::Plan(command) => manager.plan_command(&name, command, reach)?,
             })
         });
         Ok(service
@@ -102,15 +114,22 @@ impl ClusterManager {
     /// # Errors
     ///
     /// [`ManagerError`] with the place of the first mistake. Then the earlier plan stays.
-    pub fn load_plan(
+    pub(crate) fn load_plan(
         self: &Arc<Self>,
         cluster: &str,
         source: String,
         text: &[u8],
+        reach: Reach,
     ) -> Result<FaultPlanStatus, ManagerError> {
         let plan = self.check_plan(cluster, text)?;
         let service = self.cluster_of(cluster)?;
+        if reach == Reach::Cluster {
+            plan.check_confined(self.neighbors_of(cluster)).map_err(PlanError::Invalid)?;
+        }
         self.clear_plan(cluster)?;
+        // The plan may fill the log's disk at once.
+        let loaded = format!("A fault plan from {} was loaded", strongroom_monitor::short(&source));
+        self.audit(cluster, &OwnerAction::InjectFault(loaded));
         let (manager, of) = (Arc::downgrade(self), Arc::downgrade(&service));
         let act = move |plan: &RunningPlan, due: &DueEvent, begins| {
             // Without them, both are stopping.
@@ -127,6 +146,9 @@ impl ClusterManager {
         let mark = Mark::new(MarkKind::Plan, "A fault plan was loaded");
         let mark = mark.because(format!("It comes from {}", running.origin()));
         service.interceptor().timeline.mark(mark, running.loaded());
+        if reach == Reach::Cluster {
+            *service.confined_plan.lock() = Arc::downgrade(&running);
+        }
         let other = service.interceptor().plan.write().replace(running);
         // Somebody may have loaded another plan since.
         if let Some(other) = other {
@@ -136,6 +158,35 @@ impl ClusterManager {
         self.watch_requests();
         tracing::warn!("cluster {cluster} has a fault plan");
         Ok(service.plan_status())
+    }
+
+    /// Ends the plans of remote clients that would affect a cluster that is about to be served.
+    pub(super) fn protect_new_cluster(&self, name: &str) {
+        for service in self.services() {
+            let cluster = service.cluster().name();
+            let Some(plan) = service.confined_plan.lock().upgrade() else { continue };
+            let is_loaded =
+                service.interceptor().plan.read().as_ref().is_some_and(|own| Arc::ptr_eq(own, &plan));
+            let neighbors = Neighbors { clusters: !is_service_cluster(name), ..self.neighbors_of(cluster) };
+            if is_loaded && plan.judge.plan().check_confined(neighbors).is_err() {
+                tracing::warn!(
+                    "the remote fault plan of cluster {cluster} ends, because it would affect cluster {name}"
+                );
+                // This fails only if the cluster has gone, with its plan.
+                let _ = self.clear_plan(cluster);
+            }
+        }
+    }
+
+    fn neighbors_of(&self, cluster: &str) -> Neighbors {
+        let services = self.services();
+        let mut names = services.iter().map(|service| service.cluster().name());
+        let apis = self.apis().is_some_and(|apis| apis.address().is_some());
+        Neighbors {
+            clusters: names.any(|name| name != cluster && !is_service_cluster(name)),
+            apis,
+            apis_share_clock: apis && cluster == self.first_cluster(),
+        }
     }
 
     /// Reads a plan, and checks that it fits a cluster.
@@ -176,6 +227,7 @@ impl ClusterManager {
             service.interceptor().timeline.mark(mark, Moment::now());
             ended.end();
             self.watch_requests();
+            self.audit(cluster, &OwnerAction::InjectFault("The fault plan was cleared".to_owned()));
         }
         service.interceptor().forget_calls();
         Ok(service.plan_status())

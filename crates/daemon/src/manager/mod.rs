@@ -24,6 +24,7 @@ mod restore_cluster;
 mod restore_files;
 mod restore_parts;
 mod restore_plan;
+mod restored_settings;
 mod root_keys;
 mod rotation;
 mod set_aside;
@@ -40,7 +41,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use strongroom_cluster::{Cluster, ClusterError, CreateOptions};
 use strongroom_crypto::password::HashCost;
-use strongroom_daemon_audit::{ChainKey, Logs};
+use strongroom_daemon_audit::{ChainKey, Logs, OwnerAction};
 use strongroom_daemon_backups::{BackupPolicy, Backups};
 use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Status};
 use strongroom_daemon_home::{Home, KeyRing, KeySource, check_socket_path};
@@ -257,6 +258,7 @@ impl ClusterManager {
         self.check_root_key()?;
         // A plan may have moved the clock of a former cluster with this name.
         self.clocks.move_by(name, false, 0);
+        self.protect_new_cluster(name);
         let stores = self.stores();
         check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
         ending::finish_removal(&self.home, name).map_err(|error| ManagerError::LeftOver {
@@ -314,6 +316,7 @@ impl ClusterManager {
     ) -> Result<ClusterStatus, ManagerError> {
         self.with(cluster, |service| {
             service.fault(node, fault, cause)?;
+            self.audit(cluster, &OwnerAction::InjectFault(format!("{cause}: {fault:?} for node {}", node.0)));
             // The other faults count for each call that meets them.
             match fault {
                 Fault::Stop => service.interceptor().count_fault("stop"),

@@ -104,6 +104,7 @@ impl ClusterManager {
             }
             Opened::Unserved(problem) => return Err(problem),
         };
+        self.protect_new_cluster(reservation.name());
         let service =
             ClusterService::start(&self.home, cluster, false, &self.common, &self.logs, &self.addresses);
         let service = service.inspect_err(|_| self.logs.forget(reservation.name(), false))?;

@@ -13,6 +13,7 @@ use strongroom_daemon_machines::MachinesError;
 use strongroom_model::is_service_cluster;
 
 use super::registry::NameReservation;
+use super::restore_files::Settings;
 use super::root_keys::given_keys;
 use super::set_aside::SetAside;
 use super::unserved::{Remedy, Unserved};
@@ -87,7 +88,7 @@ impl ClusterManager {
         let name = &options.name;
         let created = opened.image.header.created;
         if let Some(part) = self.part_of_api(&opened, name) {
-            let parts = self.restore_parts(opened, Some(&part), replace)?;
+            let parts = self.restore_parts(opened, Some(&part), replace, Settings::Harmless)?;
             if parts.restored.is_empty() {
                 return Err(ManagerError::Exists);
             }
@@ -137,6 +138,12 @@ impl ClusterManager {
         })?;
         self.audit(name, &OwnerAction::RestoreBackup { id: opened.image.header.id.clone() });
         let mut warnings = Vec::new();
+        if let count @ 1.. = backup.cheaper_hashes(self.hash_cost) {
+            warnings.push(format!(
+                "The backup is of a temporary cluster, and {count} of its users have insecure fast password hashes \
+                 until their next login"
+            ));
+        }
         if opened.image.installation.is_whole && (adopts || (!is_replaced && self.clusters.all().len() == 1))
         {
             warnings.push(

@@ -1,30 +1,53 @@
 //! Restores the CAs and the configuration. A file that works is never overwritten.
 
 use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
 
 use strongroom_daemon_control::RestoredParts;
 use strongroom_daemon_home::{Home, HomeError, files};
 use strongroom_formats::v2::Installation;
 use strongroom_model::Blob;
 
+use super::restored_settings::{self, Filtered};
 use super::set_aside::SetAside;
-use super::whole_backup::{CLIENT_CONFIG, CONFIG, SECRETS};
+use super::whole_backup::{API_CHAIN, CLIENT_CONFIG, CONFIG, SECRETS};
 use super::{ClusterManager, ManagerError};
 
+/// Which settings of a backup a restore activates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Settings {
+    /// Those that `restored_settings` knows to be harmless.
+    Harmless,
+    /// All, because the user has asked for that.
+    All,
+}
+
 impl ClusterManager {
+    /// `clusters` are the names of those in the image.
     pub(super) fn restore_files(
         &self,
         installation: &Installation,
+        clusters: &[String],
+        settings: Settings,
         aside: &mut SetAside,
         done: &mut RestoredParts,
     ) -> Result<(), ManagerError> {
         // Without clusters, nothing relies on the CAs that this home directory has made.
         let is_unused = self.clusters.all().is_empty();
+        let chain = self.home.api_chain();
+        if let Some(content) = installation.file(API_CHAIN).filter(|_| is_unused || !chain.exists()) {
+            write(&chain, content, files::PUBLIC)?;
+        }
         done.files =
             self.authorities.import(&installation.authorities, is_unused, |path| aside.take(path))?;
-        done.client_config = installation.file(CLIENT_CONFIG).cloned();
         done.secrets = installation.file(SECRETS).cloned();
-        done.aws = installation.aws_address.as_ref().and_then(|address| address.parse().ok());
+        done.aws = installation.aws_address.as_ref().and_then(|address| address.parse::<SocketAddr>().ok());
+        if let Some(address) = done.aws.take_if(|at| settings == Settings::Harmless && !at.ip().is_loopback())
+        {
+            done.warnings
+                .push(format!("The AWS APIs aren't served at {address} as before, without --all-settings"));
+        }
         for file in &installation.files {
             let path = self.home.path().join(&file.name);
             if let Some((cluster, name)) = Home::parse_twin_path(&file.name).filter(|_| !path.exists()) {
@@ -32,28 +55,82 @@ impl ClusterManager {
                 done.files.push(path);
             }
         }
-
-        let Some(config) = installation.file(CONFIG) else { return Ok(()) };
-        let path = match fs::read(&self.config_file).map(Blob::from) {
-            Ok(present) if present == *config => return Ok(()),
-            Err(_) if !self.home.config().exists() => {
-                done.needs_restart = true;
-                done.files.push(self.home.config());
-                self.home.config()
-            }
-            _ => {
-                let path = self.home.config().with_extension("restored.toml");
-                let present = self.config_file.display();
-                done.warnings.push(format!(
-                    "The backup's configuration differs from {present}, and is in {}",
-                    path.display()
-                ));
-                // The backup's address may have relied on credentials that the present configuration lacks.
-                done.aws = None;
-                path
-            }
-        };
-        Ok(files::replace(&path, config, files::PRIVATE)
-            .map_err(|error| HomeError::io("write", &path, error))?)
+        if let Some(file) = installation.file(CLIENT_CONFIG) {
+            let filtered = restored_settings::of_clients(file, clusters, &self.home.sockets());
+            done.client_config = Some(choose(file, filtered, settings, &self.home.client_config(), done)?);
+        }
+        installation.file(CONFIG).map_or(Ok(()), |file| self.restore_config(file, settings, done))
     }
+
+    fn restore_config(
+        &self,
+        file: &Blob,
+        settings: Settings,
+        done: &mut RestoredParts,
+    ) -> Result<(), ManagerError> {
+        let path = self.home.config();
+        let filtered = restored_settings::of_daemon(file);
+        let present = fs::read(&self.config_file).ok().map(Blob::from);
+        // An earlier restore has written that.
+        let is_filtered = self.config_file == path && present.as_ref() == Some(&filtered.content);
+        if present.as_ref() == Some(file) {
+            return Ok(());
+        }
+        if !is_filtered && (present.is_some() || path.exists()) {
+            let copy = path.with_extension("restored.toml");
+            done.warnings.push(format!(
+                "The backup's configuration differs from {}, and is in {}",
+                self.config_file.display(),
+                copy.display()
+            ));
+            // The backup's address may have relied on credentials that the present configuration lacks.
+            done.aws = None;
+            return Ok(write(&copy, file, files::PRIVATE)?);
+        }
+        let has_key_command = filtered.withheld.iter().any(|name| name == "root_keys");
+        if settings == Settings::All && has_key_command && self.home.root_key().exists() {
+            done.warnings.push(format!(
+                "The configuration gets the root keys from a command, but the restore has put them into {}: delete \
+                 root.key and maker.key there",
+                self.home.path().display()
+            ));
+        }
+        let content = choose(file, filtered, settings, &path, done)?;
+        if present.as_ref() != Some(&content) {
+            write(&path, &content, files::PRIVATE)?;
+            done.needs_restart = true;
+            done.files.push(path);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the content for a file of settings. If that lacks any, it names them, and saves the whole file beside
+/// `path`.
+fn choose(
+    whole: &Blob,
+    filtered: Filtered,
+    settings: Settings,
+    path: &Path,
+    done: &mut RestoredParts,
+) -> Result<Blob, HomeError> {
+    if settings == Settings::All || fs::read(path).is_ok_and(|present| present == **whole) {
+        return Ok(whole.clone());
+    }
+    if !filtered.withheld.is_empty() {
+        let copy = path.with_extension("restored.toml");
+        write(&copy, whole, files::PRIVATE)?;
+        done.warnings.push(format!(
+            "The backup has settings that can run a program, lower the protection or send data elsewhere, and these \
+             weren't restored without --all-settings: {}. Check them in {}, and copy those that you want to {}",
+            filtered.withheld.join(", "),
+            copy.display(),
+            path.display()
+        ));
+    }
+    Ok(filtered.content)
+}
+
+fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
+    files::replace(path, content, mode).map_err(|error| HomeError::io("write", path, error))
 }

@@ -15,6 +15,7 @@ use strongroom_store::{SledStore, Snapshot, Store, StoreError, Write};
 use super::damaged_in_etcd::keep_raw;
 use super::registry::NameReservation;
 use super::restore_cluster::RestoreError;
+use super::restore_files::Settings;
 use super::restore_plan::{RestorePlan, is_selected};
 use super::set_aside::SetAside;
 use super::{ClusterManager, ManagerError};
@@ -46,6 +47,7 @@ impl ClusterManager {
         opened: OpenedImage,
         only: Option<&Part>,
         replace: bool,
+        settings: Settings,
     ) -> Result<RestoredParts, ManagerError> {
         // Records that another machine has just restored must count as intact.
         if let Some(apis) = self.apis() {
@@ -55,12 +57,12 @@ impl ClusterManager {
         let is_of_api =
             |part: &Part| !matches!(part, Part::Cluster(name) if AwsApi::of_cluster(name).is_none());
         if !plan.adopts_keys && !plan.restored.iter().any(is_of_api) {
-            return self.execute_restore(opened, plan, only);
+            return self.execute_restore(opened, plan, only, settings);
         }
         self.without_apis(|| {
             // A client may have created something before the APIs stopped.
             let plan = self.plan_restore(&opened, only, replace)?;
-            self.execute_restore(opened, plan, only)
+            self.execute_restore(opened, plan, only, settings)
         })
     }
 
@@ -89,6 +91,7 @@ impl ClusterManager {
         opened: OpenedImage,
         plan: RestorePlan,
         only: Option<&Part>,
+        settings: Settings,
     ) -> Result<RestoredParts, ManagerError> {
         let earlier = Unfinished::read(&self.home);
         let mut done = RestoredParts {
@@ -104,7 +107,7 @@ impl ClusterManager {
         let mut aside = begun.map_err(|error| HomeError::io("write", &self.home.replaced(), error))?;
         self.note_unfinished(&unfinished)?;
         let is_everything = only.is_none() && opened.image.installation.is_whole;
-        let written = self.write_parts(opened, &plan, only, &mut aside, &mut done);
+        let written = self.write_parts(opened, &plan, only, settings, &mut aside, &mut done);
         done.set_aside = aside.finish();
         written.map_err(|error| RestoreError::Halfway(Box::new(error)))?;
 
@@ -122,11 +125,13 @@ impl ClusterManager {
         OpenedImage { image, keys, .. }: OpenedImage,
         plan: &RestorePlan,
         only: Option<&Part>,
+        settings: Settings,
         aside: &mut SetAside,
         done: &mut RestoredParts,
     ) -> Result<(), ManagerError> {
         let mut clusters = image.clusters;
         let mut installation = image.installation;
+        let in_image: Vec<_> = clusters.iter().map(|backup| backup.layout.name.clone()).collect();
         clusters.retain(|backup| plan.restored.contains(&Part::Cluster(backup.layout.name.clone())));
         let names: Vec<_> = clusters.iter().map(|backup| backup.layout.name.clone()).collect();
         let mut reservations = Vec::new();
@@ -148,7 +153,7 @@ impl ClusterManager {
             done.needs_restart |= self.merge_keys(&keys)?;
         }
         if installation.is_whole && is_selected(&Part::Files, only) {
-            self.restore_files(&installation, aside, done)?;
+            self.restore_files(&installation, &in_image, settings, aside, done)?;
         }
         for (backup, reservation) in clusters.into_iter().zip(reservations) {
             let name = reservation.name();

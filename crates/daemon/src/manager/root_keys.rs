@@ -123,8 +123,9 @@ impl ClusterManager {
             let folder = self.put_keys_back(&own).map_err(OtherKeysError::NotPutBack)?;
             tracing::warn!(
                 "somebody replaced root.key or maker.key, but the clusters need the former ones. The daemon has put them back. The \
-                 others are in {}: restore a backup with  --keys {0}",
-                folder.path().display()
+                 others are in {}: restore a backup with  --keys {}",
+                folder.path().display(),
+                strongroom_os::terminal::quoted_path(folder.path())
             );
             key_files.copied = found.ok().map(Arc::new);
             return Ok(key_files.copied.clone());

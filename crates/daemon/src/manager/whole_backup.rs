@@ -17,6 +17,7 @@ use crate::cluster::{BACKUP_CLAIM, ClusterService};
 pub(super) const CONFIG: &str = "config.toml";
 pub(super) const CLIENT_CONFIG: &str = "client.toml";
 pub(super) const SECRETS: &str = "secrets.json";
+pub(super) const API_CHAIN: &str = "authorities/aws-apis-chain.crt";
 
 impl ClusterManager {
     /// Returns the name of the cluster that commands use without `--cluster`.
@@ -100,7 +101,8 @@ impl ClusterManager {
                 Err(_) => installation.missing.push(format!("the CA {name}")),
             }
         }
-        let paths = [self.config_file.clone(), self.home.client_config(), self.home.secrets()];
+        let paths =
+            [self.config_file.clone(), self.home.client_config(), self.home.secrets(), self.home.api_chain()];
         let twins: Vec<_> = match Config::from_file(&self.home.client_config()) {
             Ok(config) => config.clusters.into_iter().filter_map(|cluster| cluster.twin).collect(),
             Err(ConfigError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),
@@ -116,7 +118,7 @@ impl ClusterManager {
             let name = path.strip_prefix(self.home.path()).ok()?.to_str()?;
             Home::parse_twin_path(name).map(|_| (name, path.clone()))
         });
-        for (name, path) in [CONFIG, CLIENT_CONFIG, SECRETS].into_iter().zip(paths).chain(twins) {
+        for (name, path) in [CONFIG, CLIENT_CONFIG, SECRETS, API_CHAIN].into_iter().zip(paths).chain(twins) {
             match fs::read(&path) {
                 Ok(content) => {
                     installation.files.push(NamedBytes { name: name.to_owned(), content: content.into() })

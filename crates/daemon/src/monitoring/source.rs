@@ -12,6 +12,7 @@ use super::troubles::{Comparison, troubles};
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
 use crate::manager::fault_plans::PlanError;
+use crate::manager::fault_plans::Reach;
 use crate::manager::{ClusterManager, ManagerError};
 
 /// Looks into a daemon, as long as it runs.
@@ -68,7 +69,7 @@ impl Source for ManagerSource {
             Action::Delay { node, ms } => fault(node, Fault::Delay { ms }),
             Action::Clear { node } => fault(node, Fault::Clear),
             Action::LoadPlan { plan } => {
-                manager.load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes()).map(drop)
+                manager.load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes(), Reach::Daemon).map(drop)
             }
             Action::CheckPlan { plan } => manager.check_plan(cluster, plan.as_bytes()).map(drop),
             Action::ClearPlan {} => manager.clear_plan(cluster).map(drop),

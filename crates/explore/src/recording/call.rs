@@ -35,6 +35,9 @@ pub(crate) struct RecordedCall {
     #[serde(default)]
     pub(crate) attempt: u32,
     pub(super) created: Option<String>,
+    /// The lines of a twin's file that refuse the call.
+    #[serde(default)]
+    pub(super) twin: Vec<String>,
     /// The name of the file with its stack.
     #[serde(rename = "stack", alias = "invocation")]
     pub(super) stack_name: Option<String>,

@@ -144,6 +144,11 @@ impl Recording {
         self.calls.iter().rfind(|call| call.has_failed()).map(|call| (&*call.function, &*call.result))
     }
 
+    /// Returns the line of a twin's file that refuses the last call that failed.
+    pub fn last_twin_refusal(&self) -> Option<&str> {
+        self.calls.iter().rfind(|call| call.has_failed())?.twin.first().map(String::as_str)
+    }
+
     /// Reports whether a plan can fail any call.
     pub fn has_targets(&self) -> bool {
         self.counted().next().is_some()

@@ -187,6 +187,12 @@ opcodes! {
     DELETE_CLUSTER = SR_DELETE_CLUSTER 0x5117 Generic;
     /// The daemon's owner deletes a backup.
     DELETE_BACKUP = SR_DELETE_BACKUP 0x5118 Generic;
+    /// Somebody injects a fault or ends one, or loads or clears a fault plan.
+    INJECT_FAULT = SR_INJECT_FAULT 0x5119 Generic;
+    /// The daemon's owner does something that has no opcode of its own.
+    OWNER_ACTION = SR_OWNER_ACTION 0x511a Generic;
+    /// An action of the daemon's owner is refused, or fails.
+    OWNER_ACTION_FAILED = SR_OWNER_ACTION_FAILED 0x511b Generic;
     /// Records are deleted at the end of their retention.
     LOG_EXPIRED = SR_LOG_EXPIRED 0x51fd Generic;
     /// Unauthenticated clients caused too many failures to log each one.

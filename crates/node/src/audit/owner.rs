@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use strongroom_model::{Role, UserName};
+use strongroom_model::{Profile, ReturnCode, Role, UserName};
 
-use super::{Event, opcode};
+use super::{Event, HsmReturn, opcode};
 
-/// An action over the daemon's control socket.
+/// An action over the daemon's control socket, or an injected fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnerAction {
     /// A user got a new password.
@@ -46,6 +46,12 @@ pub enum OwnerAction {
     ReplaceMaskingKey,
     /// The cluster is deleted.
     DeleteCluster,
+    /// A fault was injected or ended. The text says which, and by whom.
+    InjectFault(String),
+    /// Something else was requested and done. The text is its infinitive, such as "invite a machine".
+    Other(String),
+    /// Something was requested, but not done. The text is as for [`Self::Other`].
+    Failed(String),
 }
 
 impl OwnerAction {
@@ -62,13 +68,21 @@ impl OwnerAction {
             Self::RotateRootKeys => event(opcode::ROTATE_ROOT_KEYS),
             Self::ReplaceMaskingKey => event(opcode::REPLACE_MASKING_KEY),
             Self::DeleteCluster => event(opcode::DELETE_CLUSTER),
+            Self::InjectFault(_) => event(opcode::INJECT_FAULT),
+            Self::Other(_) => event(opcode::OWNER_ACTION),
+            Self::Failed(_) => Event {
+                outcome: HsmReturn::of(&ReturnCode::FUNCTION_FAILED.into(), false, Profile::Standard),
+                ..event(opcode::OWNER_ACTION_FAILED)
+            },
         }
     }
 }
 
 impl fmt::Display for OwnerAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the daemon's owner ")?;
+        if !matches!(self, Self::InjectFault(_)) {
+            f.write_str("the daemon's owner ")?;
+        }
         match self {
             Self::ResetPassword { role, user, removed_mfa } => {
                 let also = if *removed_mfa { " and the second factor" } else { "" };
@@ -82,6 +96,9 @@ impl fmt::Display for OwnerAction {
             Self::RotateRootKeys => f.write_str("rotated the root keys"),
             Self::ReplaceMaskingKey => f.write_str("replaced the masking key"),
             Self::DeleteCluster => f.write_str("deleted the cluster"),
+            Self::InjectFault(text) => f.write_str(text),
+            Self::Other(what) => write!(f, "had the daemon {what}"),
+            Self::Failed(what) => write!(f, "tried to {what}"),
         }
     }
 }

@@ -5,7 +5,7 @@ mod settings;
 
 use std::fmt;
 
-use strongroom_client::{CallError, CryptoUser, KeyQuery};
+use strongroom_client::{CallError, CryptoUser, KeyIdentifier, KeyQuery};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, Mechanism, MechanismType, ObjectClass, hex,
 };
@@ -75,7 +75,12 @@ impl Reference {
         // Nodes compare this attribute under every profile, also where applications can't read it.
         let template = Attributes::new().with(A::CLASS, ObjectClass::PrivateKey.to_ck());
         let template = template.with(A::PUBLIC_KEY_INFO, self.public_key_info.as_slice());
-        let key = KeyQuery { template, usage: Some(usage), handle: Some(Handle(self.handle)) };
+        let key = KeyQuery {
+            template,
+            identifier: KeyIdentifier::PublicKey,
+            usage: Some(usage),
+            handle: Some(Handle(self.handle)),
+        };
         call(&process.user, &key).map_err(|error| match error {
             CallError::NoKey => Reason::KeyNotFound.because(format!(
                 "{} has no private key for the reference PEM with {self}: import or share that key, or write a new file with \

@@ -1,6 +1,5 @@
 //! Owners and permissions, and the commands by which people correct them.
 
-use std::fs::File;
 use std::path::Path;
 use std::{fmt, io};
 
@@ -68,12 +67,6 @@ pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
 /// Returns whether this user may create entries in a folder.
 pub fn is_writable(folder: &Path) -> bool {
     system::is_writable(folder)
-}
-
-/// Gives a file that root has created to the owner of a folder. Does nothing for other users, and on Windows,
-/// where no process acts for another user.
-pub fn give_to_owner_of(folder: &Path, file: &File) -> io::Result<()> {
-    system::give_to_owner_of(folder, file)
 }
 
 /// Returns a clause that tells why other users have access, such as `its mode is 644`.

@@ -13,12 +13,12 @@ mod unix;
 mod windows;
 
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 pub use self::access::{
     Access, PRIVATE, PRIVATE_FOLDER, User, access, command_to_restrict, command_to_take, describe_mode,
-    give_to_owner_of, is_writable, set_mode,
+    is_writable, set_mode,
 };
 pub use self::lock::{is_locked, lock, lock_holder, try_lock, try_lock_records_shared};
 #[cfg(unix)]
@@ -100,6 +100,23 @@ pub fn create(path: &Path, mode: u32, if_exists: IfExists) -> io::Result<File> {
 /// Does what [`create`] does, and opens the file for reading, too.
 pub fn create_readable(path: &Path, mode: u32, if_exists: IfExists) -> io::Result<File> {
     system::create(path, mode, if_exists, true)
+}
+
+/// Reads a whole file. A longer one than `limit`, which is in MiB, is refused before any of it is read. So is
+/// a pipe or a device, as soon as it has yielded that much.
+pub fn read_at_most(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
+    let limit = limit_mib << 20;
+    let too_long = || {
+        let message = format!("it has more than {limit_mib} MiB, too much for such a file");
+        io::Error::new(io::ErrorKind::InvalidData, message)
+    };
+    let file = File::open(path)?;
+    let len = Some(file.metadata()?.len()).filter(|len| *len <= limit).ok_or_else(too_long)?;
+    let mut content = Vec::new();
+    // The buffer of a regular file never grows, so no copy of a secret stays in memory.
+    content.try_reserve_exact(usize::try_from(len + 1).unwrap_or(usize::MAX))?;
+    file.take(limit + 1).read_to_end(&mut content)?;
+    if content.len() as u64 > limit { Err(too_long()) } else { Ok(content) }
 }
 
 /// Creates a folder with at most this mode. Fails if it exists.

@@ -105,3 +105,14 @@ fn space_without_room_for_files_counts_as_full() {
     let with = |free_files| Space { size: 9, free: 7, free_files }.free_for_new_files();
     assert_eq!([None, Some(SPARE_FILES), Some(SPARE_FILES - 1)].map(with), [7, 7, 0]);
 }
+
+#[test]
+fn file_past_its_limit_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("file");
+    let file = File::create(&path).unwrap();
+    file.set_len(1 << 20).unwrap();
+    assert_eq!(read_at_most(&path, 1).unwrap().len(), 1 << 20);
+    file.set_len((1 << 20) + 1).unwrap();
+    assert!(read_at_most(&path, 1).unwrap_err().to_string().contains("more than 1 MiB"));
+}

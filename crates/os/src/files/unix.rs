@@ -2,9 +2,7 @@
 
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::{
-    DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
-};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, fcntl_lock, flock, statvfs};
@@ -13,6 +11,7 @@ use rustix::process::geteuid;
 
 use super::lock::Locking;
 use super::{Access, Identity, IfExists, PRIVATE, Space, Stamp, Status, User};
+use crate::terminal::quoted_path;
 
 pub(super) type UserId = u32;
 
@@ -182,15 +181,6 @@ pub(super) fn is_writable(folder: &Path) -> bool {
     rustix::fs::access(folder, rustix::fs::Access::WRITE_OK).is_ok()
 }
 
-pub(super) fn give_to_owner_of(folder: &Path, file: &File) -> io::Result<()> {
-    let folder = fs::metadata(folder)?;
-    let own = file.metadata()?;
-    if own.uid() == folder.uid() || !geteuid().is_root() {
-        return Ok(());
-    }
-    fchown(file, Some(folder.uid()), Some(folder.gid()))
-}
-
 pub(super) fn describe_mode(mode: u32) -> String {
     format!("its mode is {mode:o}")
 }
@@ -204,7 +194,7 @@ pub(super) fn command_to_take(paths: &[&Path]) -> String {
 }
 
 fn arguments(paths: &[&Path]) -> String {
-    paths.iter().map(|path| format!(" {}", path.display())).collect()
+    paths.iter().map(|path| format!(" {}", quoted_path(path))).collect()
 }
 
 /// What only Linux can do.

@@ -2,6 +2,7 @@
 
 mod children;
 mod own;
+mod privileges;
 #[cfg(test)]
 mod tests;
 #[cfg(unix)]
@@ -18,9 +19,10 @@ pub use self::children::{
     BY_SIGNAL, ChildChannel, Foreground, Group, ParentChannel, read_without_waiting, spawn_daemon,
 };
 pub use self::own::{
-    LockMemoryError, act_as_owner_of, as_root, disable_core_dumps, host_name, keep_new_files_private,
-    leave_terminal, lock_memory, raise_limit_of_open_files, refuse_debuggers,
+    LockMemoryError, disable_core_dumps, host_name, keep_new_files_private, leave_terminal, lock_memory,
+    raise_limit_of_open_files, refuse_debuggers,
 };
+pub use self::privileges::{act_as_owner_of, as_root, become_root};
 #[cfg(unix)]
 use self::unix as system;
 #[cfg(windows)]

@@ -1,7 +1,6 @@
 //! The settings of this process.
 
 use std::io;
-use std::path::Path;
 
 use super::system;
 
@@ -53,26 +52,4 @@ pub fn leave_terminal() {
 /// Returns the name of this machine.
 pub fn host_name() -> String {
     system::host_name()
-}
-
-/// Makes root act as the owner of a folder, in this thread and in those that it starts. If `may_return` says
-/// so, [`as_root`] works afterwards. Does nothing for other users, and on other systems than Linux.
-#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
-pub fn act_as_owner_of(folder: &Path, may_return: impl FnOnce() -> bool) -> io::Result<()> {
-    #[cfg(target_os = "linux")]
-    if !crate::is_portable() {
-        return system::linux::act_as_owner_of(folder, may_return);
-    }
-    Ok(())
-}
-
-/// Does something as root in another thread, while this one stays as it is. Fails unless root has started
-/// this process, and on other systems than Linux.
-#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
-pub fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
-    #[cfg(target_os = "linux")]
-    if !crate::is_portable() {
-        return system::linux::as_root(work);
-    }
-    Err(io::ErrorKind::Unsupported.into())
 }

@@ -6,6 +6,7 @@ mod unix;
 mod windows;
 
 use std::io::{self, IsTerminal, Read, Write};
+use std::path::Path;
 
 #[cfg(unix)]
 use self::unix as system;
@@ -71,10 +72,13 @@ pub fn enable_colors(stream: &impl Stream) -> bool {
 
 /// Returns a word as the shell needs it.
 pub fn quoted(word: &str) -> String {
-    if word.chars().all(|character| character.is_alphanumeric() || system::PLAIN.contains(character)) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', system::QUOTE_IN_QUOTES))
+    let is_plain = |character: char| character.is_alphanumeric() || system::PLAIN.contains(character);
+    if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { system::in_quotes(word) }
+}
+
+/// Returns a path as the shell needs it. Each path in a command that a message advises goes through this.
+pub fn quoted_path(path: impl AsRef<Path>) -> String {
+    quoted(&path.as_ref().to_string_lossy())
 }
 
 /// Returns the command line that sets a variable for later commands.
@@ -90,6 +94,8 @@ mod tests {
     fn words_are_quoted_if_the_shell_would_change_them() {
         assert_eq!(quoted("a/b-1.pem"), "a/b-1.pem");
         assert_eq!(quoted("my $key"), "'my $key'");
+        assert_eq!(quoted(""), "''");
+        assert_eq!(quoted("a\u{2019}"), if cfg!(windows) { "'a\u{2019}\u{2019}'" } else { "'a\u{2019}'" });
         let (apostrophe, path, export) = match cfg!(windows) {
             true => ("'it''s'", r"C:\key", "$env:A = 'b'"),
             false => (r"'it'\''s'", r"'C:\key'", "export A=b"),

@@ -11,7 +11,6 @@ use rustix::termios::{
 
 /// The characters beside letters and digits that have no meaning for the shell.
 pub(super) const PLAIN: &str = "/._-+=@%:,";
-pub(super) const QUOTE_IN_QUOTES: &str = r"'\''";
 
 #[derive(Debug)]
 pub(super) struct SecretInput {
@@ -52,6 +51,10 @@ pub(super) fn width(stream: &impl Stream) -> Option<usize> {
 
 pub(super) fn enable_colors(_: &impl Stream) -> bool {
     env::var_os("TERM").is_some_and(|name| name != "dumb")
+}
+
+pub(super) fn in_quotes(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 pub(super) fn command_to_export(name: &str, value: &str) -> String {

@@ -19,7 +19,8 @@ use crate::windows::check;
 
 /// The characters beside letters and digits that have no meaning for PowerShell.
 pub(super) const PLAIN: &str = r"\/._-+=:";
-pub(super) const QUOTE_IN_QUOTES: &str = "''";
+/// PowerShell ends a string in single quotes at each of these, unless it's doubled (about_Quoting_Rules).
+const APOSTROPHES: [char; 5] = ['\'', '\u{2018}', '\u{2019}', '\u{201a}', '\u{201b}'];
 /// The first halves of the characters that need two units of UTF-16.
 const HIGH_SURROGATES: std::ops::Range<u16> = 0xd800..0xdc00;
 
@@ -104,9 +105,15 @@ pub(super) fn enable_colors(stream: &impl Stream) -> bool {
     name.as_ref().is_none_or(|name| name != "dumb") && mode(stream).map_or(name.is_some(), enable)
 }
 
+pub(super) fn in_quotes(word: &str) -> String {
+    let doubled =
+        |character| std::iter::repeat_n(character, 1 + usize::from(APOSTROPHES.contains(&character)));
+    format!("'{}'", word.chars().flat_map(doubled).collect::<String>())
+}
+
 pub(super) fn command_to_export(name: &str, value: &str) -> String {
     // Without quotes, PowerShell would run the value as a command.
-    format!("$env:{name} = '{}'", value.replace('\'', QUOTE_IN_QUOTES))
+    format!("$env:{name} = {}", in_quotes(value))
 }
 
 fn mode(console: &impl Stream) -> io::Result<u32> {

@@ -8,11 +8,12 @@ use std::sync::OnceLock;
 
 use super::{MAX_FRAMES, function};
 
-/// A `JavaVM *` or a `jvmtiEnv *`: a pointer to a pointer to a table of functions.
+/// A `JavaVM *`, `JNIEnv *` or `jvmtiEnv *`: a pointer to a pointer to a table of functions.
 type Interface = *const *const *const c_void;
 /// A thread, method or class.
 type Handle = *mut c_void;
 
+const JNI_VERSION_1_2: i32 = 0x0001_0002;
 const JVMTI_VERSION_1_2: i32 = 0x3001_0200;
 /// The bits `can_get_source_file_name` and `can_get_line_numbers` of `jvmtiCapabilities`.
 const CAPABILITIES: [u32; 4] = [1 << 11 | 1 << 12, 0, 0, 0];
@@ -27,6 +28,8 @@ const GET_METHOD_NAME: usize = 64;
 const GET_METHOD_DECLARING_CLASS: usize = 65;
 const GET_LINE_NUMBER_TABLE: usize = 70;
 const ADD_CAPABILITIES: usize = 142;
+/// In the table of JNI, whose specification counts from 0.
+const DELETE_LOCAL_REF: usize = 23 + 1;
 
 /// `jvmtiFrameInfo`.
 #[derive(Clone, Copy)]
@@ -64,8 +67,11 @@ fn library() -> *mut c_void {
 
 /// Returns the lines for the thread's Java frames, if it has any.
 pub(crate) fn frames() -> Option<Vec<u8>> {
-    static JVMTI: OnceLock<Option<usize>> = OnceLock::new();
-    let jvmti = (*JVMTI.get_or_init(|| connect().map(|jvmti| jvmti as usize)))? as Interface;
+    static INTERFACES: OnceLock<Option<[usize; 2]>> = OnceLock::new();
+    let interfaces =
+        INTERFACES.get_or_init(|| connect().map(|both| both.map(|interface| interface as usize)));
+    let [vm, jvmti] = (*interfaces)?.map(|address| address as Interface);
+    let mut jni = std::ptr::null();
     let mut frames = [FrameInfo { method: null_mut(), location: 0 }; MAX_FRAMES];
     let mut count = 0;
     let mut lines = Vec::new();
@@ -73,14 +79,25 @@ pub(crate) fn frames() -> Option<Vec<u8>> {
     unsafe {
         call!(jvmti, GET_STACK_TRACE, null_mut() => Handle, 0 => i32, MAX_FRAMES as i32 => i32,
             frames.as_mut_ptr() => *mut FrameInfo, &raw mut count => *mut i32)?;
+        call!(vm, GET_ENV, &raw mut jni => *mut Interface, JNI_VERSION_1_2 => i32)?;
         for frame in frames.iter().take(count as usize) {
-            _ = write_frame(jvmti, *frame, &mut lines);
+            let mut class = null_mut();
+            if call!(jvmti, GET_METHOD_DECLARING_CLASS, frame.method => Handle, &raw mut class => *mut Handle)
+                .is_some()
+            {
+                _ = write_frame(jvmti, *frame, class, &mut lines);
+                // One native call of Java can make any number of PKCS#11 calls.
+                let delete =
+                    *(*jni).add(DELETE_LOCAL_REF - 1).cast::<unsafe extern "C" fn(Interface, Handle)>();
+                delete(jni, class);
+            }
         }
     }
     Some(lines).filter(|lines| !lines.is_empty())
 }
 
-fn connect() -> Option<Interface> {
+/// Returns the JVM and an environment of JVMTI.
+fn connect() -> Option<[Interface; 2]> {
     type GetCreatedJavaVms = unsafe extern "C" fn(*mut Interface, i32, *mut i32) -> i32;
     let library = Some(library()).filter(|library| !library.is_null())?;
     let mut vm = std::ptr::null();
@@ -93,15 +110,15 @@ fn connect() -> Option<Interface> {
         call!(vm, GET_ENV, &raw mut jvmti => *mut Interface, JVMTI_VERSION_1_2 => i32)?;
         call!(jvmti, ADD_CAPABILITIES, &CAPABILITIES => &[u32; 4])?;
     }
-    Some(jvmti)
+    Some([vm, jvmti])
 }
 
 /// Writes the line for a frame.
 ///
 /// # Safety
 ///
-/// The environment has just returned the frame, for this thread.
-unsafe fn write_frame(jvmti: Interface, frame: FrameInfo, lines: &mut Vec<u8>) -> Option<()> {
+/// The environment has just returned the frame and its class, for this thread.
+unsafe fn write_frame(jvmti: Interface, frame: FrameInfo, class: Handle, lines: &mut Vec<u8>) -> Option<()> {
     type Text = *mut *mut c_char;
     let FrameInfo { method, location } = frame;
     // SAFETY: the types are those of jvmti.h. What the JVM allocates is read after a success, and freed once.
@@ -112,8 +129,6 @@ unsafe fn write_frame(jvmti: Interface, frame: FrameInfo, lines: &mut Vec<u8>) -
             let text = CStr::from_ptr(start).to_string_lossy().into_owned();
             call!(jvmti, DEALLOCATE, start => *mut c_char).map(|()| text)
         };
-        let mut class = null_mut();
-        call!(jvmti, GET_METHOD_DECLARING_CLASS, method => Handle, &raw mut class => *mut Handle)?;
         let none = null_mut();
         let signature =
             text(&|to| call!(jvmti, GET_CLASS_SIGNATURE, class => Handle, to => Text, none => Text))?;

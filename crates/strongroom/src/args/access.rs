@@ -4,7 +4,7 @@ use std::env;
 use std::path::PathBuf;
 
 use clap::Args;
-use strongroom_daemon_home::Home;
+use strongroom_daemon_home::{Home, default_home};
 use strongroom_model::{Role, UserName};
 
 use super::parse;
@@ -39,6 +39,11 @@ impl HomeOption {
             is_its_own.then(|| home.path().to_owned())
         };
         self.home.clone().or_else(of_config)
+    }
+
+    /// Returns the absolute path of the home directory that is named, or else of the default one.
+    pub(crate) fn path(&self) -> PathBuf {
+        Home::new(self.named().unwrap_or_else(default_home)).path().to_owned()
     }
 }
 

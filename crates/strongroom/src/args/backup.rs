@@ -100,6 +100,9 @@ pub(crate) struct Restore {
     /// Replace clusters that have no objects
     #[arg(long)]
     pub(crate) replace: bool,
+    /// Also restore settings that run programs, lower the protection or send data elsewhere
+    #[arg(long, conflicts_with = "name")]
+    pub(crate) all_settings: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

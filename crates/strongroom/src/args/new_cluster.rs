@@ -54,6 +54,9 @@ pub(crate) struct NewCluster {
     /// Let other users and containers inject faults; over TLS at port 2222
     #[arg(long, value_name = "PORT", num_args = 0..=1, require_equals = true)]
     pub(crate) remote_faults: Option<Option<u16>>,
+    /// Let remote faults also affect other clusters and the AWS APIs
+    #[arg(long, requires = "remote_faults")]
+    pub(crate) daemon_wide_faults: bool,
     /// Limit each node to the speed of one HSM: hsm1.medium or hsm2m.medium
     #[arg(long, value_name = "TYPE", value_parser = parse::<HsmType>)]
     pub(crate) capacity: Option<HsmType>,

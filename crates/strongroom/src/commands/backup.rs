@@ -23,6 +23,7 @@ use crate::args::{BackupCommand, BackupImage};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
+use crate::privileges::as_caller;
 use crate::secrets;
 
 /// Creates, lists, checks, changes and restores backups.
@@ -30,13 +31,13 @@ pub(crate) fn run(command: &BackupCommand) -> Result<Output, CliError> {
     match command {
         BackupCommand::Create { home, cluster } => {
             let ask = cluster.clone().map_or(Ask::CreateWhole, |cluster| Ask::Create { cluster });
-            let made = one(&super::home(home), ask)?;
+            let made = one(&super::home(home)?, ask)?;
             Ok(text::created(&made).with(json(&made)))
         }
-        BackupCommand::List { home, cluster } => list(&super::home(home), cluster.clone()),
-        BackupCommand::Verify { home, selection } => verify(&super::home(home), selection),
+        BackupCommand::List { home, cluster } => list(&super::home(home)?, cluster.clone()),
+        BackupCommand::Verify { home, selection } => verify(&super::home(home)?, selection),
         BackupCommand::Copy { of, to } => {
-            let home = super::home(&of.home);
+            let home = super::home(&of.home)?;
             match to {
                 Some(to) => export(&home, &of.id, to),
                 None => changed(&home, Ask::Copy { id: of.id.clone(), to: None }, |copy| {
@@ -45,19 +46,19 @@ pub(crate) fn run(command: &BackupCommand) -> Result<Output, CliError> {
             }
         }
         BackupCommand::Delete(of) => {
-            changed(&super::home(&of.home), Ask::Delete { id: of.id.clone() }, deleted)
+            changed(&super::home(&of.home)?, Ask::Delete { id: of.id.clone() }, deleted)
         }
         BackupCommand::Undelete(of) => {
-            changed(&super::home(&of.home), Ask::Undelete { id: of.id.clone() }, |_| {
+            changed(&super::home(&of.home)?, Ask::Undelete { id: of.id.clone() }, |_| {
                 format!("Undeleted {}.", of.id)
             })
         }
         BackupCommand::Keep { of, no_longer } => {
             let effect = if *no_longer { "expires as other backups do" } else { "never expires" };
             let ask = Ask::Keep { id: of.id.clone(), forever: !no_longer };
-            changed(&super::home(&of.home), ask, |_| format!("From now on, {} {effect}.", of.id))
+            changed(&super::home(&of.home)?, ask, |_| format!("From now on, {} {effect}.", of.id))
         }
-        BackupCommand::Restore(options) => restore::run(&super::home(&options.home), options),
+        BackupCommand::Restore(options) => restore::run(options),
     }
 }
 
@@ -113,7 +114,7 @@ fn verify_here(
     // Only the daemon reaches a bucket and other machines.
     let path = selection.file.clone().or_else(|| in_home().filter(|path| path.exists()));
     let path = path.ok_or_else(|| ControlError::NotRunning { home: home.path().to_owned() })?;
-    verify_file(&path, &keys).map_err(|error| failed(&error))
+    as_caller(&path, || verify_file(&path, &keys)).map_err(|error| failed(&error))
 }
 
 fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> Result<Output, CliError> {
@@ -127,7 +128,8 @@ fn one(home: &Home, ask: Ask) -> Result<BackupInfo, CliError> {
 
 /// Writes the image of a backup to a new file.
 fn export(home: &Home, id: &str, to: &Path) -> Result<Output, CliError> {
-    let mut target = files::create(to, PRIVATE, IfExists::Fail).map_err(|error| match error.kind() {
+    let created = as_caller(to, || files::create(to, PRIVATE, IfExists::Fail));
+    let mut target = created.map_err(|error| match error.kind() {
         ErrorKind::AlreadyExists => CliError::new(
             ErrorCode::FileExists,
             format!("{} exists: choose another name, or delete it", to.display()),
@@ -143,7 +145,7 @@ fn export(home: &Home, id: &str, to: &Path) -> Result<Output, CliError> {
             .and_then(|_| target.sync_all());
         written.map(|()| copy).map_err(|error| unusable(to, "written", &error))
     };
-    let copy = write().inspect_err(|_| drop(fs::remove_file(to)))?;
+    let copy = write().inspect_err(|_| drop(as_caller(to, || fs::remove_file(to))))?;
     Ok(say(format!("Copied {id} to {}.", to.display())).with(json!({ "id": copy.id, "file": absolute(to)? })))
 }
 

@@ -1,7 +1,6 @@
 //! `strongroom cluster certificates`, `initialize` and `renew-certificate`: certification of a cluster
 //! without the AWS API.
 
-use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -29,12 +28,7 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
     let parts = parts(&found);
     let mut text = Text::new();
     if let Some(folder) = save {
-        fs::create_dir_all(folder).map_err(|error| {
-            CliError::new(
-                ErrorCode::File,
-                format!("the directory {} can't be created: {error}", folder.display()),
-            )
-        })?;
+        files::create_folders(folder)?;
         let folder = std::path::absolute(folder).map_err(|error| {
             CliError::new(
                 ErrorCode::File,

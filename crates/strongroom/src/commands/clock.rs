@@ -9,7 +9,7 @@ use crate::output::{Output, say};
 
 /// Ends the wait that follows a jump of the clock.
 pub(crate) fn run(ClockCommand::Confirm(home): &ClockCommand) -> Result<Output, CliError> {
-    call::<()>(&super::home(home), ControlRequest::ConfirmClock)?;
+    call::<()>(&super::home(home)?, ControlRequest::ConfirmClock)?;
     let message = "The daemon trusts the system's time, and deletes what is due";
     Ok(say(format!("{message}.")).with(json!({ "message": message })))
 }

@@ -31,7 +31,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result
             certificates::renew(selector, Renewal { new_key: *new_key, new_ca: *new_ca })
         }
         ClusterCommand::RotateMaskingKey { selector } => rotate_masking_key(selector),
-        ClusterCommand::Delete { home, cluster, yes } => delete(&super::home(home), cluster, *yes),
+        ClusterCommand::Delete { home, cluster, yes } => delete(&super::home(home)?, cluster, *yes),
         ClusterCommand::Mtls(command) => mtls::run(sessions, command),
         ClusterCommand::HsmInfo { selector } => hsm_info(sessions, selector),
     }

@@ -16,7 +16,7 @@ pub(super) const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOS
 
 /// Starts the console, unless it runs, and returns its address. Or stops it.
 pub(crate) fn run(arguments: &args::Console) -> Result<Output, CliError> {
-    let home = super::home(&arguments.home);
+    let home = super::home(&arguments.home)?;
     if arguments.stop {
         call::<()>(&home, ControlRequest::StopConsole).map_err(refused(ErrorCode::Daemon))?;
         return Ok(
@@ -68,7 +68,7 @@ fn check_address(
     let message = format!(
         "{what} is already running, at http://{actual}, so it can't listen on {wanted}: use that address, or stop the daemon first with \
          `strongroom down --home {}`",
-        home.path().display()
+        crate::files::quoted(home.path())
     );
     Err(CliError::new(ErrorCode::DaemonRuns, message))
 }

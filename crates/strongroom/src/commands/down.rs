@@ -9,7 +9,7 @@ use crate::output::{Output, say};
 
 /// Stops the daemon if one runs, and its service.
 pub(crate) fn run(option: &HomeOption) -> Result<Output, CliError> {
-    let home = super::home(option);
+    let home = super::home(option)?;
     let was_running = daemon::end_with_service(&home)?;
     let text = match was_running {
         true => say(format!("Stopped the daemon. Its clusters and keys stay in {}.", home.path().display())),

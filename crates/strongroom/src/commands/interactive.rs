@@ -37,6 +37,8 @@ pub(crate) fn run(arguments: &Interactive, usual: Form) -> Result<Output, CliErr
             Err(failure) => printer.print(Err(failure)),
         };
         password::set_next(None);
+        // The history is the caller's file, and the next command may be for another home directory.
+        crate::privileges::leave();
     }
     Ok(Output::Ended { success })
 }

@@ -9,7 +9,7 @@ use strongroom_daemon_machines::{accept_older, join as join_installation};
 use strongroom_explore::report::{count, duration};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
-use super::{node, status, up};
+use super::{node, status};
 use crate::args::{AcceptStore, HomeOption, Join, MoveStore, StoreCommand};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
@@ -21,7 +21,7 @@ const HOME: &str = "home";
 
 /// Creates an invitation for another machine.
 pub(crate) fn invite(option: &HomeOption) -> Result<Output, CliError> {
-    let home = super::home(option);
+    let home = super::home(option)?;
     let invited: Invited = call(&home, ControlRequest::Invite).map_err(refused(ErrorCode::Store))?;
     let text = String::from_utf8_lossy(&invited.invitation).into_owned();
     let expires = UNIX_EPOCH + Duration::from_secs(invited.expires);
@@ -36,8 +36,7 @@ pub(crate) fn invite(option: &HomeOption) -> Result<Output, CliError> {
 /// Adds this machine to an installation.
 pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
     let module = module_path::find()?;
-    let home = super::home(&arguments.home);
-    up::act_as_owner(&home)?;
+    let home = super::home(&arguments.home)?;
     let invitation = arguments.invitation.read()?;
     let certificates = arguments.certificates.settings(arguments.store.as_deref().unwrap_or_default());
     if let Some(status) = daemon::status(&home)? {
@@ -93,7 +92,7 @@ pub(crate) fn store(command: &StoreCommand) -> Result<Output, CliError> {
 }
 
 fn accept(arguments: &AcceptStore) -> Result<Output, CliError> {
-    let home = super::home(&arguments.home);
+    let home = super::home(&arguments.home)?;
     let accept_here = |part: Part, member: &str, name: &str| {
         let message = format!("the daemon has accepted the store of {part}");
         let text = say(format!("The daemon has accepted the store of {part}."));
@@ -107,7 +106,6 @@ fn accept(arguments: &AcceptStore) -> Result<Output, CliError> {
     if home.cluster(&cluster).exists() {
         return accept_here(Part::Cluster(cluster.clone()), "cluster", &cluster);
     }
-    up::act_as_owner(&home)?;
     accept_older(&home, &cluster).map_err(CliError::from)?;
     let message = format!("the next start accepts the state that etcd has of cluster {cluster}");
     let text = say(format!("The next start accepts the state that etcd has of cluster {cluster}."));

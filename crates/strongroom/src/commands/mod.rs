@@ -34,7 +34,7 @@ mod trace;
 mod up;
 mod user;
 
-use strongroom_daemon_home::{Home, default_home};
+use strongroom_daemon_home::Home;
 
 pub(crate) use configure::Tool;
 pub(crate) use probe::CHILD_ARGUMENT as PROBE_CHILD;
@@ -86,7 +86,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
     }
 }
 
-/// Returns the home directory that an option selects.
-pub(crate) fn home(option: &HomeOption) -> Home {
-    option.named().map_or_else(|| Home::new(default_home()), Home::new)
+/// Returns the home directory that an option selects. Root acts as its owner from now on.
+pub(crate) fn home(option: &HomeOption) -> Result<Home, CliError> {
+    crate::privileges::enter(option.path())
 }

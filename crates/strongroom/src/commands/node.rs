@@ -70,7 +70,7 @@ pub(super) fn cluster_of(selection: &ClusterArgs) -> Result<(Home, String), CliE
 
 /// Does the same as [`cluster_of`] for commands with other options.
 pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, String), CliError> {
-    let home = super::home(home);
+    let home = super::home(home)?;
     if let Some(cluster) = cluster {
         return Ok((home, cluster.to_owned()));
     }

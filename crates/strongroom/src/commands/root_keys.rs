@@ -16,7 +16,7 @@ use crate::output::{Output, say};
 /// Replaces or generates root keys.
 pub(crate) fn run(command: &RootKeysCommand) -> Result<Output, CliError> {
     match command {
-        RootKeysCommand::Rotate { home, keys } => rotate(&super::home(home), keys.as_deref()),
+        RootKeysCommand::Rotate { home, keys } => rotate(&super::home(home)?, keys.as_deref()),
         RootKeysCommand::Generate { to } => generate(&Home::new(to)),
     }
 }

@@ -96,6 +96,13 @@ impl TemporaryCluster {
         trace::record_aws_calls(&home)?;
         cluster.watch(&home, arguments)?;
         cluster.environment = environment(&home, &cluster.described)?;
+        if (arguments.openssl || arguments.jce) && cluster.described.get("twin").is_some() {
+            // Standard error may be closed.
+            let _ = writeln!(
+                io::stderr(),
+                "the providers of --openssl and --jce ignore the twin, and see the profile standard"
+            );
+        }
         if arguments.openssl {
             cluster.environment.extend(openssl::environment(home.path(), &cluster.described)?);
         }

@@ -18,7 +18,7 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
     }
     if arguments.background && env::var_os(daemon::OPTIONS).is_some() {
         // Whoever reads the service's journal must find the log. Standard error may be closed.
-        let log = super::home(&arguments.home).log();
+        let log = Home::new(arguments.home.path()).log();
         let _ = writeln!(io::stderr(), "a command started this daemon, so it logs to {}", log.display());
     }
     let options = ServeOptions {

@@ -21,7 +21,7 @@ use crate::{args, daemon, twin};
 /// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or for a
 /// trouble that [fails the check](Trouble::fails_check).
 pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, CliError> {
-    let home = super::home(&arguments.home);
+    let home = super::home(&arguments.home)?;
     let status = daemon::status(&home)?;
     if let Some(cluster) =
         status.as_ref().and_then(|status| status.unserved.first()).filter(|_| arguments.check)
@@ -151,7 +151,9 @@ pub(super) fn aws_endpoint(status: &Status) -> Value {
 pub(super) fn aws_ca_bundle(status: &Status) -> Option<PathBuf> {
     let home = Home::new(status.home.clone());
     let serves_https = status.aws.is_some() && matches!(call(&home, ControlRequest::ServesHttps), Ok(true));
-    serves_https.then(|| home.customer_ca())
+    // An older daemon has only the CA without name constraints.
+    serves_https
+        .then(|| Some(home.api_ca()).filter(|file| file.exists()).unwrap_or_else(|| home.customer_ca()))
 }
 
 /// Describes a cluster that the daemon can't serve.

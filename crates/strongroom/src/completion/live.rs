@@ -44,7 +44,7 @@ pub(super) fn find(selector: ClusterSelector, wanted: Wanted) -> Vec<Word> {
 }
 
 fn ask(selector: &ClusterSelector, wanted: Wanted) -> Option<Vec<Word>> {
-    let home = commands::home(&selector.home);
+    let home = commands::home(&selector.home).ok()?;
     let status = || daemon::status(&home).ok().flatten();
     let configured = || {
         let config = Config::from_file(&home.client_config()).ok()?;

@@ -7,14 +7,15 @@ use strongroom_client::{ClusterConfig, Config};
 use strongroom_daemon_home::{Home, default_home};
 
 use crate::args::ClusterSelector;
-use crate::client_config;
 use crate::error::{CliError, ErrorCode};
+use crate::files::quoted;
+use crate::{client_config, privileges};
 
 /// Returns the home directory and the client configuration. The directory of another configuration can also have a
 /// `secrets.json`.
 pub(crate) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
     let of_home = |home: PathBuf| -> Result<(Home, Config), CliError> {
-        let home = Home::new(home);
+        let home = privileges::enter(home)?;
         client_config::refresh(&home, selector.cluster.as_deref())?;
         let config = load(&home.client_config())?;
         Ok((home, config))
@@ -24,19 +25,25 @@ pub(crate) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliErro
     }
     if let Some(file) = env::var_os("STRONGROOM_CONFIG").filter(|file| !file.is_empty()).map(PathBuf::from) {
         let folder = file.parent().unwrap_or(Path::new(".")).to_path_buf();
-        return Ok((Home::new(folder), load(&file)?));
+        // The configuration is the caller's, and can name files that only root reads.
+        privileges::leave();
+        let config = load(&file)?;
+        let folder = Home::new(folder);
+        let has_secrets = folder.secrets().symlink_metadata().is_ok();
+        return Ok((if has_secrets { privileges::enter(folder.path())? } else { folder }, config));
     }
     let home = default_home();
     if Home::new(&home).client_config().exists() || Home::new(&home).control().exists() {
         return of_home(home);
     }
+    privileges::leave();
     let config = Config::load().map_err(CliError::from)?;
-    Ok((Home::new(home), config))
+    Ok((privileges::enter(home)?, config))
 }
 
 pub(super) fn load(file: &Path) -> Result<Config, CliError> {
     if matches!(file.try_exists(), Ok(false)) {
-        let folder = file.parent().unwrap_or(Path::new("/")).display();
+        let folder = quoted(file.parent().unwrap_or(Path::new("/")));
         return Err(CliError::new(
             ErrorCode::Config,
             format!("there is no {}: create a cluster with `strongroom up --home {folder}`", file.display()),

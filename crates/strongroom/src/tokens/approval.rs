@@ -113,7 +113,7 @@ fn read_approval(path: &Path) -> Result<Approval, CliError> {
 /// Returns a file with its `approval_data`, if its members agree with each other.
 pub(super) fn parse(path: &Path, text: &str) -> Result<(File, Blob), CliError> {
     let shown = path.display();
-    let file: File = serde_json::from_str(text).map_err(|error| {
+    let file: File = strongroom_text::from_json(text).map_err(|error| {
         CliError::new(
             ErrorCode::TokenFile,
             format!(

@@ -156,7 +156,7 @@ pub(crate) fn read_signed(path: &Path, known: Option<&[Blob]>) -> Result<Vec<Sig
 /// Parses a file, with or without signatures.
 pub(super) fn parse(path: &Path, text: &str) -> Result<File, CliError> {
     let shown = path.display();
-    let file: File = serde_json::from_str(text).map_err(|error| {
+    let file: File = strongroom_text::from_json(text).map_err(|error| {
         CliError::new(
             ErrorCode::TokenFile,
             format!("{shown} isn't a token file: {error}. It may be truncated or edited: generate a new one"),

@@ -32,10 +32,19 @@ pub(super) const GROUPS: &[Group] = &[
             "cluster::accounts", "cluster::attacks", "cluster::attacks_on_keys",
             "cluster::attacks_on_wrapping", "cluster::hostile", "cluster::key_rules", "cluster::permissions",
             "cluster::quorum_rules", "cluster::secrecy", "cluster::sharing", "cluster::two_users",
-            "command::saved_settings",
+            "command::outside_input", "command::saved_settings",
         ],
-        needs: &[BASICS],
+        needs: &[BASICS, Python],
         paths: &[],
+    },
+    Group {
+        subject: "security", level: Level::Slow("root's use of another user's home directory, by each command"),
+        tests: &["command::root"],
+        needs: &[Debian(&["strace"])],
+        paths: &[
+            "crates/os/src/process/", "crates/strongroom/src/args/", "crates/strongroom/src/privileges.rs",
+            "crates/strongroom/src/session/selector.rs", "tests/command/root.py",
+        ],
     },
     Group {
         subject: "security", level: Level::Slow("the limits of users and tokens"),

@@ -277,10 +277,6 @@ pub(super) fn is_writable(folder: &Path) -> bool {
     open(folder, FILE_ADD_SUBDIRECTORY).is_ok()
 }
 
-pub(super) fn give_to_owner_of(_: &Path, _: &File) -> io::Result<()> {
-    Ok(())
-}
-
 /// Opens a file or a folder with exactly these rights.
 fn open(path: &Path, rights: u32) -> io::Result<File> {
     File::options().access_mode(rights).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)

@@ -89,8 +89,12 @@ fn is_from_terminal(origin: &Origin) -> bool {
 }
 
 impl Members {
+    #[allow(unsafe_code)]
     pub(in crate::process) fn spawn(command: &mut Command) -> io::Result<(Child, Self)> {
-        let child = command.process_group(0).spawn()?;
+        // A new session is also a new group. It has no terminal, so the child can't type into root's.
+        let leave_terminal = || Ok(rustix::process::setsid().map(drop)?);
+        // SAFETY: `setsid` is async-signal-safe, and the closure allocates nothing.
+        let child = unsafe { command.pre_exec(leave_terminal) }.spawn()?;
         let members = Self(Pid::from_child(&child));
         Ok((child, members))
     }

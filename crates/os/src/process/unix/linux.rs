@@ -1,17 +1,14 @@
 //! What only Linux can do: handles of processes, locked memory, and a user for each thread.
 
+use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::time::Duration;
-use std::{fs, io, thread};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, retry_on_intr};
 use rustix::mm::{MlockAllFlags, mlockall};
 use rustix::process::{
-    Gid, Pid, PidfdFlags, Resource, Rlimit, Signal, Uid, geteuid, getrlimit, pidfd_open, pidfd_send_signal,
-    setrlimit,
+    Gid, Pid, PidfdFlags, Resource, Rlimit, Signal, Uid, getrlimit, pidfd_open, pidfd_send_signal, setrlimit,
 };
 use rustix::thread::{set_thread_gid, set_thread_groups, set_thread_res_uid};
 
@@ -54,26 +51,15 @@ pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
         .map_err(|error| LockMemoryError::Refused(error.into()))
 }
 
-pub(in crate::process) fn act_as_owner_of(
-    folder: &Path,
-    may_return: impl FnOnce() -> bool,
-) -> io::Result<()> {
-    let Some(owner) = fs::metadata(folder).ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())
-    else {
-        return Ok(());
-    };
-    let user = Uid::from_raw(owner.uid());
-    // Programs that this process runs don't inherit the saved id.
-    let saved = if may_return() { Uid::ROOT } else { user };
+pub(super) fn act_as(user: u32, group: u32) -> io::Result<()> {
+    let user = Uid::from_raw(user);
     set_thread_groups(&[])?;
-    set_thread_gid(Gid::from_raw(owner.gid()))?;
-    Ok(set_thread_res_uid(user, user, saved)?)
+    set_thread_gid(Gid::from_raw(group))?;
+    // The saved ID keeps the user from tracing this thread. Programs that it runs don't inherit that.
+    Ok(set_thread_res_uid(user, user, Uid::ROOT)?)
 }
 
-pub(in crate::process) fn as_root<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
-    let as_root = || {
-        set_thread_res_uid(Uid::ROOT, Uid::ROOT, Uid::ROOT)?;
-        set_thread_gid(Gid::ROOT).map(|()| work())
-    };
-    Ok(thread::scope(|scope| scope.spawn(as_root).join().expect("the work doesn't panic"))?)
+pub(in crate::process) fn become_root() -> io::Result<()> {
+    set_thread_res_uid(Uid::ROOT, Uid::ROOT, Uid::ROOT)?;
+    Ok(set_thread_gid(Gid::ROOT)?)
 }

@@ -4,14 +4,18 @@ mod children;
 #[cfg(target_os = "linux")]
 pub(super) mod linux;
 
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
-use std::{io, thread};
+use std::{fs, io, thread};
 
 use rustix::fs::Mode;
 use rustix::io::Errno;
-use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit, test_kill_process};
+use rustix::process::{
+    Pid, Resource, Rlimit, Signal, geteuid, getrlimit, kill_process, setrlimit, test_kill_process,
+};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::flag;
 use signal_hook::iterator::Signals;
@@ -132,6 +136,26 @@ pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)
         _ => Err(error),
     });
     raised.map_err(|error| (current, error.into()))
+}
+
+#[allow(unsafe_code)]
+pub(super) fn act_as_owner_of(folder: &Path) -> io::Result<bool> {
+    let Some(owner) = fs::metadata(folder).ok().filter(|owner| owner.uid() != 0 && geteuid().is_root())
+    else {
+        return Ok(false);
+    };
+    #[cfg(target_os = "linux")]
+    if !crate::is_portable() {
+        return linux::act_as(owner.uid(), owner.gid()).map(|()| true);
+    }
+    let group = owner.gid();
+    // SAFETY: the list has one group, and the other calls take no pointers.
+    let has_changed = unsafe {
+        libc::setgroups(1, &raw const group) == 0
+            && libc::setgid(group) == 0
+            && libc::setuid(owner.uid()) == 0
+    };
+    if has_changed { Ok(true) } else { Err(io::Error::last_os_error()) }
 }
 
 pub(super) fn leave_terminal() {

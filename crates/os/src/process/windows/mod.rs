@@ -124,6 +124,10 @@ pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)
     Ok(())
 }
 
+pub(super) fn act_as_owner_of(_: &std::path::Path) -> io::Result<bool> {
+    Ok(false)
+}
+
 pub(super) fn leave_terminal() {}
 
 pub(super) fn host_name() -> String {

@@ -4,7 +4,6 @@ mod form;
 mod show;
 mod verify;
 
-use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
@@ -31,7 +30,7 @@ pub(crate) fn run(command: &AuditCommand, printer: Printer) -> Result<Output, Cl
             }
         }
         AuditCommand::Verify { logs, from, file: Some(file), .. } => {
-            verify::export(&super::home(&logs.home), file, *from)
+            verify::export(&super::home(&logs.home)?, file, *from)
         }
         AuditCommand::Verify { logs, from, since, .. } => verify::logs(logs, *from, since.as_deref()),
         AuditCommand::Export { logs, to } => export(&LogLocation::of(logs)?, to.as_deref()),
@@ -47,7 +46,7 @@ struct LogLocation {
 
 impl LogLocation {
     fn of(logs: &AuditLogs) -> Result<Self, CliError> {
-        let home = super::home(&logs.home);
+        let home = super::home(&logs.home)?;
         let cluster = match &logs.cluster {
             Some(cluster) => cluster.clone(),
             None => first_cluster(&home)?,
@@ -131,12 +130,7 @@ fn export(location: &LogLocation, to: Option<&Path>) -> Result<Output, CliError>
         }
         return Ok(Output::Nothing);
     };
-    fs::create_dir_all(folder).map_err(|error| {
-        CliError::new(
-            ErrorCode::File,
-            format!("the directory {} can't be created: {error}", folder.display()),
-        )
-    })?;
+    files::create_folders(folder)?;
     let mut written = Vec::new();
     for stream in &streams {
         let path = folder.join(format!("{}-{}.jsonl", location.cluster, stream.node.0));

@@ -1,7 +1,6 @@
 //! `strongroom audit verify`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -9,21 +8,24 @@ use strongroom_daemon_audit as audit;
 use strongroom_daemon_audit::{Anchor, ChainKey, Report};
 use strongroom_daemon_control::{AuditHead, ControlError, ControlRequest, call};
 use strongroom_daemon_home::Home;
-use strongroom_model::NodeId;
+use strongroom_model::{Blob, NodeId};
 
 use super::LogLocation;
 use crate::args::AuditLogs;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
+use crate::files;
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text};
 
 /// The maximum number of problems in a message; a log can have one for each byte.
 const MAX_TOLD: usize = 20;
+/// The largest export, in MiB: about seven million records. It's all in memory.
+const MAX_EXPORT_MIB: u64 = 4096;
 
 /// Checks the logs of one cluster or of all in a home directory: against the daemon if it runs, and against an earlier export.
 pub(super) fn logs(selection: &AuditLogs, from: u64, since: Option<&Path>) -> Result<Output, CliError> {
-    let home = crate::commands::home(&selection.home);
+    let home = crate::commands::home(&selection.home)?;
     let key = key(&home)?;
     let mut earlier = match since {
         Some(file) => ends(&key, file, from)?,
@@ -138,9 +140,8 @@ fn key(home: &Home) -> Result<ChainKey, CliError> {
     })
 }
 
-fn read(file: &Path) -> Result<Vec<u8>, CliError> {
-    fs::read(file)
-        .map_err(|error| CliError::new(ErrorCode::File, format!("{} can't be read: {error}", file.display())))
+fn read(file: &Path) -> Result<Blob, CliError> {
+    files::read_named(file, MAX_EXPORT_MIB)
 }
 
 /// Returns the last record of each stream in an export, after checking the export.

@@ -13,7 +13,7 @@ use strongroom_model::is_service_cluster;
 
 use super::transfer::Given;
 use crate::args::Restore;
-use crate::commands::{machines, node, status, up};
+use crate::commands::{machines, node, status};
 use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Text, say, time};
@@ -21,14 +21,13 @@ use crate::secrets::{self, Secrets};
 use crate::{client_config, module_path};
 
 /// Restores an installation or a cluster.
-pub(super) fn run(home: &Home, options: &Restore) -> Result<Output, CliError> {
+pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     // What is missing must be reported before the restore, not after it.
     let module = module_path::find()?;
-    // Root may read files that the daemon's user can't.
+    let home = &crate::commands::home(&options.home)?;
     let mut given = Given::open(&options.selection)?;
     let is_running = daemon::status(home)?.is_some();
     if !is_running {
-        up::act_as_owner(home)?;
         home.prepare().map_err(CliError::from)?;
     }
     let _alone = secrets::lock(home)?;
@@ -52,9 +51,11 @@ fn request<T: FromResponse>(
         let (source, _staged) = given.source(home)?;
         let keys = given.keys.clone();
         let replace = options.replace;
+        let only = options.only.map(Part::from);
         let request = match options.name.clone() {
             Some(name) => Ask::Restore { source, name, nodes: options.nodes, keys, replace },
-            None => Ask::RestoreParts { source, keys, only: options.only.map(Part::from), replace },
+            None if options.all_settings => Ask::RestoreWithAllSettings { source, keys, only, replace },
+            None => Ask::RestoreParts { source, keys, only, replace },
         };
         match (call(home, ControlRequest::Backup(request)), &options.name) {
             (Err(ControlError::Exists), Some(name)) => Err(taken(home, name)?),

@@ -1,18 +1,22 @@
 //! Passes images and root keys between a user and the daemon.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Seek};
-use std::path::PathBuf;
+use std::io::{self, ErrorKind, Read, Seek};
+use std::path::{Path, PathBuf};
 
+use strongroom_daemon_backups::check_file;
 use strongroom_daemon_control::{BackupSource, KeyCopies};
 use strongroom_daemon_home::Home;
-use strongroom_os::files::{IfExists, PRIVATE, create};
+use strongroom_os::files::{IfExists, PRIVATE, create, space};
 
 use super::unusable;
 use crate::args::BackupImage;
 use crate::commands::root_keys;
 use crate::error::{CliError, ErrorCode};
-use crate::secrets;
+use crate::privileges::as_caller;
+
+/// The disk space that a copy of an image leaves.
+const SPARE_BYTES: u64 = 1024 * 1024;
 
 /// A backup and root keys that a user has named, opened with the rights of that user.
 pub(super) struct Given {
@@ -23,11 +27,7 @@ pub(super) struct Given {
 
 impl Given {
     pub(super) fn open(selection: &BackupImage) -> Result<Self, CliError> {
-        let file = selection.file.as_ref().map(|path| match File::open(path) {
-            Ok(file) if file.metadata().is_ok_and(|found| found.is_file()) => Ok((path.clone(), file)),
-            Ok(_) => Err(unusable(path, "read", &"it isn't a file")),
-            Err(error) => Err(unusable(path, "read", &error)),
-        });
+        let file = selection.file.as_ref().map(|path| open_image(path).map(|file| (path.clone(), file)));
         let keys = selection.keys.as_deref().map(root_keys::read);
         Ok(Self { id: selection.id.clone(), file: file.transpose()?, keys: keys.transpose()? })
     }
@@ -48,6 +48,21 @@ impl Given {
     }
 }
 
+/// Opens a file, if its length and its header are those of an image.
+fn open_image(path: &Path) -> Result<File, CliError> {
+    // Opening a pipe would wait for its writer.
+    let open = || {
+        if fs::metadata(path)?.is_file() {
+            File::open(path)
+        } else {
+            Err(io::Error::other("it isn't a file"))
+        }
+    };
+    let file = as_caller(path, open).map_err(|error| unusable(path, "read", &error))?;
+    check_file(&file, path).map_err(|error| CliError::new(ErrorCode::Backup, error.to_string()))?;
+    Ok(file)
+}
+
 /// A file in the home directory that passes an image between a user and the daemon. The daemon may run as
 /// another user, and a service doesn't see all folders. Dropping this deletes the file. The caller has locked
 /// the home directory.
@@ -64,10 +79,14 @@ impl Staged {
     }
 
     fn fill(&self, home: &Home, from: &mut File) -> io::Result<()> {
+        let len = from.metadata()?.len();
+        // The clusters that run need their disk.
+        if space(home.path())?.free < len.saturating_add(SPARE_BYTES) {
+            return Err(ErrorKind::StorageFull.into());
+        }
         let mut file = create(&self.0, PRIVATE, IfExists::Fail)?;
         from.rewind()?;
-        io::copy(from, &mut file)?;
-        secrets::give_to_owner(home, &file)
+        io::copy(&mut from.take(len), &mut file).map(drop)
     }
 }
 

@@ -29,19 +29,18 @@ impl Document {
                 ),
             )
         };
-        let text = files::read(path)?.map(|content| strongroom_text::decode(&content)).transpose();
+        let text = files::read_within(path, strongroom_client::MAX_CONFIG_MIB)?
+            .map(|content| strongroom_text::decode(&content))
+            .transpose();
         let text = text.map_err(|why| damaged(&format!("it {why}")))?;
         let is_cloudhsm = is_cloudhsm || strongroom_client::Config::is_cloudhsm_name(path);
         if !is_cloudhsm {
-            return text
-                .as_ref()
-                .map_or("", |text| text.as_str())
-                .parse()
+            return strongroom_text::from_toml(text.as_ref().map_or("", |text| text.as_str()))
                 .map(Self::Toml)
                 .map_err(|error| damaged(&error));
         }
         let Some(text) = text else { return Ok(Self::CloudHsm(json!({ "clusters": [] }))) };
-        let content: Json = serde_json::from_str(&text).map_err(|error| damaged(&error))?;
+        let content: Json = strongroom_text::from_json(&text).map_err(|error| damaged(&error))?;
         match content.get("clusters").is_some_and(Json::is_array) {
             true => Ok(Self::CloudHsm(content)),
             false => Err(damaged(&"it has no list \"clusters\"")),

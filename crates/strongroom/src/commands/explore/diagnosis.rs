@@ -82,10 +82,10 @@ pub(super) fn problem(context: &Context, observed: &Observed, name: &str) -> Opt
         return Some(server_problem(server, &run.ended));
     }
     if !run.ended.is_success() {
-        let call = run
-            .recording
-            .last_failure()
-            .map(|(function, code)| format!(". The last call that failed is {function} ({code})"));
+        let twin = run.recording.last_twin_refusal().map(|line| format!(", which the twin refuses: {line}"));
+        let call = run.recording.last_failure().map(|(function, code)| {
+            format!(". The last call that failed is {function} ({code}){}", twin.unwrap_or_default())
+        });
         let aws = if context.arguments.aws && run.recording.is_empty() {
             format!(". {ENDPOINT}")
         } else {

@@ -36,7 +36,7 @@ pub(super) fn request<T: FromResponse>(
     let config = match local {
         Ok((Err(error @ ControlError::NotRunning { .. }), _)) => {
             let is_remote = |config: &ClusterConfig| {
-                config.nodes.iter().all(|node| !matches!(node, Endpoint::Unix(socket) if socket.starts_with(crate::commands::home(&selection.home).path())))
+                config.nodes.iter().all(|node| !matches!(node, Endpoint::Unix(socket) if socket.starts_with(selection.home.path())))
             };
             configured().ok().filter(is_remote).ok_or(error)?
         }

@@ -1,5 +1,5 @@
-//! `import.json`: the tokens that an import has finished, until it has finished all. If it's interrupted, the
-//! next one skips them, and still reports the objects that were refused.
+//! `import.json`: the tokens that an import has begun, until it has finished all. If it's interrupted, the
+//! next one skips those that are finished, and still reports the objects that were refused.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,7 +15,7 @@ use super::source::Source;
 use crate::error::{CliError, ErrorCode};
 use crate::files;
 
-/// The finished tokens, by the names of their clusters. Its user holds the lock of the secrets.
+/// The tokens, by the names of their clusters. Its user holds the lock of the secrets.
 pub(super) struct Journal {
     path: PathBuf,
     entries: BTreeMap<String, Entry>,
@@ -44,6 +44,16 @@ impl Journal {
             && entry.cluster_serial == cluster.serial
             && entry.report["imported"] == cluster.objects;
         is_same.then(|| entry.report.clone())
+    }
+
+    /// Returns whether an import has begun to fill this very cluster.
+    pub(super) fn has_begun(&self, cluster: &ClusterStatus) -> bool {
+        self.entries.get(&cluster.name).is_some_and(|entry| entry.cluster_serial == cluster.serial)
+    }
+
+    /// Records that an import fills a cluster.
+    pub(super) fn begin(&mut self, source: &Source, cluster_serial: String) -> Result<(), CliError> {
+        self.add(source, cluster_serial, Value::Null)
     }
 
     /// Records that a cluster has all objects of its token.

@@ -13,7 +13,6 @@ use strongroom_model::FIRST_OFFICER;
 
 use self::journal::Journal;
 use self::source::Source;
-use super::up;
 use crate::args::{ImportCommand, ImportSoftHsm};
 use crate::error::CliError;
 use crate::output::Output;
@@ -34,8 +33,7 @@ fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
     let module = module_path::find()?;
     // All tokens are read before the first cluster is created.
     let sources = source::find(arguments)?;
-    let home = super::home(&arguments.home);
-    up::act_as_owner(&home)?;
+    let home = super::home(&arguments.home)?;
     home.prepare().map_err(CliError::from)?;
     let _alone = secrets::lock(&home)?;
     let import = |status: Status| import(&home, &status, &sources, arguments);

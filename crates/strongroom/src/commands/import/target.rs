@@ -42,7 +42,7 @@ pub(super) fn check(
 ) -> Result<Option<Value>, CliError> {
     let name = &source.cluster;
     let Some(cluster) = status.clusters.iter().find(|cluster| cluster.name == *name) else { return Ok(None) };
-    if is_unfinished(home, status, cluster, source)? {
+    if is_unfinished(home, status, cluster, source, journal)? {
         return Ok(None);
     }
     let (secrets, user) = (Secrets::load(home)?, user(source)?);
@@ -71,6 +71,7 @@ fn is_unfinished(
     status: &Status,
     cluster: &ClusterStatus,
     source: &Source,
+    journal: &Journal,
 ) -> Result<bool, CliError> {
     if cluster.profile != Profile::Standard {
         return Ok(false);
@@ -80,6 +81,10 @@ fn is_unfinished(
         let secrets = Secrets::load(home)?;
         let users = secrets.of(&cluster.name).map(|known| known.crypto_users.as_slice()).unwrap_or_default();
         return Ok(!cluster.initialized || *users == [user(source)?]);
+    }
+    // Anybody can create an object that looks like the mark, and the import would then empty the cluster.
+    if !journal.has_begun(cluster) {
+        return Ok(false);
     }
     client_config::update(home, &status.clusters, &cluster.name)?;
     let find = Request::Find { template: mark(), after: None, limit: 1 };
@@ -178,6 +183,7 @@ impl Target {
             Err(error) if error.is_refusal(ReturnCode::FUNCTION_FAILED) => self.done(&initialize)?,
             result => result?,
         }
+        journal.begin(source, self.session.token()?.1)?;
         let mark = self.session.call(&Request::Create { template: mark() })?.into_object()?;
         self.log_in_officer()?;
         let user = user(source)?;

@@ -10,6 +10,9 @@ use strongroom_os::files::{self, IfExists, PRIVATE};
 use super::not_written;
 use crate::error::{CliError, ErrorCode};
 
+/// The largest bundle of CAs, in MiB.
+const MAX_BUNDLE_MIB: u64 = 16;
+
 /// Turns HTTPS on in a new home directory. The setting is in a file, so that it outlasts a restart.
 pub(super) fn configure(home: &Home) -> Result<(), CliError> {
     home.prepare().map_err(CliError::from)?;
@@ -24,17 +27,17 @@ pub(super) fn configure(home: &Home) -> Result<(), CliError> {
 pub(super) fn ca_bundle(home: &Home, has_other_endpoint: bool) -> Result<PathBuf, CliError> {
     let Some(present) = env::var_os("AWS_CA_BUNDLE").filter(|file| has_other_endpoint && !file.is_empty())
     else {
-        return Ok(home.customer_ca());
+        return Ok(home.api_ca());
     };
     let read = |file: &Path| {
-        fs::read(file).map_err(|error| {
+        files::read_at_most(file, MAX_BUNDLE_MIB).map_err(|error| {
             let message =
                 format!("{} can't be read: {error}; correct or unset AWS_CA_BUNDLE", file.display());
             CliError::new(ErrorCode::File, message)
         })
     };
     // The user's file is first, because a byte order mark is valid only there.
-    let joined = [read(Path::new(&present))?, read(&home.customer_ca())?].join(&b'\n');
+    let joined = [read(Path::new(&present))?, read(&home.api_ca())?].join(&b'\n');
     let path = home.path().join("aws-ca-bundle.crt");
     fs::write(&path, joined).map_err(|error| not_written(&path, &error))?;
     Ok(path)

@@ -34,8 +34,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
 pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliError> {
-    let home = super::home(&arguments.home);
-    let mut described = without_unseen_pins(&home, start(arguments, &home)?)?;
+    let module = module_path::find()?;
+    let home = super::home(&arguments.home)?;
+    let mut described = without_unseen_pins(&home, start(arguments, &home, &module)?)?;
     if arguments.console || arguments.metrics.is_some() {
         let console = arguments.console.then_some(SocketAddr::from(([127, 0, 0, 1], 0)));
         let status = super::console::start(&home, console, arguments.metrics)?;
@@ -68,9 +69,7 @@ pub(super) fn without_unseen_pins(home: &Home, mut described: Value) -> Result<V
 }
 
 /// Starts the daemon and creates a cluster, unless they're there, and describes how to use it.
-fn start(arguments: &args::Up, home: &Home) -> Result<Value, CliError> {
-    let module = module_path::find()?;
-    act_as_owner(home)?;
+fn start(arguments: &args::Up, home: &Home, module: &Path) -> Result<Value, CliError> {
     home.prepare().map_err(CliError::from)?;
     // Two commands at once would both generate passwords, and one would save the wrong ones.
     let _alone = secrets::lock(home)?;
@@ -84,7 +83,7 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, CliError> {
         // The user may just have freed some space.
         let status =
             if status.unserved.is_empty() { status } else { call(home, ControlRequest::RetryUnserved)? };
-        return bring_up(home, &module, &arguments.new, status);
+        return bring_up(home, module, &arguments.new, status);
     }
     if let Some(address) = &arguments.store {
         use_etcd(home, &super::serve::key_source(home)?, &arguments.certificates.settings(address))
@@ -95,7 +94,7 @@ fn start(arguments: &args::Up, home: &Home) -> Result<Value, CliError> {
         if Service::is_installed_for(home) {
             check_options(options, &status, home)?;
         }
-        bring_up(home, &module, &arguments.new, status)
+        bring_up(home, module, &arguments.new, status)
     };
     // With --foreground, the caller manages the daemon.
     if arguments.foreground {
@@ -122,15 +121,6 @@ fn stay(home: &Home) -> Result<Output, CliError> {
         }
     }
     Ok(Output::Nothing)
-}
-
-/// Makes root act as the owner of the home directory. The packages have a user for it, who must own all files in it.
-pub(super) fn act_as_owner(home: &Home) -> Result<(), CliError> {
-    // Only root may start the service. This process has no other thread yet.
-    process::act_as_owner_of(home.path(), || Service::is_installed_for(home)).map_err(|error| {
-        let message = format!("root can't act as the owner of {}: {error}", home.path().display());
-        CliError::new(ErrorCode::Home, message)
-    })
 }
 
 /// Creates a cluster in a running daemon, or checks that it's there, and describes how to use it.
@@ -198,9 +188,11 @@ pub(super) fn activate(
         described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
     }
     if let Some(port) = new.remote_faults {
-        let request = ControlRequest::AllowRemoteFaults {
-            cluster: new.cluster.clone(),
-            port: port.unwrap_or(FAULT_PORT),
+        let cluster = new.cluster.clone();
+        let port = port.unwrap_or(FAULT_PORT);
+        let request = match new.daemon_wide_faults {
+            true => ControlRequest::AllowDaemonWideFaults { cluster, port },
+            false => ControlRequest::AllowRemoteFaults { cluster, port },
         };
         let port: Option<u16> = call(home, request).map_err(refused(ErrorCode::FaultPlan))?;
         described["remote_faults"] = json!({ "port": port });
@@ -234,7 +226,7 @@ fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<
             "the daemon (process {}) is already running, {has}: run `strongroom down --home {}`, then this \
              command again",
             status.pid,
-            home.path().display()
+            crate::files::quoted(home.path())
         ),
     ))
 }

@@ -17,6 +17,9 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     let addresses: Vec<String> = list("nodes").iter().filter_map(address).collect();
     let remote_faults = cluster["remote_faults"].get("port").map(|port| match port.as_u64() {
         Some(port) => format!("all clients can cause them, over TLS at port {port}"),
+        None if strongroom_os::is_portable() => {
+            "only this user can cause them; add --listen for others".to_owned()
+        }
         None => "all users of this machine can cause them".to_owned(),
     });
     let officer = cluster["officer"]["password_file"]

@@ -1,0 +1,66 @@
+//! The certificates through which clients of the AWS APIs trust the home directory's CA, but only for the
+//! APIs' names.
+
+use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, PermittedNames, Usage};
+use strongroom_model::Result;
+
+use super::Authority;
+use super::authority::{DAY, EARLIER, ORGANIZATION, ROOT_DAYS, new_ec_key};
+
+/// The start of a certificate in PEM.
+const BEGIN: &str = "-----BEGIN";
+
+/// A root, and its certificate for the key and the name of the home directory's CA. Both have name constraints.
+///
+/// The root's key is dropped after it has signed, so nothing else chains to it. A single constrained
+/// certificate wouldn't do, because RFC 5280 lets a verifier ignore the extensions of a trust anchor.
+#[derive(Debug)]
+pub struct ApiChain {
+    /// What clients trust.
+    pub root: Certificate,
+    /// What the server sends with its own certificate.
+    pub intermediate: Certificate,
+}
+
+impl ApiChain {
+    /// Creates a chain for an authority. `now` is in seconds since 1970.
+    ///
+    /// # Errors
+    ///
+    /// The errors of AWS-LC, and `FUNCTION_FAILED` for a name that isn't ASCII.
+    pub fn new(authority: &Authority, names: &PermittedNames, now: u64) -> Result<Self> {
+        let key = new_ec_key()?;
+        let order = CertificateOrder {
+            subject: &format!("CN=Strongroom root for the AWS APIs,OU={},{ORGANIZATION}", super::new_id()),
+            public_key_info: &key.public_key_info()?,
+            usage: Usage::ServerAuthority(names.clone()),
+            // A client's clock may be wrong, as the server's certificate allows for.
+            not_before: authority.certificate().not_before().min(now.saturating_sub(EARLIER)),
+            not_after: now + ROOT_DAYS * DAY,
+        };
+        let root = Issuer { key: &key, certificate: None }.issue(&order)?;
+        let intermediate = Issuer { key: &key, certificate: Some(&root) }.issue(&CertificateOrder {
+            subject: &authority.certificate().subject(),
+            public_key_info: &authority.certificate().public_key_info()?,
+            ..order
+        })?;
+        Ok(Self { root, intermediate })
+    }
+
+    /// Reads the result of [`Self::to_pem`]. Returns `None` unless it's intact, and for this authority and
+    /// these names.
+    pub fn from_pem(text: &str, authority: &Authority, names: &PermittedNames) -> Option<Self> {
+        let (intermediate, root) = text.split_at(text.rfind(BEGIN)?);
+        let intermediate = Certificate::from_pem(intermediate).ok()?;
+        let root = Certificate::from_pem(root).ok()?;
+        intermediate.check_signature(&root).and_then(|()| root.check_signature(&root)).ok()?;
+        let fits = intermediate.public_key_info().ok()? == authority.certificate().public_key_info().ok()?
+            && names.are_those_of(&intermediate);
+        fits.then_some(Self { root, intermediate })
+    }
+
+    /// Returns both certificates.
+    pub fn to_pem(&self) -> String {
+        self.intermediate.to_pem() + &self.root.to_pem()
+    }
+}

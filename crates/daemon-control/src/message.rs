@@ -217,8 +217,8 @@ pub enum ControlRequest {
     },
     /// Returns what the AWS APIs have, if the daemon allows fault plans: [`ControlResponse::AwsResources`].
     AwsResources,
-    /// Does the same as [`Self::AllowRemoteFaults`], and also allows faults that affect other clusters and the
-    /// AWS APIs.
+    /// Does the same as [`Self::AllowRemoteFaults`], and also allows faults that affect other clusters and
+    /// the AWS APIs.
     AllowDaemonWideFaults {
         /// The cluster's name.
         cluster: String,

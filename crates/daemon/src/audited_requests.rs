@@ -1,5 +1,5 @@
-//! Says what the audit logs record of each request of the control socket. The matches have no default, so a new
-//! request needs a decision here.
+//! Says what the audit logs record of each request of the control socket. The matches have no default, so a
+//! new request needs a decision here.
 
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::{BackupCommand, ControlRequest, Part};

@@ -143,8 +143,8 @@ impl Material {
         }
     }
 
-    /// Returns another valid value, for a device that has refused the [sample](Self::sample). It's shorter, or
-    /// fits the kind better.
+    /// Returns another valid value, for a device that has refused the [sample](Self::sample). It's shorter,
+    /// or fits the kind better.
     pub(crate) fn second_sample(attribute: A, kind: Kind) -> Option<Value> {
         Some(match attribute {
             A::ID => random::blob(4).into(),

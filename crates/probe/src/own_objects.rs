@@ -1,5 +1,5 @@
-//! Recognizes the probe's objects behind their handles. A handle is free as soon as its object has gone, as with
-//! the other half of a pair or a failover, and can then mean another application's new key.
+//! Recognizes the probe's objects behind their handles. A handle is free as soon as its object has gone, as
+//! with the other half of a pair or a failover, and can then mean another application's new key.
 
 use strongroom_model::{AttributeType as A, ReturnCode};
 

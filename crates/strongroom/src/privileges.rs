@@ -1,8 +1,9 @@
 //! Makes root act as the owner of a home directory.
 //!
-//! The packages run the daemon as a user who is trusted with the keys, but not with the machine. That user can put
-//! links into the home directory, and a command into its configuration. So commands get a home directory only from
-//! [`enter`], and from then on have no more rights than its owner. They name each exception with [`as_caller`].
+//! The packages run the daemon as a user who is trusted with the keys, but not with the machine. That user
+//! can put links into the home directory, and a command into its configuration. So commands get a home
+//! directory only from [`enter`], and from then on have no more rights than its owner. They name each
+//! exception with [`as_caller`].
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -36,8 +37,8 @@ pub(crate) fn leave() {
     let _ = entered().map(|_| process::become_root());
 }
 
-/// Uses a file that the user has named with that user's rights, unless its path leads through the home directory,
-/// where the owner decides what it means.
+/// Uses a file that the user has named with that user's rights, unless its path leads through the home
+/// directory, where the owner decides what it means.
 pub(crate) fn as_caller<T: Send>(path: &Path, work: impl FnOnce() -> T + Send) -> T {
     let Some(home) = entered() else { return work() };
     let is_in_home = |path: &Path| files::canonical(path).is_ok_and(|real| real.starts_with(&home));

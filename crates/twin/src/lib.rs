@@ -29,6 +29,6 @@ pub use reader::{FileError, MAX_FILE};
 pub use replay::{Change, Object, Provenance, Reading, Refusal, Twin};
 pub use subject::{Operation, Origin, Storage, Subject};
 
-/// The latest version of the file's format. 2 adds the question `hmac-type`. Only a file that has it gets that
-/// number, so that older modules read all others.
+/// The latest version of the file's format. 2 adds the question `hmac-type`. Only a file that has it gets
+/// that number, so that older modules read all others.
 const FORMAT: u32 = 2;

@@ -121,7 +121,8 @@ impl CryptoUser {
         self.with_login(|attempt| attempt.handle(key))
     }
 
-    /// Returns the token and session objects with these attributes that are the user's own, or shared with it.
+    /// Returns the token and session objects with these attributes that are the user's own, or shared with
+    /// it.
     pub fn find_all(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CallError> {
         let find = |session| {
             let mut search = Search::new(&self.client, template.clone());

@@ -1,5 +1,5 @@
-//! Decides which of the objects that a search finds are the user's. Except under `cloudhsm`, anybody can create
-//! a public object with any label, even without a login. And each user can share a key with any other.
+//! Decides which of the objects that a search finds are the user's. Except under `cloudhsm`, anybody can
+//! create a public object with any label, even without a login. And each user can share a key with any other.
 
 use strongroom_model::{Handle, ObjectInfo, UserName};
 use strongroom_wire::{Ownership, Request};

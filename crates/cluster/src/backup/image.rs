@@ -173,7 +173,8 @@ impl<'a> SealedImage<'a> {
         Ok(Self { format, header, wrapped, associated: &image[..image.len() - sealed.len()], sealed })
     }
 
-    /// Checks a file by its length and its first [`IMAGE_START`] bytes, before anybody reads or copies the rest.
+    /// Checks a file by its length and its first [`IMAGE_START`] bytes, before anybody reads or copies the
+    /// rest.
     ///
     /// # Errors
     ///

@@ -10,7 +10,8 @@ use super::authority::{DAY, EARLIER, ORGANIZATION, ROOT_DAYS, new_ec_key};
 /// The start of a certificate in PEM.
 const BEGIN: &str = "-----BEGIN";
 
-/// A root, and its certificate for the key and the name of the home directory's CA. Both have name constraints.
+/// A root, and its certificate for the key and the name of the home directory's CA. Both have name
+/// constraints.
 ///
 /// The root's key is dropped after it has signed, so nothing else chains to it. A single constrained
 /// certificate wouldn't do, because RFC 5280 lets a verifier ignore the extensions of a trust anchor.

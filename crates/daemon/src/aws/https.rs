@@ -88,8 +88,8 @@ impl ApiCertificates {
         Ok(config)
     }
 
-    /// Reads the chain, or creates one if there is none for this authority and these names. Writes the file that
-    /// clients trust.
+    /// Reads the chain, or creates one if there is none for this authority and these names. Writes the file
+    /// that clients trust.
     fn chain(&self, authority: &Authority, now: u64) -> Result<ApiChain, Box<dyn Error>> {
         let home = self.manager.home();
         let write = |path: &Path, text: String| {

@@ -105,8 +105,8 @@ impl ClusterManager {
     }
 }
 
-/// Returns the content for a file of settings. If that lacks any, it names them, and saves the whole file beside
-/// `path`.
+/// Returns the content for a file of settings. If that lacks any, it names them, and saves the whole file
+/// beside `path`.
 fn choose(
     whole: &Blob,
     filtered: Filtered,

@@ -1,5 +1,5 @@
-//! Decides which settings of a backup a restore activates. An image is data, and may be a stranger's, so a setting
-//! stays out unless it's known to run no program, lower no protection and send nothing elsewhere.
+//! Decides which settings of a backup a restore activates. An image is data, and may be a stranger's, so a
+//! setting stays out unless it's known to run no program, lower no protection and send nothing elsewhere.
 
 use std::net::SocketAddr;
 use std::path::Path;

@@ -177,8 +177,8 @@ fn ask_value(prober: &mut Prober<'_>, subject: Subject, recipe: &Recipe, attribu
     });
 }
 
-/// Answers a question about an attribute. A twin refuses all values of a refused attribute, so a refusal counts
-/// only if another value is refused, too.
+/// Answers a question about an attribute. A twin refuses all values of a refused attribute, so a refusal
+/// counts only if another value is refused, too.
 pub(super) fn with_second_sample(
     prober: &mut Prober<'_>,
     kind: Kind,

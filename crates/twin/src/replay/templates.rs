@@ -24,7 +24,8 @@ impl Twin {
         for (at, (kind, template)) in templates.iter().enumerate() {
             let subject = Subject::Template(storage(template), origin, *kind);
             let applies = |refusal: &Refusal| match refusal.question {
-                // Another mechanism than the usual one may generate such keys. `check_mechanism` refuses that.
+                // Another mechanism than the usual one may generate such keys. `check_mechanism` refuses
+                // that.
                 Question::PLAIN
                     if origin == Origin::Generate && refusal.code == ReturnCode::MECHANISM_INVALID =>
                 {

@@ -1,4 +1,5 @@
-//! Decides where the copy of a symbolic link points. One that led into the original would let runs change that.
+//! Decides where the copy of a symbolic link points. One that led into the original would let runs change
+//! that.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Decides which PIN a device gets. A wrong one costs a login attempt, and shows a password to a foreign library.
+//! Decides which PIN a device gets. A wrong one costs a login attempt, and shows a password to a foreign
+//! library.
 
 use std::env;
 use std::ops::RangeInclusive;

@@ -15,6 +15,7 @@ use strongroom_os::process;
 
 use super::{Service, end_with_service, status};
 use crate::error::{CliError, ErrorCode};
+use crate::privileges;
 
 /// The time limit for starting: the daemon first loads all clusters of the home directory.
 const START_LIMIT: Duration = Duration::from_secs(600);
@@ -62,10 +63,11 @@ pub(crate) fn start_for<T>(
     options: StartOptions,
     work: impl FnOnce(Status) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    match Service::of(home)? {
-        Some(service) => work(start_service(&service, home, options)?).or_else(|error| clean_up(home, error)),
-        None => launch_for(home, options, work),
-    }
+    let Some(service) = Service::of(home)? else { return launch_for(home, options, work) };
+    let status = start_service(&service, home, options)?;
+    // If root has just created the home directory, systemd has given it to the service's user.
+    privileges::enter(home.path())?;
+    work(status).or_else(|error| clean_up(home, error))
 }
 
 /// Does what [`start_for`] does, but the daemon is always a child of this process.

@@ -68,12 +68,7 @@ pub struct ServeOptions {
 ///
 /// See [`ServeError`]. Each message says what to do.
 pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
-    if options.config.is_none() {
-        // Root must not even read the configuration in another user's home directory.
-        Home::new(options.home.clone().unwrap_or_else(default_home)).prepare()?;
-    }
     let (home, config) = configure(options)?;
-    home.prepare()?;
     let log = logging::start(&home, options.log_to_file, config.log.as_deref())?;
     process::prepare();
 
@@ -168,22 +163,28 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
 ///
 /// [`ServeError::Config`] if `config.toml` can't be used.
 pub fn key_source(home: &Home) -> Result<KeySource, ServeError> {
-    let (_, config) =
-        configure(&ServeOptions { home: Some(home.path().to_owned()), ..ServeOptions::default() })?;
+    let config = own_config(home)?;
     Ok(KeySource::choose(config.root_keys))
 }
 
-/// Returns the home directory and the configuration, which is in the given file or in the home directory.
+/// Returns the prepared home directory, and the configuration from the given file or from that directory.
 fn configure(options: &ServeOptions) -> Result<(Home, Config), ServeError> {
     if let Some(file) = &options.config {
         let mut config = Config::read(file)?;
-        let home = options.home.clone().or(config.home.take()).unwrap_or_else(default_home);
-        return Ok((Home::new(home), config));
+        let home = Home::new(options.home.clone().or(config.home.take()).unwrap_or_else(default_home));
+        home.prepare()?;
+        return Ok((home, config));
     }
     let home = Home::new(options.home.clone().unwrap_or_else(default_home));
-    let own = home.config();
-    let config = if own.exists() { Config::read(&own)? } else { Config::default() };
+    // This comes first, because root must not even read the configuration in another user's home directory.
+    home.prepare()?;
+    let config = own_config(&home)?;
     Ok((home, config))
+}
+
+fn own_config(home: &Home) -> Result<Config, ServeError> {
+    let file = home.config();
+    if file.exists() { Config::read(&file) } else { Ok(Config::default()) }
 }
 
 fn watch_signals(end: Sender<()>, log: Option<LogFile>) -> std::io::Result<()> {

@@ -11,8 +11,7 @@ use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, sho
 use super::troubles::{Comparison, troubles};
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
-use crate::manager::fault_plans::PlanError;
-use crate::manager::fault_plans::Reach;
+use crate::manager::fault_plans::{PlanError, Reach};
 use crate::manager::{ClusterManager, ManagerError};
 
 /// Looks into a daemon, as long as it runs.

@@ -1,11 +1,10 @@
 """Changes, cuts and removes each kind of file of a home directory, and follows the advice."""
 
-import os
 import re
 import shutil
 from pathlib import Path
 
-from installation import FULL, NO_SCHEDULE, Case, files_of, flip, main, wait_until
+from installation import FULL, NO_SCHEDULE, Case, cut, files_of, flip, main, wait_until
 
 PARTS = {"default", "another", "kms", "private-ca", "cloudhsm"}
 STORES = {
@@ -32,10 +31,6 @@ QUICK = {
     ("root.key", "change"),
     ("secrets.json", "cut"),
 }
-
-
-def cut(path):
-    os.truncate(path, len(path.read_bytes().rstrip(b"\0")) // 2)
 
 
 def remove(path):

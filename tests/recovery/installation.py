@@ -107,6 +107,25 @@ class Home:
         text = self.execute(["strongroom", "status", "--human"], COLUMNS="2000").stdout
         return "" if text.startswith("No trouble") else " ".join(text.split())
 
+    def causes(self):
+        """Returns the cause of each trouble, by its text. It leaves out reports of calls that have failed."""
+        troubles = self.run("status")["troubles"]
+        return {one["text"]: one["cause"] for one in troubles if not re.match(r"\d+ calls? of ", one["text"])}
+
+    def damage(self, *stores, harm="data"):
+        """Overwrites the data of stores, or removes their commit `marker` or `all` files, and starts the daemon again."""
+        self.down()
+        for store in stores:
+            if harm == "data":
+                data = self.path / store / "db"
+                data.write_bytes(b"?" * data.stat().st_size)
+                continue
+            (self.path / f"{store}.witness").unlink()
+            if harm == "all":
+                shutil.rmtree(self.path / store)
+        # This fails if the first cluster can't be served, but the daemon runs.
+        self.attempt(f"up --aws {self.address}")
+
     def backups(self):
         return self.run("backup list")["backups"]
 
@@ -260,6 +279,15 @@ def section(page, heading):
 def files_of(folder):
     """Returns the content of all files in a folder, by their relative paths."""
     return {str(path.relative_to(folder)): path.read_bytes() for path in sorted(folder.rglob("*")) if path.is_file()}
+
+
+def advised(text):
+    """Returns the commands that a text advises, without the program's name."""
+    return re.findall("`strongroom (.*?)`", text)
+
+
+def cut(path):
+    os.truncate(path, len(path.read_bytes().rstrip(b"\0")) // 2)
 
 
 def flip(path):

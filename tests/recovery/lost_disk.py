@@ -4,9 +4,8 @@ import fnmatch
 import os
 import re
 
+from api_clusters import add_hsm, clone_cluster, connect_key_store, create_active_cluster
 from installation import NO_SCHEDULE, PIN, Case, files_of, flip, main, section, wait_until
-
-OFFICER = {"pin": "admin:officers-secret", "role": "admin"}
 
 
 def typed(home, heading):
@@ -16,45 +15,16 @@ def typed(home, heading):
     home.shell(script.replace("backup-ax3qyx2kzt7mfo4b", "$id").replace("/var/lib/strongroom", str(home.path)))
 
 
-def wait_for_cluster(home, name, condition):
-    def described():
-        return home.api("cloudhsm", "DescribeClusters", Filters={"clusterIds": [name]})["Clusters"][0]
-
-    wait_until(lambda: condition(described()), described)
-    return described()
-
-
-def add_hsm(home, name, zone):
-    home.api("cloudhsm", "CreateHsm", ClusterId=name, AvailabilityZone=f"us-east-1{zone}")
-    return wait_for_cluster(home, name, lambda cluster: all(hsm["State"] == "ACTIVE" for hsm in cluster["Hsms"]))
-
-
 def create_key_store(home):
     """Creates a key of KMS in a cluster of the CloudHSM API. Returns a clone of the cluster that has no HSMs."""
-    name = home.create_cloudhsm_cluster()
-    (home.folder / "csr").write_text(add_hsm(home, name, "a")["Certificates"]["ClusterCsr"])
-    anchor = home.shell("openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -keyout ca.key -subj /CN=ca | tee ca.crt")
-    signed = home.shell("openssl x509 -req -days 3000 -in csr -CA ca.crt -CAkey ca.key")
-    home.api("cloudhsm", "InitializeCluster", ClusterId=name, SignedCert=signed, TrustAnchor=anchor)
-    wait_for_cluster(home, name, lambda cluster: cluster["State"] == "INITIALIZED")
-    home.run(f"cluster activate --password officers-secret --cluster {name}")
-    wait_for_cluster(home, name, lambda cluster: cluster["State"] == "ACTIVE")
-    for user, password in (("kmsuser", "kmsusersecret"), PIN.split(":")):
-        line = f"user create --username {user} --role crypto-user --password {password} --cluster {name}"
-        home.as_user(line, **OFFICER)
-    subnets = list(add_hsm(home, name, "b")["SubnetMapping"].values())
+    name = create_active_cluster(home)
     home.create_key("cloned", name)
-    members = {"CloudHsmClusterId": name, "TrustAnchorCertificate": anchor, "KeyStorePassword": "kmsusersecret"}
-    store = home.api("kms", "CreateCustomKeyStore", CustomKeyStoreName="own", **members)
-    home.api("kms", "ConnectCustomKeyStore", **store)
-    wait_until(lambda: "'CONNECTED'" in str(home.api("kms", "DescribeCustomKeyStores")), home.troubles)
-    home.create_kms_key(Origin="AWS_CLOUDHSM", **store)
+    connect_key_store(home, name)
     backup = home.run(f"backup create --cluster {name}")["id"]
     home.api("cloudhsm", "ModifyBackupAttributes", BackupId=backup, NeverExpires=True)
     # The first one is then part of the installation's backup only because it never expires.
     home.run(f"backup create --cluster {name}")
-    clone = home.api("cloudhsm", "CreateCluster", HsmType="hsm2m.medium", SubnetIds=subnets, SourceBackupId=backup)
-    return wait_for_cluster(home, clone["Cluster"]["ClusterId"], lambda one: one["State"] == "ACTIVE")["ClusterId"]
+    return clone_cluster(home, backup)
 
 
 def layout(home):

@@ -19,7 +19,7 @@ class RootKeys(Case):
         self.assertEqual(home.describe_all(), before)
         self.assertIn("another root.key", home.refusal("backup verify --file new/image --keys old"))
         self.assertIn("earlier keys", home.refusal("root-keys rotate --keys old"))
-        home.run("backup restore --file old/image --name clone")
+        home.run("backup restore --file old/image --cluster default --name clone")
         home.run("backup delete --id " + home.run("backup create")["id"])
         home.down()
         home.run("audit verify")

@@ -6,19 +6,24 @@ import re
 import subprocess
 from pathlib import Path
 
-from installation import LIMIT, OPENER, Case, encode, end, free_port, main, wait_until
+from installation import LIMIT, OPENER, PIN, Case, advised, encode, end, free_port, main, wait_until
 
 
-class WithEtcd(Case):
+class EtcdCase(Case):
     def setUp(self):
         super().setUp()
-        self.etcd, peer = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
+        self.etcd, self.peer = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
+        self.start_etcd()
+
+    def start_etcd(self):
+        peer = self.peer
         line = ["etcd", f"--data-dir={self.folder}/etcd", f"--initial-cluster=default={peer}"]
         line += [f"--{name}-client-urls=http://{self.etcd}" for name in ("listen", "advertise")]
         line += [f"--{name}-peer-urls={peer}" for name in ("listen", "initial-advertise")]
         log = self.folder / "etcd.log"
         with log.open("w") as output:
-            self.addCleanup(end, subprocess.Popen(line, stdout=output, stderr=output))
+            self.process = subprocess.Popen(line, stdout=output, stderr=output)
+            self.addCleanup(end, self.process)
 
         def is_healthy():
             with contextlib.suppress(OSError), OPENER.open(f"http://{self.etcd}/health", timeout=LIMIT) as answer:
@@ -26,6 +31,8 @@ class WithEtcd(Case):
 
         wait_until(is_healthy, log.read_text)
 
+
+class WithEtcd(EtcdCase):
     def kv(self, operation, **members):
         with OPENER.open(f"http://{self.etcd}/v3/kv/{operation}", json.dumps(members).encode(), LIMIT) as answer:
             return json.load(answer)
@@ -112,6 +119,79 @@ class WithEtcd(Case):
         first.down()
         first.up()
         self.assertEqual(first.describe_all(), before)
+
+
+class Machines(EtcdCase):
+    def setUp(self):
+        super().setUp()
+        self.first, self.second = self.home("first"), self.home("second")
+        self.first.up(f"--store etcd://{self.etcd} --nodes 1 --crypto-user {PIN}")
+        self.first.run(f"up --cluster staging --nodes 1 --crypto-user {PIN}")
+        self.first.create_kms_key()
+        self.second.run(f"join {self.first.run('invite')['invitation']}")
+
+    def test_machine_with_outdated_root_keys_seals_nothing(self):
+        first, second = self.first, self.second
+        missed = first.run("root-keys rotate")["backup"]
+        first.store_elsewhere("keys", first.run("root-keys rotate")["backup"])
+        for line in ("backup create", "up --cluster new", "cluster rotate-masking-key", "root-keys rotate", "invite"):
+            self.assertIn("another machine has rotated", second.refusal(line))
+        second.create_key("served")
+        [line] = advised(second.causes()["This machine's root keys are outdated"])
+        second.run(line.replace("FOLDER", "keys"))
+        second.run(f"backup verify --id {missed}")
+        second.run(f"backup verify --id {second.run('backup create')['id']} --keys keys")
+
+        # Keys that are copied into a stopped machine are enough.
+        second.down()
+        first.run("root-keys rotate")
+        first.shell(f"cp {first.path}/*.key {second.path}")
+        second.run("up")
+        self.assertEqual((second.labels(), second.causes()), ({"served"}, {}))
+
+        first.run("root-keys rotate")
+        first.lose()
+        self.assertIn("--force", second.refusal("backup create"))
+        second.run("root-keys rotate --force")
+        second.down()
+        second.run("up")
+        self.assertEqual(second.labels(), {"served"})
+
+    def test_machine_follows_a_cluster_that_was_created_again(self):
+        first, second = self.first, self.second
+        for is_running in (False, True):
+            second.run("node add --cluster staging")
+            for label in "abc":
+                second.create_key(label, "staging")
+            second.run("status" if is_running else "down")
+            first.run("cluster delete --cluster staging --yes")
+            first.run(f"up --cluster staging --nodes 1 --crypto-user {PIN}")
+            second.run("up")
+
+            def serials(home):
+                return {cluster["name"]: cluster["serial"] for cluster in home.run("status")["clusters"]}
+
+            wait_until(lambda: serials(second) == serials(first), second.troubles)
+            first.create_key("new", "staging")
+
+    def test_one_command_accepts_all_clusters_of_an_older_etcd(self):
+        homes = self.first, self.second
+        for step in ("cp -a etcd snapshot", "rm -r etcd && mv snapshot etcd"):
+            for home in homes:
+                home.down()
+            end(self.process)
+            self.first.shell(step)
+            self.start_etcd()
+            if step.startswith("cp"):
+                self.first.up()
+                self.first.create_key("lost", "staging")
+                self.first.api("kms", "CreateKey")
+        self.assertIn("restored from a snapshot", self.first.refusal("up"))
+        for home in homes:
+            self.assertEqual(home.run("store accept")["clusters"], ["aws-kms", "default", "staging"])
+            home.up()
+        self.first.check_ciphertexts()
+        self.assertEqual(self.first.labels("staging"), set())
 
 
 if __name__ == "__main__":

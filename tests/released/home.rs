@@ -31,8 +31,8 @@ pub(super) struct Released {
     _alone: File,
 }
 
-/// Every released home directory, by its format. Only the full level opens the newest, whose format all other
-/// tests use.
+/// Every released home directory, by its format. Only the full level opens those after the first three,
+/// whose records differ from the present ones only by a few fields.
 pub(super) fn all() -> Vec<(String, PathBuf)> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
     let mut found: Vec<_> = fs::read_dir(folder)
@@ -43,7 +43,7 @@ pub(super) fn all() -> Vec<(String, PathBuf)> {
         .collect();
     found.sort();
     if !is_full() {
-        found.pop();
+        found.truncate(3);
     }
     assert!(!found.is_empty(), "there are no released homes");
     found

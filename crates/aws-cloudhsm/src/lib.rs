@@ -15,5 +15,5 @@ pub mod shapes;
 mod tokens;
 
 pub use answer::{Output, answer};
-pub use resources::inventory;
+pub use resources::INVENTORY;
 pub use service::{API, OPERATIONS, unserved};

@@ -1,11 +1,29 @@
 //! What the records say about the health of KMS.
 
-use strongroom_aws::{KeyMaterial, ServiceTrouble};
+use strongroom_aws::{KeyMaterial, KeyStoreLogin, ServiceTrouble};
 use strongroom_model::KMS_CLUSTER;
 
 use crate::import::names;
-use crate::records::{ConnectionState, Core};
+use crate::records::{Backing, ConnectionState, Core, KeyStore};
 use crate::state::State;
+use crate::{KMS_USER, Kms};
+
+impl Kms {
+    /// Returns the logins of the connected key stores that have a cluster.
+    pub(crate) fn logins(&self) -> Vec<KeyStoreLogin> {
+        let login = |store: &KeyStore| match &store.backing {
+            Backing::Cluster { id, password, next_password: None, .. }
+                if store.state == ConnectionState::Connected =>
+            {
+                // A password that can't be decrypted is as useless as a wrong one.
+                let password = self.open_secret(password).unwrap_or_default();
+                Some(KeyStoreLogin { store: store.id.clone(), cluster: id.clone(), user: KMS_USER, password })
+            }
+            _ => None,
+        };
+        self.records.read().stores.values().filter_map(|store| login(store)).collect()
+    }
+}
 
 impl State {
     /// Returns a trouble for each key store whose last connection failed.

@@ -7,11 +7,11 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::trail::parameters;
 use strongroom_aws::{
-    Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, Operation, Protocol, Service,
-    ServiceTrouble, Unserved, Worker, operations,
+    Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, KeyStoreLogin, Operation, Protocol,
+    Service, ServiceTrouble, Unserved, Worker, operations,
 };
 use strongroom_model::KMS_CLUSTER;
-use strongroom_store::{RecordsError, Snapshot, Store};
+use strongroom_store::{Export, RecordsError, Store};
 
 use crate::call::ApiCall;
 use crate::trail::Finished;
@@ -156,8 +156,8 @@ impl HostedService for Kms {
         self.records.store()
     }
 
-    fn snapshot(&self) -> Result<Snapshot, RecordsError> {
-        self.records.snapshot()
+    fn export(&self) -> Result<Export, RecordsError> {
+        self.records.export()
     }
 
     fn catch_up(&self) -> Result<(), RecordsError> {
@@ -196,6 +196,10 @@ impl HostedService for Kms {
 
     fn key_material(&self) -> Vec<KeyMaterial> {
         self.records.read().key_material()
+    }
+
+    fn key_store_logins(&self) -> Vec<KeyStoreLogin> {
+        self.logins()
     }
 
     fn unused_cluster(&self) -> Option<&'static str> {

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use strongroom_aws::Exception;
 use strongroom_aws::policy::Policy;
-use strongroom_aws::stored::{count, decode, encode};
-use strongroom_store::{RecordSet, RecordsError, Write};
+use strongroom_aws::stored::{Inventory, decode, encode};
+use strongroom_store::{Exportable, RecordSet, RecordsError, Write};
 
 use crate::records::{Alias, AliasPlace, Core, Grant, KeyPlace, KeyRecord, KeyStore, WrappingKey};
 use crate::{Kms, errors};
@@ -63,11 +63,8 @@ impl Kms {
     }
 }
 
-/// Counts the things of value among the records of a store.
-pub fn inventory(records: &[(Vec<u8>, Vec<u8>)]) -> Vec<(&'static str, u64)> {
-    let kinds = [("keys", b'k'), ("aliases", b'a'), ("grants", b'g'), ("key stores", b's')];
-    kinds.map(|(name, kind)| (name, count(records, kind))).into()
-}
+/// The things of value among the records.
+pub const INVENTORY: Inventory = &[("keys", b'k'), ("aliases", b'a'), ("grants", b'g'), ("key stores", b's')];
 
 fn unwritten(error: RecordsError) -> Exception {
     if matches!(error, RecordsError::Contended) {
@@ -175,6 +172,34 @@ impl RecordSet for State {
             }
         }
         Ok(())
+    }
+}
+
+impl Exportable for State {
+    fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
+        // The pattern names every member, so that no new kind of record can be missing from backups.
+        let Self {
+            cores,
+            keys,
+            aliases,
+            grants,
+            wrapping_keys,
+            stores,
+            materials: _,
+            multi_region: _,
+            has_store_news: _,
+        } = self;
+        let cores = Vec::from_iter(cores.values().cloned()).into_iter();
+        let keys = Vec::from_iter(keys.values().cloned()).into_iter();
+        let grants = Vec::from_iter(grants.values().flat_map(BTreeMap::values).cloned()).into_iter();
+        (cores.map(|core| Entry::Core(Arc::unwrap_or_clone(core))))
+            .chain(keys.map(|key| Entry::Key(Box::new(key.record.clone()))))
+            .chain(grants.map(|grant| Entry::Grant(Arc::unwrap_or_clone(grant))))
+            .chain(aliases.clone().into_iter().map(|(place, alias)| Entry::Alias(place, alias)))
+            .chain(wrapping_keys.clone().into_values().map(Entry::WrappingKey))
+            .chain(
+                stores.clone().into_values().map(|store| Entry::Store(Box::new(Arc::unwrap_or_clone(store)))),
+            )
     }
 }
 

@@ -9,14 +9,13 @@ use strongroom_aws_pki::{
     ApiPassthrough, Order, RevocationReason, Serial, SigningAlgorithm, Summary, Template, Validity,
     certificate_pem,
 };
-use strongroom_crypto::random;
 
 use crate::access::{ApiCall, Found};
 use crate::records::{Bytes, CertificateRecord, Revocation, UsageMode, is_token_valid};
 use crate::revocation::CrlIssuer;
 use crate::state::{Entry, State};
 use crate::status::Rule;
-use crate::{PrivateCa, errors};
+use crate::{PrivateCa, errors, serials};
 
 /// The greatest number of an authority's certificates. AWS allows more without a complete CRL, but the daemon
 /// has all in memory.
@@ -111,7 +110,7 @@ impl PrivateCa {
             (next_number(&state, &authority.id)?, crl_issuer(&state, found))
         };
         let urls = authority.revocation.urls(self.revocation_url.wait(), &authority.id, number, issuer);
-        let serial = Serial(random::bytes());
+        let serial = serials::generate(&authority.id);
         let order = Order {
             csr: &input.csr.0,
             signing_algorithm: input.signing_algorithm,
@@ -148,6 +147,9 @@ impl PrivateCa {
         let id = &found.record().id;
         let serial = found.record().arn().serial_in(&input.certificate_arn)?;
         let record = certificate(&state, id, serial, "CertificateArn")?;
+        if record.is_placeholder() {
+            return Err(errors::not_found("The certificate is revoked, and a restore has lost its content."));
+        }
         if self.is_in_progress(record.issued, call.now) {
             return Err(errors::in_progress("The certificate isn't ready. Retry the request."));
         }
@@ -169,7 +171,10 @@ impl PrivateCa {
                         shown(&input.certificate_serial)
                     ))
                 })
-                .and_then(|serial| certificate(state, id, serial, "CertificateSerial"));
+                .and_then(|serial| {
+                    let known = certificate(state, id, serial, "CertificateSerial").cloned();
+                    known.or_else(|unknown| placeholder(state, call, &found, serial).ok_or(unknown))
+                });
             // Terraform looks for these words, also when it destroys a root that never became active.
             if record.as_ref().is_ok_and(|record| record.import.is_none()) {
                 return Err(errors::invalid_request(
@@ -179,10 +184,10 @@ impl PrivateCa {
             Rule::WITH_ISSUED.check(found.status)?;
             let record = record?;
             Rule::IN_USE.check(found.status)?;
-            check_revocable(call, &found, record)?;
+            check_revocable(call, &found, &record)?;
             let number = state.issued(id).revoked.len();
             let revocation = Some(Revocation { number, time: call.now, reason: input.revocation_reason });
-            let record = Arc::new(CertificateRecord { revocation, ..record.clone() });
+            let record = Arc::new(CertificateRecord { revocation, ..record });
             Ok((vec![Entry::Certificate(id.clone(), record.serial, Some(record))], json!({})))
         })
     }
@@ -233,6 +238,32 @@ fn certificate<'a>(
             "{member} has the serial number {}, and this CA has issued no such certificate.",
             serial.with_colons()
         ))
+    })
+}
+
+/// Returns a record for a certificate that the authority may have issued between a backup and its restore.
+fn placeholder(
+    state: &State,
+    call: &ApiCall<'_>,
+    found: &Found,
+    serial: Serial,
+) -> Option<CertificateRecord> {
+    let authority = found.record();
+    if !authority.revokes_any_serial && !serials::is_own(&authority.id, serial) {
+        return None;
+    }
+    Some(CertificateRecord {
+        serial,
+        number: state.issued(&authority.id).certificates.len(),
+        der: Bytes(Vec::new()),
+        not_after: found.chain.as_ref()?.not_after(),
+        issued: call.now,
+        account: authority.account.clone(),
+        template: String::new(),
+        import: authority.import,
+        token: None,
+        partition: None,
+        revocation: None,
     })
 }
 

@@ -21,7 +21,9 @@ mod publishing;
 mod records;
 mod replicas;
 mod reports;
+mod restored;
 mod revocation;
+mod serials;
 mod service;
 mod sharing;
 mod state;
@@ -44,9 +46,10 @@ use reports::LastReport;
 use state::State;
 
 pub use keys::CA_USER;
+pub use restored::Restoration;
 pub use revocation::RevocationUrl;
 pub use service::{API, OPERATIONS, unserved};
-pub use state::inventory;
+pub use state::INVENTORY;
 
 /// The configuration of Private CA.
 #[derive(Clone, Debug, Default)]

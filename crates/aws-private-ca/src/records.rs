@@ -60,6 +60,12 @@ pub(crate) struct AuthorityRecord {
     pub(crate) permission: Option<Permission>,
     /// The latest audit reports, the oldest first.
     pub(crate) reports: Vec<Report>,
+    /// No CRL of it has had a higher number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) crl_number: Option<u64>,
+    /// Whether a restore may have lost certificates whose serial numbers have no check digits.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) revokes_any_serial: bool,
 }
 
 /// What is public of an authority's key.
@@ -114,6 +120,7 @@ pub(crate) struct CertificateRecord {
     pub(crate) serial: Serial,
     /// How many certificates the authority had issued before.
     pub(crate) number: usize,
+    /// Empty in a placeholder.
     pub(crate) der: Bytes,
     /// In seconds since 1970.
     pub(crate) not_after: i64,
@@ -159,6 +166,12 @@ impl AuthorityRecord {
 }
 
 impl CertificateRecord {
+    /// Returns whether it only holds the revocation of a certificate whose record a restore has lost. Nobody
+    /// knows that certificate's issuer name and partition, so the revocation counts for all.
+    pub(crate) const fn is_placeholder(&self) -> bool {
+        self.der.0.is_empty()
+    }
+
     /// Returns its entry for a CRL, if it's revoked. Clients may ignore a revocation with a date in the
     /// future, which a wrong clock leaves.
     pub(crate) fn revoked(&self, now: Timestamp) -> Option<Revoked> {

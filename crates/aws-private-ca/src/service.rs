@@ -14,7 +14,7 @@ use strongroom_aws::{
 };
 use strongroom_http::HttpResponse;
 use strongroom_model::CA_CLUSTER;
-use strongroom_store::{RecordsError, Snapshot, Store};
+use strongroom_store::{Export, RecordsError, Store};
 
 use crate::access::ApiCall;
 use crate::worker::POLL_INTERVAL;
@@ -119,8 +119,8 @@ impl HostedService for PrivateCa {
         self.records.store()
     }
 
-    fn snapshot(&self) -> Result<Snapshot, RecordsError> {
-        self.records.snapshot()
+    fn export(&self) -> Result<Export, RecordsError> {
+        self.records.export()
     }
 
     fn catch_up(&self) -> Result<(), RecordsError> {

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use strongroom_aws::policy::Policy;
-use strongroom_aws::stored::{count, decode, encode};
+use strongroom_aws::stored::{Inventory, decode, encode};
 use strongroom_aws::{AccountId, Exception};
 use strongroom_aws_pki::{Chain, Serial, key_hashes};
-use strongroom_store::{RecordSet, RecordsError, StoreError, Write};
+use strongroom_store::{Exportable, RecordSet, RecordsError, StoreError, Write};
 
 use crate::records::{AuthorityRecord, CertificateRecord, ImportRecord};
 use crate::revocation::RevocationConfiguration;
@@ -120,10 +120,28 @@ impl State {
     }
 }
 
-/// Counts the things of value among the records of a store.
-pub fn inventory(records: &[(Vec<u8>, Vec<u8>)]) -> Vec<(&'static str, u64)> {
-    vec![("authorities", count(records, b'a')), ("certificates", count(records, b'c'))]
+impl Exportable for State {
+    fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
+        // The pattern names every member, so that no new kind of record can be missing from backups.
+        let Self { authorities, imports, issued, key_hashes: _ } = self;
+        let certificates = |(id, issued): (&String, &Issued)| {
+            let id = id.clone();
+            let all = Vec::from_iter(issued.certificates.values().cloned()).into_iter();
+            all.map(move |record| Entry::Certificate(id.clone(), record.serial, Some(record)))
+        };
+        (authorities.clone().into_values().map(|authority| Entry::authority(authority.record.clone())))
+            .chain(
+                imports
+                    .clone()
+                    .into_iter()
+                    .map(|((id, number), chain)| Entry::Import(id, number, Some(chain))),
+            )
+            .chain(Vec::from_iter(issued.iter().map(certificates)).into_iter().flatten())
+    }
 }
+
+/// The things of value among the records.
+pub const INVENTORY: Inventory = &[("authorities", b'a'), ("certificates", b'c')];
 
 fn hashes(record: &AuthorityRecord) -> Vec<Vec<u8>> {
     record.key.as_ref().map(|key| key_hashes(&key.info.0)).unwrap_or_default()
@@ -156,7 +174,7 @@ impl Issued {
         {
             let partition = self.partitions.entry(file.to_owned()).or_default();
             *partition = Partition { url: url.clone(), import: partition.import.max(record.import) };
-        } else {
+        } else if !record.is_placeholder() {
             self.complete_crl_import = self.complete_crl_import.max(record.import);
         }
         self.certificates.insert(record.serial, record);
@@ -256,9 +274,24 @@ mod tests {
     }
 
     #[test]
-    fn inventory_counts_authorities_and_certificates() {
-        let records = ["aID", "iID/0", "cID/01", "cID/02"].map(|key| (key.into(), Vec::new()));
-        assert_eq!(inventory(&records), [("authorities", 1), ("certificates", 2)]);
+    fn export_has_what_was_stored() {
+        let stored = [write("aID", AUTHORITY), write("cID/000102030405060708090a0b0c0d0e0f", CERTIFICATE)];
+        let mut state = State::default();
+        for write in stored.clone() {
+            state.receive(write).unwrap();
+        }
+        assert_eq!(state.entries().map(|entry| State::encode(&entry)).collect::<Vec<_>>(), stored);
+    }
+
+    #[test]
+    fn restore_raises_the_crl_number_and_marks_old_authorities() {
+        let adapted = |may_lack_check_digits| {
+            let restoration = crate::Restoration { millis: 9, may_lack_check_digits };
+            let Write { key, value } = write("aID", AUTHORITY);
+            let record: AuthorityRecord = decode(&restoration.adapt(&key, value.unwrap())).unwrap();
+            (record.crl_number, record.revokes_any_serial)
+        };
+        assert_eq!([adapted(false), adapted(true)], [(Some(9), false), (Some(9), true)]);
     }
 
     #[test]

@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use strongroom_store::{RecordsError, Snapshot, Store};
+use strongroom_model::Blob;
+use strongroom_store::{Export, RecordsError, Store};
 
 use crate::{Exception, Service, ServiceTrouble, Worker};
 
@@ -15,7 +16,7 @@ pub trait HostedService: Service {
     fn store(&self) -> &Arc<dyn Store>;
 
     /// Returns all records as of one revision, for a backup.
-    fn snapshot(&self) -> Result<Snapshot, RecordsError>;
+    fn export(&self) -> Result<Export, RecordsError>;
 
     /// Applies what other machines have changed in the store, if it's in etcd.
     fn catch_up(&self) -> Result<(), RecordsError>;
@@ -49,6 +50,23 @@ pub trait HostedService: Service {
         None
     }
 
+    /// Returns the passwords with which the service logs in to customers' clusters.
+    fn key_store_logins(&self) -> Vec<KeyStoreLogin> {
+        Vec::new()
+    }
+
+    /// Returns the clusters that the records know, also deleted ones, and whether each has an HSM with a
+    /// node.
+    fn managed_clusters(&self) -> Vec<(String, bool)> {
+        Vec::new()
+    }
+
+    /// Makes the records describe the nodes that exist, after a restore of either. `closed` are clusters that
+    /// have lost their last HSM since the records were backed up.
+    fn follow_restore(&self, _closed: &[String]) -> Result<(), Exception> {
+        Ok(())
+    }
+
     /// Does the background work until the worker is stopped.
     fn run(&self) {
         self.worker().run(|| {
@@ -57,6 +75,19 @@ pub trait HostedService: Service {
             })
         });
     }
+}
+
+/// The login of a connected key store.
+#[derive(Clone, Debug)]
+pub struct KeyStoreLogin {
+    /// The ID of the key store.
+    pub store: String,
+    /// The name of its cluster.
+    pub cluster: String,
+    /// The crypto user.
+    pub user: &'static str,
+    /// The password that the record has.
+    pub password: Blob,
 }
 
 /// A secret or private key that a service expects in a cluster.

@@ -26,6 +26,7 @@ pub struct Hsm(CryptoUser);
 pub struct LazyHsm {
     connect: Box<dyn Fn() -> std::result::Result<Hsm, String> + Send + Sync>,
     user_epoch: Box<dyn Fn() -> Option<u64> + Send + Sync>,
+    is_missing: Box<dyn Fn() -> bool + Send + Sync>,
     /// The connection, and the user's epoch before its login.
     current: Mutex<Option<(Arc<Hsm>, Option<u64>)>>,
 }
@@ -87,7 +88,24 @@ impl LazyHsm {
         connect: impl Fn() -> std::result::Result<Hsm, String> + Send + Sync + 'static,
         user_epoch: impl Fn() -> Option<u64> + Send + Sync + 'static,
     ) -> Self {
-        Self { connect: Box::new(connect), user_epoch: Box::new(user_epoch), current: Mutex::default() }
+        Self {
+            connect: Box::new(connect),
+            user_epoch: Box::new(user_epoch),
+            is_missing: Box::new(|| false),
+            current: Mutex::default(),
+        }
+    }
+
+    /// Sets the function behind [`Self::is_missing`].
+    #[must_use]
+    pub fn missing_if(self, is_missing: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        Self { is_missing: Box::new(is_missing), ..self }
+    }
+
+    /// Returns whether [`Self::get`] would create the cluster. A service whose records have keys in it must
+    /// not let that happen, because the new cluster would take the place of the backup.
+    pub fn is_missing(&self) -> bool {
+        (self.is_missing)()
     }
 
     /// Returns the connection, or the error of `connect`.

@@ -5,6 +5,9 @@ use serde::de::DeserializeOwned;
 
 const FORMAT: u8 = 1;
 
+/// The things of value that an API stores: the name of each kind, and the first byte of its records' keys.
+pub type Inventory = &'static [(&'static str, u8)];
+
 /// Encodes a record. The keys of its maps must be texts.
 pub fn encode(record: &impl Serialize) -> Vec<u8> {
     let mut value = vec![FORMAT];
@@ -16,9 +19,4 @@ pub fn encode(record: &impl Serialize) -> Vec<u8> {
 pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
     let (&FORMAT, json) = value.split_first()? else { return None };
     serde_json::from_slice(json).ok()
-}
-
-/// Counts the records of a kind, which is the first byte of their keys.
-pub fn count(records: &[(Vec<u8>, Vec<u8>)], kind: u8) -> u64 {
-    records.iter().filter(|(key, _)| key.first() == Some(&kind)).count() as u64
 }

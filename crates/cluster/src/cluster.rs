@@ -36,7 +36,8 @@ pub struct Info {
     pub name: String,
     /// The token's label.
     pub label: String,
-    /// The token's serial number: 16 hexadecimal digits that never change.
+    /// The token's serial number: 16 hexadecimal digits. Only a clone gets new ones, so they identify
+    /// the cluster.
     pub serial: String,
     /// The profile.
     pub profile: Profile,
@@ -108,7 +109,7 @@ impl Cluster {
         hash_cost: HashCost,
     ) -> Result<Self, ClusterError> {
         let Loaded { open_meta, masking, sealer, content } = load(&store.load()?, roots)?;
-        let serial = open_meta.meta.serial.clone();
+        let serial = open_meta.meta.token_serial.clone().unwrap_or_default() + &open_meta.meta.serial;
         let coordinator = Arc::new(CommitCoordinator::new(CoordinatorParts {
             open_meta,
             store: Arc::clone(&store),
@@ -138,7 +139,7 @@ impl Cluster {
         self.coordinator.read(|state| Info {
             name: self.name().to_owned(),
             label: state.policy().map_or_else(|| self.name().to_owned(), |policy| policy.label.clone()),
-            serial: self.nodes.serial.clone(),
+            serial: self.nodes.token_serial().to_owned(),
             profile: state.profile(),
             cloudhsm_options: state.profile_settings().cloudhsm_options,
             initialized: state.is_initialized(),
@@ -165,6 +166,14 @@ impl Cluster {
         let links = self.coordinator.roster.read().links.clone();
         let is_here = links.iter().any(|link| link.is_logged_in(role, user));
         (exists, is_here || self.coordinator.is_logged_in_elsewhere(role, user))
+    }
+
+    /// Returns the hash of a user's password, or `None` if there is no such user.
+    pub fn password_hash(&self, role: Role, user: &UserName) -> Option<String> {
+        match self.coordinator.read(|state| state.get(&RecordKey::User(role, user.clone())))? {
+            (_, Record::User(user)) => Some(user.password.clone()),
+            _ => None,
+        }
     }
 
     /// Returns the epoch of a user, which a new password changes, or `None` if there is no such user.

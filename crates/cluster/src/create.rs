@@ -224,6 +224,7 @@ pub(crate) fn create(
     let meta = Meta {
         name: options.name.clone(),
         serial: new_serial(),
+        token_serial: None,
         profile: options.profile,
         nodes: (0..options.nodes).map(|number| NodeId(options.first_node + number)).collect(),
         epoch: 1,

@@ -48,8 +48,8 @@ mod tests;
 mod transport;
 
 pub use backup::{
-    Backup, BackupRoots, Header as BackupHeader, IMAGE_START, Image, MAX_IMAGE, RestoreOptions, SealedImage,
-    Summary as BackupSummary,
+    Backup, BackupRoots, Header as BackupHeader, Image, ImageCluster, ImageWriter, Lineage, MAX_IMAGE,
+    RestoreOptions, SealedImage, Summary as BackupSummary,
 };
 pub use certificates::{
     ApiChain, Authority, AuthorityKind, Certificates, HardwareRoots, Issue, RENEWAL_PERIOD, Renewal,

@@ -18,8 +18,10 @@ const ROOT_ID: usize = 16;
 #[derive(Clone, Debug)]
 pub(crate) struct Meta {
     pub(crate) name: String,
-    /// 16 hexadecimal digits.
+    /// 16 hexadecimal digits. Each restore generates new ones, so that no record fits into another store.
     pub(crate) serial: String,
+    /// The token's serial number, if a restore in place has kept it.
+    pub(crate) token_serial: Option<String>,
     /// The profile at the creation; the policy has the present one.
     pub(crate) profile: Profile,
     /// The nodes at the creation; [`Members`](crate::members::Members) has the present ones.
@@ -146,6 +148,7 @@ mod tests {
         Meta {
             name: "default".to_owned(),
             serial: "0123456789abcdef".to_owned(),
+            token_serial: None,
             profile: Profile::Standard,
             nodes: vec![NodeId(0), NodeId(1)],
             epoch: 1,

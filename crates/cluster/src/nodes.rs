@@ -48,7 +48,8 @@ pub struct OtherNode {
 
 /// The nodes of a cluster, and the values that each new node gets.
 pub(crate) struct Nodes {
-    pub(crate) serial: String,
+    /// The serial number as clients get it.
+    serial: String,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) hash_cost: HashCost,
     pub(crate) masking: Arc<MaskingKeys>,
@@ -74,6 +75,10 @@ impl Nodes {
     ) -> Self {
         let (node_entries, control) = (RwLock::default(), Mutex::default());
         Self { serial, clock, hash_cost, masking, node_entries, control }
+    }
+
+    pub(crate) fn token_serial(&self) -> &str {
+        strongroom_model::split_serial(&self.serial).0
     }
 
     /// Waits until no other thread changes the nodes, and prevents that until the result is dropped.

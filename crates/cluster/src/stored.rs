@@ -46,10 +46,11 @@ impl Persistent for u64 {
 
 impl Persistent for Meta {
     fn encode(&self) -> Blob {
-        let Self { name, serial, profile, nodes, epoch, masking, former } = self;
+        let Self { name, serial, token_serial, profile, nodes, epoch, masking, former } = self;
         write(&v2::Cluster {
             name: name.clone(),
             serial: serial.clone(),
+            token_serial: token_serial.clone(),
             profile: (*profile).into(),
             nodes: numbers(nodes),
             epoch: *epoch,
@@ -59,10 +60,12 @@ impl Persistent for Meta {
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
-        let v2::Cluster { name, serial, profile, nodes, epoch, masking, former } = read(format, bytes)?;
+        let v2::Cluster { name, serial, profile, nodes, epoch, masking, former, token_serial } =
+            read(format, bytes)?;
         Ok(Self {
             name,
             serial,
+            token_serial,
             profile: profile.into(),
             nodes: ids(nodes),
             epoch,

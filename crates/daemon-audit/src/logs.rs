@@ -110,7 +110,7 @@ impl Logs {
         if is_young || is_added {
             ended::retire(&self.home, cluster, node.id(), &self.key.lock())?;
         }
-        let hsm = format!("{}-{}", node.serial(), node.id().0);
+        let hsm = format!("{}-{}", strongroom_model::split_serial(node.serial()).1, node.id().0);
         let (sink, found) = FileSink::open(&dir, &hsm, &self.key.lock(), node.boot(), now)?;
         let sink = Arc::new(
             sink.in_home(&self.opened_home).settled_by(&self.settler).with_disk_flag(&self.is_disk_full),

@@ -9,11 +9,11 @@ use strongroom_daemon_control::{BackupInfo, BackupState};
 use strongroom_daemon_home::HomeError;
 use strongroom_store::{Attempt, Records, Store};
 
-use super::BackupError;
 use super::bucket::Bucket;
 use super::images::Images;
 use super::local_list::LocalList;
 use super::shared_list::{Change, SharedList};
+use super::{BackupError, ImageFile};
 
 /// The characters of ids, as in AWS's.
 const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
@@ -115,7 +115,7 @@ impl Catalogue {
     }
 
     /// Adds a backup. It exists when both the image and the entry are written.
-    pub(super) fn add(&self, info: &BackupInfo, image: &[u8]) -> Result<(), BackupError> {
+    pub(super) fn add(&self, info: &BackupInfo, image: ImageFile) -> Result<(), BackupError> {
         self.images().add(&info.id, image)?;
         self.local.put(info.clone()).inspect_err(|_| {
             let _ = self.images().remove(&info.id);
@@ -129,15 +129,15 @@ impl Catalogue {
     }
 
     /// Adds an image that another machine has sent.
-    pub(super) fn add_copy(&self, id: &str, image: &[u8]) -> Result<(), BackupError> {
+    pub(super) fn add_copy(&self, id: &str, image: ImageFile) -> Result<(), BackupError> {
         self.images().add(id, image)?;
         // The backup may have been deleted meanwhile. Otherwise its later deletion removes the image.
         if self.find(id).is_err() { self.images().remove_here(id) } else { Ok(()) }
     }
 
-    pub(super) fn image(&self, id: &str) -> Result<Vec<u8>, BackupError> {
+    pub(super) fn image(&self, id: &str) -> Result<ImageFile, BackupError> {
         self.find(id)?;
-        self.images().read(id)
+        self.images().open(id)
     }
 
     /// Returns the backups whose images aren't here, although they could be.
@@ -186,6 +186,13 @@ impl Catalogue {
 
     pub(super) fn keep(&self, id: &str, never_expires: bool) -> Result<BackupInfo, BackupError> {
         self.modify(id, |info| Ok(BackupInfo { never_expires, ..check_ready(info)? }))
+    }
+
+    pub(super) fn mark_final(&self, id: &str) -> Result<BackupInfo, BackupError> {
+        self.modify(id, |mut info| {
+            info.parts.is_final = true;
+            Ok(info)
+        })
     }
 
     /// Deletes the image, then the entry. Returns false if the backup has changed meanwhile: its deletion may

@@ -1,26 +1,53 @@
 //! Makes backups of a cluster, and of a whole installation.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Weak;
 
-use strongroom_cluster::{Backup, BackupHeader, Cluster, Image, SystemClock};
+use strongroom_aws::stored::Inventory;
+use strongroom_cluster::{Backup, BackupHeader, Cluster, Image, ImageWriter, SealedImage, SystemClock};
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState, Part};
-use strongroom_daemon_home::AwsApi;
-use strongroom_formats::v2::{ApiRecords, Installation, NestedBackup};
+use strongroom_daemon_home::{AwsApi, KeyRing, SavedPasswords};
+use strongroom_formats::v2::{ApiRecords, Installation, NamedBytes};
 use strongroom_model::{BackupParts, NodeId, Profile, is_managed_cluster, is_service_cluster};
+use strongroom_store::Export;
 
 use super::entry::{Entry, EntryError};
 use super::opened_image::{backup_roots, wiping_stack};
-use super::{BackupError, Backups, catalogue, images, millis_of};
+use super::{BackupError, Backups, ImageFile, OutdatedKeysError, catalogue, images, millis_of};
 
 /// The records of the AWS APIs.
 pub trait RecordSource: Send + Sync {
     /// Returns the records of an API at one revision, or `None` if it has no store. The error says why they
     /// can't be read.
-    fn records(&self, api: AwsApi) -> Result<Option<ApiRecords>, String>;
+    fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, String>;
 
     /// Returns whether the daemon is stopping, and has closed the records.
     fn has_stopped(&self) -> bool;
+}
+
+/// The records of an API.
+pub struct ApiExport {
+    /// The records.
+    pub export: Export,
+    /// The kinds of records that users create.
+    pub inventory: Inventory,
+}
+
+/// What goes into an image. Clusters and records are references to what the daemon has in memory.
+#[derive(Default)]
+struct Content {
+    clusters: Vec<Backup>,
+    apis: Vec<(AwsApi, ApiExport)>,
+    nested: Vec<BackupInfo>,
+    installation: Installation,
+}
+
+impl ApiExport {
+    /// Returns whether users have created anything in the API.
+    pub fn has_data(mut self) -> bool {
+        self.export.records.any(|(key, _)| self.inventory.iter().any(|(_, kind)| key.first() == Some(kind)))
+    }
 }
 
 impl Backups {
@@ -29,53 +56,62 @@ impl Backups {
         let _ = self.records.set(records);
     }
 
-    /// Makes a backup of a cluster. That of KMS or Private CA includes the service's records.
+    /// Makes a backup of a cluster, with its saved passwords. That of KMS or Private CA includes the
+    /// service's records.
     pub fn make(&self, cluster: &Cluster, reason: BackupReason) -> Result<BackupInfo, BackupError> {
         let api = AwsApi::of_cluster(cluster.name()).filter(|_| is_service_cluster(cluster.name()));
-        let mut installation = Installation::default();
-        let clusters = self.snapshot(&[cluster], api.as_slice(), &mut installation)?;
-        self.write(self.catalogue.next_number(), Some(cluster), clusters, installation, reason)
+        let mut content = self.snapshot(&[cluster], api.as_slice(), Installation::default())?;
+        if let Some(secrets) = SavedPasswords::read(&self.home).of(cluster.name()) {
+            let mut own = SavedPasswords::default();
+            own.set(cluster.name(), secrets.clone());
+            let file = NamedBytes { name: SavedPasswords::FILE.to_owned(), content: own.to_file() };
+            content.installation.files.push(file);
+        }
+        self.write(self.catalogue.next_number(), Some(cluster), content, Vec::new(), reason)
     }
 
-    /// Makes a backup of the whole installation. It's listed under `first`. `installation` has the files.
+    /// Makes a backup of the whole installation. It's listed under `first`. `installation` has the files, and
+    /// `referenced_files` are those that only its configuration names.
     pub fn make_whole(
         &self,
         first: Option<&Cluster>,
         all: &[&Cluster],
         address_of: impl Fn(&str, NodeId) -> Option<String>,
-        mut installation: Installation,
+        installation: Installation,
+        referenced_files: Vec<String>,
         reason: BackupReason,
     ) -> Result<BackupInfo, BackupError> {
         // A backup of a cluster that begins meanwhile is the newer one.
         let number = self.catalogue.next_number();
-        let mut clusters = self.snapshot(all, &AwsApi::ALL, &mut installation)?;
-        clusters.sort_by_key(|backup| first.is_none_or(|first| first.name() != backup.layout.name));
-        for Backup { layout, .. } in &mut clusters {
+        let mut content =
+            self.snapshot(all, &AwsApi::ALL, Installation { is_whole: true, ..installation })?;
+        content.clusters.sort_by_key(|backup| first.is_none_or(|first| first.name() != backup.layout.name));
+        for Backup { layout, .. } in &mut content.clusters {
             for (node, address) in &mut layout.nodes {
                 *address = address_of(&layout.name, NodeId(*node));
             }
         }
-        for info in self.of_cloudhsm_api() {
-            match self.nested(&info) {
-                Ok(nested) => installation.backups.push(nested),
-                Err(error) => {
-                    tracing::warn!("the backup of the installation lacks {}: {error}", info.id);
-                    installation.missing.push(info.id);
-                }
-            }
-        }
-        self.write(number, first, clusters, Installation { is_whole: true, ..installation }, reason)
+        content.nested = self.of_cloudhsm_api();
+        self.write(number, first, content, referenced_files, reason)
     }
 
-    /// Adds a backup that was inside another, unless this home directory has it intact.
-    pub fn add_nested(&self, nested: &NestedBackup) -> Result<(), BackupError> {
+    /// Adds the backups that are inside an image, unless this home directory has them intact.
+    pub fn add_nested(&self, image: &mut Image) -> Result<(), BackupError> {
         let unreadable =
             |error| BackupError::UnreadableEntry { id: "a backup in the image".to_owned(), error };
-        let info = Entry::read(&nested.entry).map_err(unreadable)?;
-        if !images::is_id(&info.id) {
-            return Err(unreadable(EntryError::OtherId));
+        let images = self.catalogue.images();
+        for (index, entry) in image.nested_entries().iter().enumerate() {
+            let info = Entry::read(entry).map_err(unreadable)?;
+            if !images::is_id(&info.id) {
+                return Err(unreadable(EntryError::OtherId));
+            }
+            if self.intact_image(&info.id).is_err() {
+                let mut draft = images.draft().map_err(images.unwritten(&info.id))?;
+                image.copy_nested(index, &mut draft).map_err(images.unwritten(&info.id))?;
+                self.catalogue.add(&info, draft)?;
+            }
         }
-        self.intact_image(&info.id).map(drop).or_else(|_| self.catalogue.add(&info, &nested.image))
+        Ok(())
     }
 
     /// Reads records and clusters while both change, so that each record has its key material. A service
@@ -85,32 +121,34 @@ impl Backups {
         &self,
         clusters: &[&Cluster],
         apis: &[AwsApi],
-        installation: &mut Installation,
-    ) -> Result<Vec<Backup>, BackupError> {
-        let earlier =
-            clusters.iter().map(|cluster| is_service_cluster(cluster.name()).then(|| cluster.snapshot()));
-        let earlier: Vec<_> = earlier.map(Option::transpose).collect::<Result<_, _>>()?;
+        installation: Installation,
+    ) -> Result<Content, BackupError> {
+        let mut content = Content { installation, ..Content::default() };
+        let earlier: Vec<_> = clusters
+            .iter()
+            .map(|cluster| is_service_cluster(cluster.name()).then(|| cluster.snapshot()))
+            .collect();
         if let Some(source) = self.records.get() {
             for api in apis {
                 let source = source.upgrade().ok_or(BackupError::Stopping)?;
                 match source.records(*api) {
-                    Ok(records) => installation.apis.extend(records),
+                    Ok(records) => content.apis.extend(records.map(|records| (*api, records))),
                     Err(_) if source.has_stopped() => return Err(BackupError::Stopping),
                     Err(cause) => {
                         tracing::warn!("a backup lacks {}: {cause}", Part::Api(*api));
-                        installation.missing.push(Part::Api(*api).to_string());
+                        content.installation.missing.push(Part::Api(*api).to_string());
                     }
                 }
             }
         }
-        let later = |(cluster, earlier): (&&Cluster, Option<Backup>)| {
-            let mut backup = cluster.snapshot()?;
+        for (cluster, earlier) in clusters.iter().zip(earlier) {
+            let mut backup = cluster.snapshot();
             if let Some(earlier) = earlier {
                 backup.keep_objects_of(earlier);
             }
-            Ok(backup)
-        };
-        clusters.iter().zip(earlier).map(later).collect()
+            content.clusters.push(backup);
+        }
+        Ok(content)
     }
 
     /// Returns the backups that are resources of the CloudHSM API rather than history: the newest of each
@@ -123,58 +161,60 @@ impl Backups {
             .collect()
     }
 
-    fn nested(&self, info: &BackupInfo) -> Result<NestedBackup, BackupError> {
+    /// Returns the entry and the image with which a backup goes into another.
+    fn nested(&self, info: &BackupInfo) -> Result<(Vec<u8>, ImageFile), BackupError> {
+        let unwritten = self.catalogue.images().unwritten(&info.id);
         let image = if info.parts.is_installation {
             // Otherwise each backup of the installation would contain the one before.
-            let mut image = Image { installation: Installation::default(), ..self.read(&info.id)? };
-            image.clusters.truncate(1);
-            image.seal(&backup_roots(&self.keys()))?
+            self.first_cluster_of(self.read(&info.id)?).map_err(&unwritten)?
         } else {
             self.intact_image(&info.id)?
         };
-        let info = BackupInfo { parts: BackupParts::default(), bytes: image.len() as u64, ..info.clone() };
-        Ok(NestedBackup { entry: Entry::encode(&info), image })
+        let bytes = image.len().map_err(&unwritten)?;
+        Ok((Entry::encode(&BackupInfo { parts: BackupParts::default(), bytes, ..info.clone() }), image))
+    }
+
+    fn first_cluster_of(&self, mut image: Image) -> io::Result<ImageFile> {
+        let mut draft = self.catalogue.images().draft()?;
+        let mut writer = ImageWriter::new(&mut draft, &backup_roots(&self.keys()), image.header.clone())?;
+        if !image.clusters.is_empty() {
+            image.copy_cluster(0, &mut writer)?;
+        }
+        writer.finish(Installation::default()).map(|()| draft)
     }
 
     fn write(
         &self,
         number: u64,
         first: Option<&Cluster>,
-        clusters: Vec<Backup>,
-        installation: Installation,
+        content: Content,
+        referenced_files: Vec<String>,
         reason: BackupReason,
     ) -> Result<BackupInfo, BackupError> {
         let keys = self.keys();
         if keys.changed().is_some() {
             return Err(BackupError::ChangedKeys);
         }
+        if self.catalogue.images().others().is_some_and(|others| others.have_replaced(&keys)) {
+            return Err(OutdatedKeysError.into());
+        }
         let now = SystemClock::since_epoch();
         let first = first.map(Cluster::info);
-        let (own, others) = clusters.split_at(usize::from(first.is_some()));
-        let summary = own.first().map(Backup::summary).unwrap_or_default();
         let emulated = first.as_ref().filter(|info| info.profile == Profile::CloudHsm);
         let cloudhsm_options = emulated.map(|info| info.cloudhsm_options);
         let (cluster, serial) = first.map(|info| (info.name, info.serial)).unwrap_or_default();
-        let parts = BackupParts {
-            is_installation: installation.is_whole,
-            clusters: others.iter().map(|backup| backup.layout.name.clone()).collect(),
-            apis: installation.apis.iter().map(|api| api.name.clone()).collect(),
-            missing: installation.missing.clone(),
-            has_data: others.iter().any(|backup| backup.summary().objects > 0)
-                || installation.apis.iter().any(ApiRecords::has_data),
-        };
         let id = catalogue::new_id();
-        let roots = backup_roots(&keys);
         let header = BackupHeader { id: id.clone(), created: now.as_secs(), serial: serial.clone() };
-        let installation = Installation { key_ring: keys.to_bytes(), ..installation };
-        let image = wiping_stack(|| {
-            let image = Image { header, clusters, installation }.seal(&roots)?;
-            // An image counts only if it can be read again.
-            Image::read(&roots, &image).map(|_| image)
-        })?;
+        let unwritten = self.catalogue.images().unwritten(&id);
+        let draft = wiping_stack(|| self.write_image(header, &keys, content)).map_err(&unwritten)?;
+        // An image counts only if it can be read again.
+        let written = draft.rewound().and_then(std::fs::File::try_clone).map_err(&unwritten)?;
+        let image = wiping_stack(|| SealedImage::parse(written)?.open(&backup_roots(&keys)))?;
+        let summary = image.cluster(&cluster).map(|cluster| cluster.summary).unwrap_or_default();
         let info = BackupInfo {
             id,
             state: BackupState::Ready,
+            parts: BackupParts { referenced_files, ..parts_of(&image, &cluster) },
             cluster,
             serial,
             created: now.as_secs(),
@@ -183,15 +223,15 @@ impl Backups {
             never_expires: false,
             delete_at: None,
             source: None,
-            bytes: image.len() as u64,
+            bytes: draft.len().map_err(&unwritten)?,
             users: summary.users,
             objects: summary.objects,
             number,
             cloudhsm_options,
             origin: None,
-            parts,
         };
-        self.catalogue.add(&info, &image)?;
+        drop(image);
+        self.catalogue.add(&info, draft)?;
         let BackupInfo { id, cluster, users, objects, bytes, .. } = &info;
         if info.parts.is_installation {
             tracing::info!("made {id} of the installation: {bytes} bytes ({reason})");
@@ -201,5 +241,52 @@ impl Backups {
             );
         }
         Ok(info)
+    }
+
+    fn write_image(&self, header: BackupHeader, keys: &KeyRing, content: Content) -> io::Result<ImageFile> {
+        let Content { clusters, apis, nested, mut installation } = content;
+        let mut draft = self.catalogue.images().draft()?;
+        let mut writer = ImageWriter::new(&mut draft, &backup_roots(keys), header)?;
+        clusters.into_iter().try_for_each(|cluster| writer.add_cluster(&cluster))?;
+        for (api, ApiExport { export, inventory }) in apis {
+            let mut counts = [0; 256];
+            let records = export.records.inspect(|(key, _)| counts[usize::from(key[0])] += 1);
+            writer.add_api(api.name(), records)?;
+            let counted = |(name, kind): &(&str, u8)| ((*name).to_owned(), counts[usize::from(*kind)]);
+            installation.apis.push(ApiRecords {
+                name: api.name().to_owned(),
+                revision: export.revision,
+                inventory: inventory.iter().map(counted).collect(),
+                records: Vec::new(),
+            });
+        }
+        for info in nested {
+            match self.nested(&info) {
+                Ok((entry, image)) => writer.add_nested(entry, image.rewound()?)?,
+                Err(error) => {
+                    tracing::warn!("the backup of the installation lacks {}: {error}", info.id);
+                    installation.missing.push(info.id);
+                }
+            }
+        }
+        writer.finish(Installation { key_ring: keys.to_bytes(), ..installation }).map(|()| draft)
+    }
+}
+
+/// Describes what an image contains besides the cluster that it's listed under.
+fn parts_of(Image { clusters, installation, .. }: &Image, first: &str) -> BackupParts {
+    let others = || clusters.iter().filter(|cluster| cluster.layout.name != first);
+    BackupParts {
+        is_installation: installation.is_whole,
+        clusters: others().map(|cluster| cluster.layout.name.clone()).collect(),
+        apis: installation.apis.iter().map(|api| api.name.clone()).collect(),
+        missing: installation.missing.clone(),
+        has_data: others().any(|cluster| cluster.summary.objects > 0)
+            || installation.apis.iter().any(ApiRecords::has_data),
+        serials: clusters
+            .iter()
+            .map(|cluster| (cluster.layout.name.clone(), cluster.lineage().serial))
+            .collect(),
+        ..BackupParts::default()
     }
 }

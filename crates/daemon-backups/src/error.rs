@@ -44,6 +44,14 @@ pub enum BackupError {
         "root.key or maker.key has changed, so your copies couldn't decrypt a new backup: see `strongroom status`"
     )]
     ChangedKeys,
+    /// Another machine has rotated the root keys.
+    #[error(transparent)]
+    OutdatedKeys(#[from] OutdatedKeysError),
+    /// The installation doesn't fit into an image.
+    #[error(
+        "the backup can't be made: {0}. Back up each cluster with --cluster, and delete what isn't needed"
+    )]
+    TooLarge(std::io::Error),
     /// The keys that a user gave don't open the image.
     #[error(
         "the backup is refused: {0}. With --keys FOLDER, name the keys that the home directory had when it made the \
@@ -101,6 +109,15 @@ pub enum BackupError {
     #[error(transparent)]
     OtherMachines(Box<dyn std::error::Error + Send + Sync>),
 }
+
+/// This machine lacks the present root keys, so it seals nothing.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error(
+    "another machine has rotated the root keys, so this one makes no backups and creates no clusters: copy its \
+     root.key and maker.key to a directory here, and run `strongroom root-keys rotate --keys FOLDER`. If those keys \
+     are lost, add --force instead of --keys"
+)]
+pub struct OutdatedKeysError;
 
 /// Why the backups of a home directory can't be opened.
 #[derive(Debug, thiserror::Error)]

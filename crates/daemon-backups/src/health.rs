@@ -9,7 +9,7 @@ use strongroom_daemon_home::files::FileError;
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_os::files::{self, Stamp};
 
-use super::{BackupError, Backups};
+use super::{BackupError, Backups, ImageFile, lineage};
 
 /// How long a check of an unchanged image holds.
 const RECHECK: Duration = Duration::from_secs(SECONDS_PER_DAY);
@@ -20,8 +20,15 @@ const ROUND: Duration = Duration::from_millis(20);
 pub(super) struct Check {
     at: Instant,
     file: Option<Stamp>,
-    /// What is wrong with the image.
-    damage: Option<String>,
+    verdict: Verdict,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Verdict {
+    Intact,
+    /// It may be intact, but the daemon lacks its root keys.
+    OtherKeys,
+    Damaged(String),
 }
 
 impl Backups {
@@ -48,7 +55,7 @@ impl Backups {
                 continue;
             }
             if let Err(error) = self.intact_image(&info.id)
-                && !is_damage(&error)
+                && verdict(&error).is_none()
                 && is_remote
             {
                 outcome = Err(error);
@@ -63,8 +70,12 @@ impl Backups {
     /// Returns whether the last check of an image has failed. That no longer counts once a missing file is
     /// back, as after a disk was mounted again.
     pub(super) fn is_damaged(&self, id: &str) -> bool {
-        let failed =
-            self.checks.lock().get(id).filter(|check| check.damage.is_some()).map(|check| check.file);
+        let failed = self
+            .checks
+            .lock()
+            .get(id)
+            .filter(|check| matches!(check.verdict, Verdict::Damaged(_)))
+            .map(|check| check.file);
         failed.is_some_and(|file| file.is_some() || self.stamp(id).is_none())
     }
 
@@ -72,32 +83,65 @@ impl Backups {
     pub fn damaged(&self) -> Vec<(String, String)> {
         let all = self.list(None).into_iter().filter(|info| info.state == BackupState::Damaged);
         let checks = self.checks.lock();
-        all.filter_map(|info| checks.get(&info.id)?.damage.clone().map(|damage| (info.id, damage))).collect()
+        let damage = |info: BackupInfo| match &checks.get(&info.id)?.verdict {
+            Verdict::Damaged(damage) => Some((info.id, damage.clone())),
+            Verdict::Intact | Verdict::OtherKeys => None,
+        };
+        all.filter_map(damage).collect()
+    }
+
+    /// Returns how many backups need root keys that the daemon lacks, and the first backup of the
+    /// installation after them, which has the former keys.
+    pub fn under_other_keys(&self) -> (usize, Option<String>) {
+        let mut all = self.list(None);
+        all.retain(|info| info.state == BackupState::Ready);
+        let checks = self.checks.lock();
+        let needs_keys =
+            |info: &BackupInfo| checks.get(&info.id).is_some_and(|check| check.verdict == Verdict::OtherKeys);
+        let mut later = all.rsplit(needs_keys).next().into_iter().flatten();
+        let next = later.find(|info| info.parts.is_installation && info.source.is_none());
+        (all.iter().filter(|info| needs_keys(info)).count(), next.map(|info| info.id.clone()))
     }
 
     /// Returns the newest backup that contains a part. It checks an image that is here, unless it has
     /// already.
     pub fn newest_with(&self, part: &Part) -> Option<BackupInfo> {
-        let has_part = |info: &BackupInfo| match part {
-            Part::Cluster(name) => info.clusters().any(|cluster| cluster == name),
-            Part::Api(api) => info.parts.apis.iter().any(|name| name == api.name()),
-            Part::Files => info.parts.is_installation && info.parts.missing.is_empty(),
-        };
-        let is_intact = |id: &str| match self.stamp(id) {
-            None => self.catalogue.images().has_bucket() || self.catalogue.images().is_missing(id),
-            file => {
-                let is_checked = self.checks.lock().get(id).is_some_and(|check| check.file == file);
-                is_checked || self.intact_image(id).is_ok()
+        let all = self.list(None);
+        match part {
+            Part::Cluster(name) => {
+                let serial = self.identities.serial(name);
+                self.first_usable(lineage::backups_of(&all, name, serial.as_deref()))
             }
+            Part::Api(api) => self.first_usable(
+                all.iter().rev().filter(|info| info.parts.apis.iter().any(|name| name == api.name())),
+            ),
+            Part::Files => self.first_usable(
+                all.iter().rev().filter(|info| info.parts.is_installation && info.parts.missing.is_empty()),
+            ),
+        }
+    }
+
+    fn first_usable<'a>(&self, mut backups: impl Iterator<Item = &'a BackupInfo>) -> Option<BackupInfo> {
+        let is_usable = |id: &str| {
+            let file = self.stamp(id);
+            let known = self
+                .checks
+                .lock()
+                .get(id)
+                .filter(|check| check.file == file)
+                .map(|check| check.verdict == Verdict::Intact);
+            known.unwrap_or_else(|| match file {
+                None => self.catalogue.images().has_bucket() || self.catalogue.images().is_missing(id),
+                Some(_) => self.intact_image(id).is_ok(),
+            })
         };
-        let mut all = self.list(None).into_iter();
-        all.rfind(|info| info.state == BackupState::Ready && has_part(info) && is_intact(&info.id))
+        backups.find(|info| info.state == BackupState::Ready && is_usable(&info.id)).cloned()
     }
 
     /// Returns whether the oldest image here was made under root keys that the daemon doesn't have.
     pub fn needs_other_keys(&self) -> bool {
         let oldest = self.catalogue.list().into_iter().find_map(|info| self.image_here(&info.id));
-        let checked = oldest.map(|image| self.authenticate(&image));
+        let checked = oldest.map(|mut image| self.authenticate(&mut image));
         matches!(checked, Some(Err(BackupError::Image(ClusterError::OtherBackupKeys))))
     }
 
@@ -105,20 +149,20 @@ impl Backups {
     pub(super) fn checking<T>(
         &self,
         id: &str,
-        verify: impl FnOnce(Vec<u8>) -> Result<T, BackupError>,
+        verify: impl FnOnce(ImageFile) -> Result<T, BackupError>,
     ) -> Result<T, BackupError> {
         let file = self.stamp(id);
         let outcome = self.catalogue.image(id).and_then(verify);
-        let damage = match &outcome {
-            Ok(_) => None,
+        let found = match &outcome {
+            Ok(_) => Some(Verdict::Intact),
             // With a changed key the image isn't at fault, and nobody should delete it.
-            Err(error) if is_damage(error) && self.keys().changed().is_none() => Some(error.to_string()),
-            Err(_) => return outcome,
+            Err(error) => verdict(error).filter(|_| self.keys().changed().is_none()),
         };
-        if let Some(damage) = &damage {
+        let Some(verdict) = found else { return outcome };
+        if let Verdict::Damaged(damage) = &verdict {
             tracing::error!("{id} is damaged: {damage}");
         }
-        self.checks.lock().insert(id.to_owned(), Check { at: Instant::now(), file, damage });
+        self.checks.lock().insert(id.to_owned(), Check { at: Instant::now(), file, verdict });
         outcome
     }
 
@@ -127,14 +171,16 @@ impl Backups {
     }
 }
 
-/// Returns whether an error is the image's. An unreachable bucket or a lack of descriptors isn't.
-fn is_damage(error: &BackupError) -> bool {
-    match error {
+/// Returns what an error says about the image. An unreachable bucket or a lack of descriptors says nothing.
+fn verdict(error: &BackupError) -> Option<Verdict> {
+    let is_damage = match error {
+        BackupError::Image(ClusterError::OtherBackupKeys) => return Some(Verdict::OtherKeys),
         BackupError::Image(_) | BackupError::NoImage { .. } => true,
         BackupError::Bucket(error) => error.is_not_found(),
         BackupError::File(FileError::Read { error, .. }) => {
             error.raw_os_error().is_none() || files::is_device_error(error) || files::is_access_denied(error)
         }
         _ => false,
-    }
+    };
+    is_damage.then(|| Verdict::Damaged(error.to_string()))
 }

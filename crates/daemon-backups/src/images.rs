@@ -5,35 +5,37 @@
 //! further images.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use strongroom_cluster::{IMAGE_START, MAX_IMAGE, SealedImage};
+use strongroom_cluster::SealedImage;
+use strongroom_daemon_home::KeyRing;
 use strongroom_daemon_home::files::{self, FileError};
+use strongroom_os::files::{IfExists, PRIVATE, create, flush_parent};
 
-use super::BackupError;
 use super::bucket::Bucket;
-
-/// Disk space that an image leaves, in bytes: twice what a store wants to be free before it commits. One that
-/// runs out of space in the middle of a commit takes no more until the daemon is started again.
-const LEFT: u64 = 16 * 1024 * 1024;
+use super::catalogue::new_id;
+use super::{BackupError, ImageFile};
 
 /// The images of a home directory.
 pub(super) struct Images {
     folder: PathBuf,
     bucket: Option<Bucket>,
-    others: OnceLock<Arc<dyn OtherImages>>,
+    others: OnceLock<Arc<dyn OtherMachines>>,
 }
 
-/// The images of other machines.
-pub trait OtherImages: Send + Sync {
-    /// Returns an image.
+/// The other machines of an installation.
+pub trait OtherMachines: Send + Sync {
+    /// Copies an image from one of them.
     ///
     /// # Errors
     ///
     /// [`BackupError::MachineUnreachable`] if no machine that has it answers.
-    fn fetch(&self, id: &str) -> Result<Vec<u8>, BackupError>;
+    fn fetch(&self, id: &str, to: &mut dyn Write) -> Result<(), BackupError>;
+
+    /// Returns whether one of them has replaced these root keys. It asks etcd, if that answers.
+    fn have_replaced(&self, keys: &KeyRing) -> bool;
 }
 
 impl Images {
@@ -41,33 +43,55 @@ impl Images {
         Self { folder: folder.to_owned(), bucket, others: OnceLock::new() }
     }
 
-    pub(super) fn add(&self, id: &str, image: &[u8]) -> Result<(), BackupError> {
-        let path = self.path(id);
-        check_space(&self.folder, image.len())
-            .and_then(|()| files::replace(&path, image, files::PRIVATE))
-            .map_err(|error| FileError::Replace { path, error }.into())
+    /// Creates a temporary file in the folder.
+    pub(super) fn draft(&self) -> io::Result<ImageFile> {
+        ImageFile::create(&self.path(&new_id()).with_extension("new"))
     }
 
-    pub(super) fn read(&self, id: &str) -> Result<Vec<u8>, BackupError> {
+    /// Makes a draft the image of a backup.
+    pub(super) fn add(&self, id: &str, draft: ImageFile) -> Result<(), BackupError> {
+        draft.persist(&self.path(id)).map_err(self.unwritten(id))
+    }
+
+    /// Returns the conversion for errors in writing an image.
+    pub(super) fn unwritten(&self, id: &str) -> impl Fn(io::Error) -> BackupError + use<> {
         let path = self.path(id);
-        match (&self.bucket, self.others.get()) {
-            (Some(bucket), _) if !path.exists() => Ok(bucket.get(id)?),
-            (None, Some(others)) if !path.exists() => others.fetch(id),
-            (None, None) if !path.exists() => Err(BackupError::NoImage { path }),
-            _ => Ok(read_image(&path)?),
+        move |error| match error.kind() {
+            io::ErrorKind::FileTooLarge => BackupError::TooLarge(error),
+            _ => FileError::Replace { path: path.clone(), error }.into(),
         }
     }
 
-    /// Reads an image that is in the folder.
-    pub(super) fn read_here(&self, id: &str) -> Option<Vec<u8>> {
+    /// Opens an image. One that isn't in the folder is downloaded into a temporary file.
+    pub(super) fn open(&self, id: &str) -> Result<ImageFile, BackupError> {
         let path = self.path(id);
+        if path.exists() {
+            return Ok(ImageFile::open(&path)?);
+        }
+        if self.bucket.is_none() && self.others().is_none() {
+            return Err(BackupError::NoImage { path });
+        }
+        let mut image = self.draft().map_err(self.unwritten(id))?;
+        match (&self.bucket, self.others()) {
+            (Some(bucket), _) => bucket.get(id, &mut image)?,
+            (None, others) => others.map_or(Ok(()), |others| others.fetch(id, &mut image))?,
+        }
+        Ok(image)
+    }
+
+    /// Opens an image that is in the folder.
+    pub(super) fn open_here(&self, id: &str) -> Option<ImageFile> {
         // Another machine sends the id.
-        if is_id(id) && path.exists() { read_image(&path).ok() } else { None }
+        if is_id(id) { ImageFile::open(&self.path(id)).ok() } else { None }
     }
 
     /// Uses the images of other machines from now on.
-    pub(super) fn share(&self, others: Arc<dyn OtherImages>) {
+    pub(super) fn share(&self, others: Arc<dyn OtherMachines>) {
         let _ = self.others.set(others);
+    }
+
+    pub(super) fn others(&self) -> Option<&Arc<dyn OtherMachines>> {
+        self.others.get()
     }
 
     /// Returns whether only another machine can have an image.
@@ -94,14 +118,21 @@ impl Images {
     pub(super) fn move_out(&self, id: &str) -> Result<bool, BackupError> {
         let path = self.path(id);
         let Some(bucket) = self.bucket.as_ref().filter(|_| path.exists()) else { return Ok(false) };
-        bucket.put(id, &read_image(&path)?)?;
+        bucket.put(id, &ImageFile::open(&path)?)?;
         fs::remove_file(&path).map_err(|error| FileError::Change { path, error })?;
         Ok(true)
     }
 
     /// Creates another file with an image. A hard link needs no space, so it works on a full disk.
-    pub(super) fn export(&self, id: &str, image: &[u8], to: &Path) -> Result<(), FileError> {
-        fs::hard_link(self.path(id), to).or_else(|_| files::write_new(to, image))
+    pub(super) fn export(&self, id: &str, image: &ImageFile, to: &Path) -> Result<(), FileError> {
+        let copy = || {
+            let mut file = create(to, PRIVATE, IfExists::Fail)?;
+            let copied = io::copy(&mut image.rewound()?, &mut file).and_then(|_| file.sync_all());
+            drop(file);
+            copied.and_then(|()| flush_parent(to)).inspect_err(|_| drop(fs::remove_file(to)))
+        };
+        let exported = fs::hard_link(self.path(id), to).or_else(|_| copy());
+        exported.map_err(|error| FileError::Create { path: to.to_owned(), error })
     }
 
     /// Returns whether images can be in a bucket.
@@ -119,59 +150,11 @@ pub(super) fn is_id(id: &str) -> bool {
     !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
-/// Refuses a file of this size that would leave too little to others.
-fn check_space(folder: &Path, size: usize) -> io::Result<()> {
-    let free = files::free_space(folder)?;
-    if free >= LEFT.saturating_add(size as u64) { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
-}
-
-/// Checks by its length and its header that an open file can be an image. It reads from the present position.
+/// Checks by its length and its header that an open file can be an image.
 ///
 /// # Errors
 ///
-/// [`BackupError::Image`] if it can't be one; [`BackupError::File`].
-pub fn check_file(file: &File, path: &Path) -> Result<(), BackupError> {
-    let mut start = Vec::new();
-    let len = file.take(IMAGE_START as u64).read_to_end(&mut start).and_then(|_| file.metadata());
-    let len = len.map_err(|error| FileError::Read { path: path.to_owned(), error })?.len();
-    Ok(SealedImage::check_start(len, &start)?)
-}
-
-/// Reads a file that a user has named, if it can be an image.
-pub(super) fn read_named(path: &Path) -> Result<Vec<u8>, BackupError> {
-    // `read_image` explains a failure to open it, and opening a pipe would wait.
-    if let Some(Ok(file)) = path.is_file().then(|| File::open(path)) {
-        check_file(&file, path)?;
-    }
-    Ok(read_image(path)?)
-}
-
-/// An image, of no more than the largest there can be.
-fn read_image(path: &Path) -> Result<Vec<u8>, FileError> {
-    let read = || {
-        let file = File::open(path)?;
-        if !file.metadata()?.is_file() {
-            return Err(io::Error::other("it isn't a file"));
-        }
-        let len = usize::try_from(file.metadata()?.len()).ok().filter(|len| *len <= MAX_IMAGE);
-        let mut image = Vec::new();
-        image.try_reserve_exact(len.ok_or_else(|| io::Error::other("it's larger than any backup"))?)?;
-        file.take(MAX_IMAGE as u64 + 1).read_to_end(&mut image)?;
-        Ok(image)
-    };
-    read().map_err(|error| FileError::Read { path: path.to_owned(), error })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn image_leaves_reserved_disk_space() {
-        let folder = tempfile::tempdir().unwrap();
-        check_space(folder.path(), 1).unwrap();
-        let all = files::free_space(folder.path()).unwrap();
-        let refused = check_space(folder.path(), all as usize).unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
-    }
+/// [`BackupError::Image`] if it can't be one.
+pub fn check_file(file: &File) -> Result<(), BackupError> {
+    Ok(SealedImage::parse(file).map(drop)?)
 }

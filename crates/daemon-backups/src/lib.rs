@@ -12,7 +12,9 @@ mod creation;
 mod entry;
 mod error;
 mod health;
+mod image_file;
 mod images;
+mod lineage;
 mod local_list;
 mod opened_image;
 mod policy;
@@ -29,7 +31,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use strongroom_cluster::{Cluster, SystemClock};
 use strongroom_daemon_control::{BackupInfo, BackupOrigin, BackupReason, BackupState};
-use strongroom_daemon_home::{Home, KeyRing};
+use strongroom_daemon_home::{Home, Identities, KeyRing};
 use strongroom_store::Store;
 
 use bucket::Bucket;
@@ -37,10 +39,11 @@ use catalogue::Catalogue;
 use health::Check;
 
 pub use bucket::{BucketConfig, BucketError};
-pub use creation::RecordSource;
-pub use error::{BackupError, OpenError};
-pub use images::{OtherImages, check_file};
-pub use opened_image::{OpenedImage, verify_file};
+pub use creation::{ApiExport, RecordSource};
+pub use error::{BackupError, OpenError, OutdatedKeysError};
+pub use image_file::ImageFile;
+pub use images::{OtherMachines, check_file};
+pub use opened_image::{OpenedImage, open_file, verify_file, wiping_stack};
 pub use policy::{BackupPolicy, RetentionError};
 
 /// How long an image that no other machine could send isn't requested again.
@@ -48,6 +51,8 @@ const REQUEST_AGAIN: Duration = Duration::from_secs(60);
 
 /// The backups of a home directory.
 pub struct Backups {
+    home: Home,
+    identities: Identities,
     keys: RwLock<Arc<KeyRing>>,
     records: OnceLock<Weak<dyn RecordSource>>,
     /// The last check of each image, by the id of its backup.
@@ -66,6 +71,8 @@ impl Backups {
         let bucket = policy.bucket.as_ref().map(Bucket::new).transpose()?;
         let catalogue = Catalogue::open(&home.backups(), bucket)?;
         Ok(Self {
+            home: home.clone(),
+            identities: Identities::open(home),
             keys: RwLock::new(Arc::clone(keys)),
             records: OnceLock::new(),
             checks: Mutex::default(),
@@ -74,6 +81,22 @@ impl Backups {
             left: Mutex::default(),
             next_request: Mutex::default(),
         })
+    }
+
+    /// Returns which cluster has each name, and so which backups are its own.
+    pub const fn identities(&self) -> &Identities {
+        &self.identities
+    }
+
+    /// Notes that a cluster was deleted. Its last backup then expires as others do.
+    pub fn note_deletion(&self, cluster: &str, serial: Option<&str>) {
+        let is_own =
+            |info: &BackupInfo| info.source.is_none() && serial.is_none_or(|serial| info.serial == serial);
+        let last = self.list(Some(cluster)).into_iter().rfind(is_own);
+        if let Some(Err(error)) = last.map(|info| self.catalogue.mark_final(&info.id)) {
+            tracing::warn!("the last backup of cluster {cluster} stays until somebody deletes it: {error}");
+        }
+        self.identities.forget(cluster);
     }
 
     /// Uses other root keys from now on.
@@ -92,7 +115,7 @@ impl Backups {
     }
 
     /// Shares the backups with other machines from now on. `store` has the list.
-    pub fn share(&self, store: Arc<dyn Store>, others: Arc<dyn OtherImages>) -> Result<(), BackupError> {
+    pub fn share(&self, store: Arc<dyn Store>, others: Arc<dyn OtherMachines>) -> Result<(), BackupError> {
         self.catalogue.images().share(others);
         self.catalogue.share(store)
     }
@@ -102,9 +125,9 @@ impl Backups {
         self.catalogue.catch_up()
     }
 
-    /// Returns an image that is on this machine.
-    pub fn image_here(&self, id: &str) -> Option<Vec<u8>> {
-        self.catalogue.images().read_here(id)
+    /// Opens an image that is on this machine.
+    pub fn image_here(&self, id: &str) -> Option<ImageFile> {
+        self.catalogue.images().open_here(id)
     }
 
     /// Copies one image that only other machines have, so that a backup outlives the machine that made it.
@@ -113,9 +136,9 @@ impl Backups {
         let is_due =
             |info: &BackupInfo| self.next_request.lock().get(&info.id).is_none_or(|next| now >= *next);
         let Some(info) = self.catalogue.without_image().into_iter().find(is_due) else { return };
-        let copied = self.catalogue.image(&info.id).and_then(|image| {
-            self.authenticate(&image)?;
-            self.catalogue.add_copy(&info.id, &image)
+        let copied = self.catalogue.image(&info.id).and_then(|mut image| {
+            self.authenticate(&mut image)?;
+            self.catalogue.add_copy(&info.id, image)
         });
         match copied {
             Ok(()) => {
@@ -162,7 +185,7 @@ impl Backups {
             origin: None,
             ..info
         };
-        self.catalogue.add(&copy, &image)?;
+        self.add_copy(&copy, &image)?;
         Ok(copy)
     }
 
@@ -179,13 +202,22 @@ impl Backups {
             origin: Some(origin),
             ..info
         };
-        self.catalogue.add(&copy, &image)?;
+        self.add_copy(&copy, &image)?;
         Ok(copy)
+    }
+
+    fn add_copy(&self, info: &BackupInfo, image: &ImageFile) -> Result<(), BackupError> {
+        let images = self.catalogue.images();
+        let copy = || {
+            let mut draft = images.draft()?;
+            std::io::copy(&mut image.rewound()?, &mut draft).map(|_| draft)
+        };
+        self.catalogue.add(info, copy().map_err(images.unwritten(&info.id))?)
     }
 
     /// Returns the certificate of the cluster in a backup, as PEM.
     pub fn certificate_in(&self, id: &str) -> Result<Option<String>, BackupError> {
-        Ok(self.read(id)?.clusters.first().and_then(|cluster| cluster.certificate()))
+        Ok(self.read(id)?.clusters.first().and_then(|cluster| cluster.certificate.clone()))
     }
 
     /// Stops expiring the backups of these clusters. Backups whose deletion is scheduled are still deleted.
@@ -259,7 +291,18 @@ impl Backups {
         let mut all = self.list(None);
         let left = self.left.lock().clone();
         all.retain(|info| info.state == BackupState::PendingDeletion || !left.contains(&info.cluster));
-        let expired = self.policy.expired(&all, now);
+        let identities = self.identities.all();
+        let is_shared = self.catalogue.images().others().is_some();
+        let is_retired = |info: &BackupInfo| {
+            let has_files = self.home.cluster(&info.cluster).exists();
+            lineage::is_retired(
+                info,
+                &all,
+                identities.get(&info.cluster),
+                is_shared || has_files && !identities.contains_key(&info.cluster),
+            )
+        };
+        let expired = self.policy.expired(&all, now, is_retired);
         for info in all.iter().filter(|info| expired.contains(&info.id)) {
             if info.state != BackupState::PendingDeletion {
                 self.catalogue.expire(&info.id, now + policy::DELETION_WINDOW)?;

@@ -1,5 +1,6 @@
 //! Opens images with the right root keys, and describes their content.
 
+use std::io::{Read, Seek};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -8,8 +9,7 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_daemon_control::{BackupSource, VerifiedBackup};
 use strongroom_daemon_home::{KeyRing, RootKeys};
 
-use super::images::read_named;
-use super::{BackupError, Backups};
+use super::{BackupError, Backups, ImageFile};
 
 /// An image that was read and verified completely.
 pub struct OpenedImage {
@@ -23,7 +23,12 @@ pub struct OpenedImage {
 
 /// Verifies the image in a file with only these keys, and describes it.
 pub fn verify_file(path: &Path, keys: &KeyRing) -> Result<VerifiedBackup, BackupError> {
-    Ok(describe(open(&read_named(path)?, Some(keys), keys.pairs().next())?.image))
+    Ok(describe(open_file(path, keys)?.image))
+}
+
+/// Reads and verifies the image in a file with only these keys.
+pub fn open_file(path: &Path, keys: &KeyRing) -> Result<OpenedImage, BackupError> {
+    open(ImageFile::open(path)?, Some(keys), keys.pairs().next())
 }
 
 impl Backups {
@@ -33,7 +38,7 @@ impl Backups {
         source: &BackupSource,
         given: Option<&Arc<RootKeys>>,
     ) -> Result<OpenedImage, BackupError> {
-        let open = |image: Vec<u8>| open(&image, Some(&self.keys()), given);
+        let open = |image| open(image, Some(&self.keys()), given);
         match source {
             BackupSource::Id(id) if given.is_none() => self.checking(id, open),
             _ => open(self.image(source)?),
@@ -45,6 +50,12 @@ impl Backups {
         Ok(self.read_with(&BackupSource::Id(id.to_owned()), None)?.image)
     }
 
+    /// Returns the key ring of the newest backup on this machine that the present keys open.
+    pub fn newest_key_ring(&self) -> Option<KeyRing> {
+        let mut all = self.list(None).into_iter().rev().filter(|info| info.source.is_none());
+        all.find_map(|info| Some(open(self.image_here(&info.id)?, Some(&self.keys()), None).ok()?.keys))
+    }
+
     /// Verifies an image, and describes it. If keys are given, no others are tried.
     pub fn verify(
         &self,
@@ -52,34 +63,36 @@ impl Backups {
         given: Option<&Arc<RootKeys>>,
     ) -> Result<VerifiedBackup, BackupError> {
         let opened = match given {
-            Some(_) => open(&self.image(source)?, None, given),
+            Some(_) => open(self.image(source)?, None, given),
             None => self.read_with(source, None),
         };
         Ok(describe(opened?.image))
     }
 
     /// Returns the image of a backup, after checking every byte.
-    pub(super) fn intact_image(&self, id: &str) -> Result<Vec<u8>, BackupError> {
-        self.checking(id, |image| self.authenticate(&image).map(|()| image))
+    pub(super) fn intact_image(&self, id: &str) -> Result<ImageFile, BackupError> {
+        self.checking(id, |mut image| self.authenticate(&mut image).map(|()| image))
     }
 
-    pub(super) fn authenticate(&self, image: &[u8]) -> Result<(), BackupError> {
+    pub(super) fn authenticate(&self, image: &mut ImageFile) -> Result<(), BackupError> {
         let sealed = SealedImage::parse(image)?;
-        let roots = self.keys().pairs().map(|pair| backup_roots(pair)).find(|roots| sealed.is_under(roots));
-        Ok(wiping_stack(|| sealed.authenticate(&roots.ok_or(ClusterError::OtherBackupKeys)?))?)
+        let keys = self.keys();
+        let roots = keys.pairs().map(|pair| backup_roots(pair)).find(|roots| sealed.is_under(roots));
+        let roots = roots.ok_or_else(|| unknown_keys(&sealed, Some(&keys)))?;
+        Ok(wiping_stack(|| sealed.authenticate(&roots))?)
     }
 
-    fn image(&self, source: &BackupSource) -> Result<Vec<u8>, BackupError> {
+    fn image(&self, source: &BackupSource) -> Result<ImageFile, BackupError> {
         match source {
             BackupSource::Id(id) => self.catalogue.image(id),
-            BackupSource::File(path) => read_named(path),
+            BackupSource::File(path) => Ok(ImageFile::open(path)?),
         }
     }
 }
 
 /// Calls `work`, and then wipes the stack that it has used. The cipher leaves blocks of plaintext there, and
 /// an image contains saved passwords.
-pub(super) fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
+pub fn wiping_stack<T>(work: impl FnOnce() -> T) -> T {
     #[inline(never)]
     fn call<T>(work: impl FnOnce() -> T) -> T {
         work()
@@ -105,21 +118,28 @@ fn roots_of(root: &SealingKey, maker: &SealingKey) -> BackupRoots {
 }
 
 fn open(
-    image: &[u8],
+    image: ImageFile,
     own: Option<&KeyRing>,
     given: Option<&Arc<RootKeys>>,
 ) -> Result<OpenedImage, BackupError> {
+    let bytes = image.len().unwrap_or_default();
     let sealed = SealedImage::parse(image)?;
-    let bytes = image.len() as u64;
     let mut candidates = own.into_iter().flat_map(KeyRing::pairs).chain(given);
     let Some(pair) = candidates.find(|pair| sealed.is_under(&backup_roots(pair))) else {
-        return Err(given.map_or(ClusterError::OtherBackupKeys.into(), |keys| wrong_keys(&sealed, keys)));
+        return Err(given.map_or_else(|| unknown_keys(&sealed, own), |keys| wrong_keys(&sealed, keys)));
     };
     let image = wiping_stack(|| sealed.open(&backup_roots(pair)))?;
     Ok(OpenedImage { keys: KeyRing::new(Arc::clone(pair), &image.installation.key_ring), image, bytes })
 }
 
-fn wrong_keys(image: &SealedImage<'_>, keys: &RootKeys) -> BackupError {
+/// Returns the error for an image whose header names none of the installation's keys.
+fn unknown_keys(image: &SealedImage<impl Read + Seek>, own: Option<&KeyRing>) -> BackupError {
+    let mut pairs = own.into_iter().flat_map(KeyRing::pairs);
+    let named = pairs.find(|pair| image.matching_keys(&backup_roots(pair)) == Some([true, true]));
+    named.map_or(ClusterError::OtherBackupKeys.into(), |pair| wrong_keys(image, pair))
+}
+
+fn wrong_keys(image: &SealedImage<impl Read + Seek>, keys: &RootKeys) -> BackupError {
     BackupError::WrongKeys(match image.matching_keys(&backup_roots(keys)) {
         _ if image.is_under(&roots_of(&keys.maker, &keys.root)) => "root.key and maker.key are swapped",
         Some([true, true]) => {
@@ -132,13 +152,12 @@ fn wrong_keys(image: &SealedImage<'_>, keys: &RootKeys) -> BackupError {
     })
 }
 
-fn describe(Image { header, clusters, installation }: Image) -> VerifiedBackup {
-    let first = clusters.iter().find(|cluster| cluster.serial() == header.serial);
-    let first = first.map(|cluster| cluster.summary()).unwrap_or_default();
-    let clusters = clusters.into_iter().map(|cluster| {
-        let summary = cluster.summary();
-        (cluster.layout.name, summary.users, summary.objects)
-    });
+fn describe(Image { header, clusters, installation, .. }: Image) -> VerifiedBackup {
+    let first = clusters.iter().find(|cluster| cluster.lineage().serial == header.serial);
+    let first = first.map(|cluster| cluster.summary).unwrap_or_default();
+    let clusters = clusters
+        .into_iter()
+        .map(|cluster| (cluster.layout.name, cluster.summary.users, cluster.summary.objects));
     let authorities = installation.authorities.iter().map(|ca| format!("authorities/{}.key", ca.name));
     VerifiedBackup {
         id: header.id,

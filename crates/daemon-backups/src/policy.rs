@@ -79,9 +79,14 @@ impl BackupPolicy {
         now.saturating_sub(info.created) >= u64::from(self.retention_days) * SECONDS_PER_DAY
     }
 
-    /// Returns the backups that have expired. The last good one of a cluster never does, nor the last
-    /// complete one of the installation.
-    pub(super) fn expired(&self, all: &[BackupInfo], now: u64) -> Vec<String> {
+    /// Returns the backups that have expired. The last complete one of the installation never does, nor the
+    /// last good one of a cluster, unless that cluster `is_retired`.
+    pub(super) fn expired(
+        &self,
+        all: &[BackupInfo],
+        now: u64,
+        is_retired: impl Fn(&BackupInfo) -> bool,
+    ) -> Vec<String> {
         let mut last: BTreeMap<&str, (u64, u64, &str)> = BTreeMap::new();
         let good = || all.iter().filter(|info| info.state == BackupState::Ready && info.source.is_none());
         let complete = good().filter(|info| info.parts.is_installation && info.parts.missing.is_empty());
@@ -99,7 +104,7 @@ impl BackupPolicy {
                     && last_complete != Some(&info.id)
                     && !info.never_expires
                     && info.source.is_none()
-                    && !is_last(info)
+                    && (!is_last(info) || is_retired(info))
             }
         };
         all.iter().filter(gone).map(|info| info.id.clone()).collect()

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use strongroom_cluster::{Cluster, CreateOptions, SystemClock};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
-use strongroom_daemon_home::{Home, KeyRing, KeySource};
+use strongroom_daemon_home::{Home, Identity, KeyRing, KeySource};
 use strongroom_model::{Blob, Profile};
 use strongroom_store::MemoryStore;
 
 use super::catalogue::{Catalogue, new_id};
+use super::lineage::{backups_of, is_retired};
 use super::policy::{BackupPolicy, DELETION_WINDOW};
 use super::{BackupError, Backups};
 
@@ -37,6 +38,16 @@ fn backup(serial: &str, created: u64) -> BackupInfo {
     }
 }
 
+fn add(catalogue: &Catalogue, info: &BackupInfo, image: &[u8]) -> Result<(), BackupError> {
+    let mut draft = catalogue.images().draft().unwrap();
+    std::io::Write::write_all(&mut draft, image).unwrap();
+    catalogue.add(info, draft)
+}
+
+fn content(catalogue: &Catalogue, id: &str) -> String {
+    std::io::read_to_string(catalogue.image(id).unwrap()).unwrap()
+}
+
 #[test]
 fn a_cluster_is_backed_up_when_it_has_users_and_once_a_day() {
     let policy = BackupPolicy::default();
@@ -60,14 +71,14 @@ fn retention_keeps_last_backup_pinned_backups_and_copies() {
     let copy = BackupInfo { source: Some(old.id.clone()), ..backup("mine", 0) };
     let only = backup("gone", 0);
     let all = [old.clone(), older.clone(), kept, copy, only];
-    assert_eq!(policy.expired(&all, 90 * DAY), Vec::<String>::new());
-    assert_eq!(policy.expired(&all, 91 * DAY), std::slice::from_ref(&older.id));
+    assert_eq!(policy.expired(&all, 90 * DAY, |_| false), Vec::<String>::new());
+    assert_eq!(policy.expired(&all, 91 * DAY, |_| false), std::slice::from_ref(&older.id));
     // The newest is the last, however old it is.
-    assert_eq!(policy.expired(&all, 9_000 * DAY), [older.id]);
+    assert_eq!(policy.expired(&all, 9_000 * DAY, |_| false), [older.id]);
 
     let deleted = BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(9 * DAY), ..old };
-    assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY - 1), Vec::<String>::new());
-    assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY), [deleted.id]);
+    assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY - 1, |_| false), Vec::<String>::new());
+    assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY, |_| false), [deleted.id]);
 }
 
 /// Or else a cluster would come back as it was earlier, and nothing would be backed up until the clock is
@@ -83,11 +94,11 @@ fn backup_order_survives_clock_rollback() {
     );
     let all = [early.clone(), late.clone()];
     assert_eq!(policy.due(&all, "mine", true, 50 * DAY + 1), None);
-    assert_eq!(policy.expired(&all, 990 * DAY), std::slice::from_ref(&early.id));
+    assert_eq!(policy.expired(&all, 990 * DAY, |_| false), std::slice::from_ref(&early.id));
 
     let folder = tempfile::tempdir().unwrap();
     let catalogue = Catalogue::open(folder.path(), None).unwrap();
-    all.iter().for_each(|info| catalogue.add(info, b"image").unwrap());
+    all.iter().for_each(|info| add(&catalogue, info, b"image").unwrap());
     assert_eq!(catalogue.list(), [early, late]);
 }
 
@@ -126,8 +137,8 @@ fn catalog_survives_restart() {
     let folder = tempfile::tempdir().unwrap();
     let catalogue = Catalogue::open(folder.path(), None).unwrap();
     let (first, second) = (backup("mine", 2), backup("mine", 1));
-    catalogue.add(&first, b"image one").unwrap();
-    catalogue.add(&second, b"image two").unwrap();
+    add(&catalogue, &first, b"image one").unwrap();
+    add(&catalogue, &second, b"image two").unwrap();
     catalogue.delete(&first.id, 5 + DELETION_WINDOW).unwrap();
     catalogue.keep(&second.id, true).unwrap();
     std::fs::write(folder.path().join("backup-x.new"), b"half").unwrap();
@@ -136,7 +147,7 @@ fn catalog_survives_restart() {
     let again = Catalogue::open(folder.path(), None).unwrap();
     assert_eq!(again.list(), catalogue.list());
     assert_eq!(again.list()[0].id, second.id);
-    assert_eq!(again.image(&second.id).unwrap(), b"image two");
+    assert_eq!(content(&again, &second.id), "image two");
     assert!(!folder.path().join("backup-x.new").exists());
     assert!(folder.path().join("backup-y.json").exists());
 
@@ -157,11 +168,11 @@ fn restored_backup_is_not_deleted() {
     let folder = tempfile::tempdir().unwrap();
     let catalogue = Catalogue::open(folder.path(), None).unwrap();
     let made = backup("mine", 1);
-    catalogue.add(&made, b"image").unwrap();
+    add(&catalogue, &made, b"image").unwrap();
     let deleted = catalogue.delete(&made.id, 2).unwrap();
     catalogue.undelete(&made.id, |_| false).unwrap();
     assert!(!catalogue.purge(&deleted).unwrap());
-    assert_eq!(catalogue.image(&made.id).unwrap(), b"image");
+    assert_eq!(content(&catalogue, &made.id), "image");
 }
 
 #[test]
@@ -188,6 +199,51 @@ fn retention_keeps_last_complete_installation_backup() {
         whole(4, &[], BackupState::Damaged),
     ];
     let policy = BackupPolicy::default();
-    assert_eq!(policy.expired(&all, 900 * DAY), [all[0].id.clone(), all[3].id.clone()]);
+    assert_eq!(policy.expired(&all, 900 * DAY, |_| false), [all[0].id.clone(), all[3].id.clone()]);
     assert!(!policy.is_installation_due(&all, DAY) && policy.is_installation_due(&all[3..], DAY));
+}
+
+#[test]
+fn backup_of_a_namesake_is_not_the_clusters() {
+    let whole = |serial: Option<&str>| {
+        let mut info = BackupInfo { cluster: "first".to_owned(), ..backup("first", 0) };
+        info.parts.clusters = vec!["default".to_owned()];
+        info.parts.serials.extend(serial.map(|serial| ("default".to_owned(), serial.to_owned())));
+        info
+    };
+    let mut last = backup("deleted", 0);
+    last.parts.is_final = true;
+    let all = [whole(None), whole(Some("deleted")), last, whole(None), backup("new", 0), whole(Some("new"))];
+    let found = |serial| -> Vec<_> {
+        backups_of(&all, "default", serial)
+            .map(|info| all.iter().position(|other| other == info).unwrap())
+            .collect()
+    };
+    assert_eq!(found(Some("new")), [5, 4, 3]);
+    assert_eq!(found(None), [5, 4, 3]);
+    assert_eq!(found(Some("deleted")), [2, 1]);
+    assert!(found(Some("newest")).is_empty());
+}
+
+#[test]
+fn last_backup_expires_only_after_its_cluster_was_deleted() {
+    let present = |serial: &str| Identity { serial: serial.to_owned(), nodes: Vec::new() };
+    let mut last = backup("mine", 0);
+    last.parts.serials.insert("default".to_owned(), "mine".to_owned());
+    let successor = [backup("other", 1)];
+    // A cluster whose files have vanished needs it, also if a new one has taken the name.
+    assert!(!is_retired(&last, &successor, None, false));
+    assert!(!is_retired(&last, &successor, Some(&present("other")), false));
+    last.parts.is_final = true;
+    assert!(is_retired(&last, &[], None, true) && is_retired(&last, &[], Some(&present("other")), false));
+    assert!(!is_retired(&last, &[], Some(&present("mine")), false), "it was restored");
+    assert_eq!(BackupPolicy::default().expired(std::slice::from_ref(&last), 90 * DAY, |_| true), [last.id]);
+
+    let old = BackupInfo { reason: BackupReason::NodeRemoved, ..backup("mine", 0) };
+    assert!(is_retired(&old, &[], None, false) && !is_retired(&old, &[], None, true));
+    assert!(is_retired(&old, &successor, Some(&present("other")), false));
+    assert!(
+        !is_retired(&old, &[], Some(&present("other")), false),
+        "the restored cluster has no other backup"
+    );
 }

@@ -1,6 +1,5 @@
 //! The messages about backups.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -8,7 +7,7 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_model::Blob;
 pub use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, BackupState};
 
-use super::ClusterStatus;
+use super::RestoreRequest;
 
 /// A request about backups. The response is [`ControlResponse::Backup`](super::ControlResponse::Backup)
 /// unless another is named.
@@ -21,18 +20,12 @@ pub enum BackupCommand {
     },
     /// Makes a backup of the whole installation.
     CreateWhole,
-    /// Restores the parts of an installation that are missing or damaged:
-    /// [`ControlResponse::RestoredParts`](super::ControlResponse::RestoredParts).
-    RestoreParts {
-        /// The image.
-        source: BackupSource,
-        /// The root keys of the home directory where it was made, if it's another one.
-        keys: Option<KeyCopies>,
-        /// The only part to restore.
-        only: Option<Part>,
-        /// Whether clusters without objects may be replaced.
-        replace: bool,
-    },
+    /// Restores a backup, or only plans that:
+    /// [`ControlResponse::Restored`](super::ControlResponse::Restored).
+    Restore(RestoreRequest),
+    /// Compares the parts of the installation now:
+    /// [`ControlResponse::Disagreements`](super::ControlResponse::Disagreements).
+    CheckConsistency,
     /// Lists backups, the oldest first: [`ControlResponse::Backups`](super::ControlResponse::Backups).
     List {
         /// The cluster, or `None` for all.
@@ -69,31 +62,6 @@ pub enum BackupCommand {
         /// Whether the backup never expires.
         forever: bool,
     },
-    /// Creates a cluster from a backup: [`ControlResponse::Restored`](super::ControlResponse::Restored).
-    Restore {
-        /// The image.
-        source: BackupSource,
-        /// The new cluster's name.
-        name: String,
-        /// The number of nodes.
-        nodes: u16,
-        /// The root keys of the home directory where it was made, if it's another one.
-        keys: Option<KeyCopies>,
-        /// Whether it may take the place of a cluster without objects.
-        replace: bool,
-    },
-    /// Does the same as [`Self::RestoreParts`], and also activates the backup's settings that run a program,
-    /// lower the protection or send data elsewhere.
-    RestoreWithAllSettings {
-        /// The image.
-        source: BackupSource,
-        /// The root keys of the home directory where it was made, if it's another one.
-        keys: Option<KeyCopies>,
-        /// The only part to restore.
-        only: Option<Part>,
-        /// Whether clusters without objects may be replaced.
-        replace: bool,
-    },
 }
 
 /// A part of an installation that can be damaged and restored by itself.
@@ -117,31 +85,6 @@ impl std::fmt::Display for Part {
     }
 }
 
-/// The result of a restore of several parts.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct RestoredParts {
-    /// When the backup was made, in seconds since 1970.
-    pub created: u64,
-    /// The clusters and records that were restored.
-    pub restored: Vec<Part>,
-    /// The clusters and records that work, and weren't changed.
-    pub kept: Vec<Part>,
-    /// The files that were written.
-    pub files: Vec<PathBuf>,
-    /// Where the files are that it replaced.
-    pub set_aside: Option<PathBuf>,
-    /// What differs from the original, as sentences without a full stop.
-    pub warnings: Vec<String>,
-    /// Whether the daemon must restart to use what was restored.
-    pub needs_restart: bool,
-    /// The address at which the original served the AWS APIs.
-    pub aws: Option<SocketAddr>,
-    /// The backup's `client.toml`. The command writes this file, not the daemon.
-    pub client_config: Option<Blob>,
-    /// The backup's `secrets.json`, which the command writes, too.
-    pub secrets: Option<Blob>,
-}
-
 /// The result of a rotation of the root keys.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RotatedKeys {
@@ -158,21 +101,6 @@ pub struct KeyCopies {
     pub root: Blob,
     /// The content of `maker.key`.
     pub maker: Blob,
-}
-
-/// The result of a restore.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Restored {
-    /// The new cluster.
-    pub cluster: ClusterStatus,
-    /// Where the files are that it replaced: the former cluster's, and those under former root keys.
-    pub set_aside: Option<PathBuf>,
-    /// Whether the home directory keeps other root keys than those of the backup.
-    pub has_other_keys: bool,
-    /// When the backup was made, in seconds since 1970.
-    pub created: u64,
-    /// What else the user must know, as sentences without a full stop.
-    pub warnings: Vec<String>,
 }
 
 /// A cluster that the daemon can't serve.

@@ -96,7 +96,7 @@ pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, 
         ControlRequest::Status | ControlRequest::Shutdown => SHORT_TIMEOUT,
         ControlRequest::Backup(BackupCommand::List { .. }) => TIMEOUT,
         ControlRequest::Backup(_)
-        | ControlRequest::RotateRootKeys(_)
+        | ControlRequest::RotateRootKeys { .. }
         | ControlRequest::RotateMaskingKey { .. }
         | ControlRequest::AcceptStore(_)
         | ControlRequest::MoveStore { .. }

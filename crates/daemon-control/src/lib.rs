@@ -12,13 +12,14 @@ mod machines;
 mod message;
 mod remote;
 mod response;
+mod restore;
 mod server;
 mod status;
 mod trouble;
 
 pub use backup::{
     BackupCommand, BackupInfo, BackupOrigin, BackupReason, BackupSource, BackupState, KeyCopies, Part,
-    Restored, RestoredParts, RotatedKeys, UnservedCluster, VerifiedBackup,
+    RotatedKeys, UnservedCluster, VerifiedBackup,
 };
 pub use client::{ControlError, call};
 pub use fault_plan::{
@@ -31,6 +32,7 @@ pub use message::{
 };
 pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;
+pub use restore::{PlanSummary, RestoreRequest, Restored, Selection};
 pub use server::{ControlServer, Handler};
 pub use status::{ClusterStatus, NodeState, NodeStatus, Status};
 pub use trouble::{About, ClusterTroubles, Severity, Trouble};

@@ -7,20 +7,20 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, Role, UserName};
 
-use super::backup::{
-    BackupCommand, BackupInfo, KeyCopies, Part, Restored, RestoredParts, RotatedKeys, VerifiedBackup,
-};
+use super::backup::{BackupCommand, BackupInfo, KeyCopies, Part, RotatedKeys, VerifiedBackup};
 use super::fault_plan::{
     FailedCall, FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls,
 };
 use super::machines::{Invited, StoreSettings};
+use super::restore::Restored;
 use super::status::{ClusterStatus, Status};
 use super::trouble::ClusterTroubles;
+use super::trouble::Trouble;
 
 pub use strongroom_cluster::{Certificates as ClusterCertificates, RENEWAL_PERIOD, Renewal};
 
 /// The version of these messages. A command and a daemon with different versions return an error.
-pub(crate) const VERSION: u16 = 11;
+pub(crate) const VERSION: u16 = 12;
 /// The greatest length of a request, in bytes. Responses can have the length of a frame, because they list
 /// thousands of backups.
 pub(crate) const MAX_REQUEST: usize = 1024 * 1024;
@@ -57,8 +57,13 @@ pub enum ControlRequest {
     AuditHeads,
     /// Manages backups: see [`BackupCommand`].
     Backup(BackupCommand),
-    /// Replaces the root keys by these, or by random ones: [`ControlResponse::RotatedKeys`].
-    RotateRootKeys(Option<KeyCopies>),
+    /// Replaces the root keys: [`ControlResponse::RotatedKeys`].
+    RotateRootKeys {
+        /// The new keys; `None` for random ones.
+        keys: Option<KeyCopies>,
+        /// Whether to give up the keys to which another machine has rotated.
+        force: bool,
+    },
     /// Serves a store in the home directory that doesn't match its commit marker: [`ControlResponse::Status`].
     AcceptStore(Part),
     /// Opens at once what waits for space or a permission: [`ControlResponse::Status`].
@@ -330,13 +335,13 @@ pub enum ControlResponse {
     /// The last record of each audit log.
     AuditHeads(Vec<AuditHead>),
     /// The backup after the change.
-    Backup(BackupInfo),
+    Backup(Box<BackupInfo>),
     /// Backups, the oldest first.
     Backups(Vec<BackupInfo>),
-    /// The cluster that was created from a backup, and what it replaced.
-    Restored(Restored),
-    /// The parts that were restored.
-    RestoredParts(RestoredParts),
+    /// The plan and the result of a restore.
+    Restored(Box<Restored>),
+    /// Where the parts of the installation disagree.
+    Disagreements(Vec<Trouble>),
     /// The root keys were replaced.
     RotatedKeys(RotatedKeys),
     /// The key that checks audit logs.

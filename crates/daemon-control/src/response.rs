@@ -6,8 +6,8 @@ use strongroom_model::{Blob, NodeId};
 
 use super::{
     AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse, FailedCall,
-    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, RestoredParts,
-    RotatedKeys, Status, VerifiedBackup,
+    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, RotatedKeys, Status,
+    Trouble, VerifiedBackup,
 };
 
 /// The content of one kind of [`ControlResponse`].
@@ -32,10 +32,10 @@ from_response! {
     ClusterStatus: Created(cluster) | Cluster(cluster) => cluster,
     (NodeId, ClusterStatus): Added { node, cluster } => (node, cluster),
     Vec<AuditHead>: AuditHeads(heads) => heads,
-    BackupInfo: Backup(backup) => backup,
+    BackupInfo: Backup(backup) => *backup,
     Vec<BackupInfo>: Backups(backups) => backups,
-    Restored: Restored(restored) => restored,
-    RestoredParts: RestoredParts(restored) => restored,
+    Restored: Restored(restored) => *restored,
+    Vec<Trouble>: Disagreements(troubles) => troubles,
     RotatedKeys: RotatedKeys(rotated) => rotated,
     Blob: AuditKey(key) => key,
     VerifiedBackup: Verified(verified) => verified,

@@ -4,6 +4,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::mpsc::{self, Sender};
 use std::thread::Builder;
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 const STOP_GRACE: Duration = Duration::from_secs(10);
 /// The most requests that are handled at the same time. Others wait.
 const MAX_COMMANDS: usize = 32;
+/// How long a request waits for the worker, which may have only just sent its last answer.
+const WORKER_WAIT: Duration = Duration::from_millis(2);
 
 /// Carries out requests.
 pub trait Handler: Send + Sync {
@@ -29,8 +32,11 @@ pub trait Handler: Send + Sync {
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError>;
 }
 
-/// The control socket of a daemon. Dropping this closes it. Each request has its own thread, because removing
-/// a node can take half a minute.
+/// The control socket of a daemon. Dropping this closes it.
+///
+/// One worker handles requests that come one after the other. With a new thread for each, glibc would keep
+/// the memory of the largest request once in each of its arenas. Concurrent requests get threads of their
+/// own, because removing a node can take half a minute.
 pub struct ControlServer {
     listening: Option<Listening>,
     in_flight: Arc<InFlight>,
@@ -46,6 +52,8 @@ struct InFlight {
 /// A request that is counted until this is dropped.
 struct Command(Arc<InFlight>);
 
+type Job = Box<dyn FnOnce() + Send>;
+
 impl ControlServer {
     /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead
     /// daemon's.
@@ -55,8 +63,11 @@ impl ControlServer {
         let in_flight = Arc::default();
         let at = Arc::from(path.as_path());
         let commands = Arc::clone(&in_flight);
-        let serve = move |client| take_in(client, &at, &handler, &commands);
-        let listening = Listener::local(&path, Access::Owner)
+        let (worker, jobs) = mpsc::channel::<Job>();
+        let serve = move |client| take_in(client, &at, &handler, &commands, &worker);
+        let listening = command_thread()
+            .spawn(move || jobs.into_iter().for_each(|job| job()))
+            .and_then(|_| Listener::local(&path, Access::Owner))
             .and_then(|listener| listener.spawn("control".to_owned(), serve))
             .map_err(|error| HomeError::io("listen on", &path, error))?;
         Ok(Self { listening: Some(listening), in_flight })
@@ -100,6 +111,7 @@ fn take_in(
     at: &Arc<Path>,
     handler: &Arc<dyn Handler>,
     in_flight: &Arc<InFlight>,
+    worker: &Sender<Job>,
 ) {
     let stream = match client {
         Ok(stream) => stream,
@@ -110,17 +122,24 @@ fn take_in(
     };
     let at = Arc::clone(at);
     let handler = Arc::clone(handler);
+    in_flight.wait(0, Some(WORKER_WAIT));
+    let is_worker_idle = *in_flight.count.lock() == 0;
     let command = Command::begin(in_flight);
-    let started = Builder::new().name("command".to_owned()).spawn(move || {
+    let job: Job = Box::new(move || {
         if let Err(error) = answer(stream, &at, &*handler) {
             tracing::info!("a connection to the control socket failed: {error}");
         }
         drop(command);
     });
-    if let Err(error) = started {
+    let unsent = if is_worker_idle { worker.send(job).err().map(|unsent| unsent.0) } else { Some(job) };
+    if let Some(Err(error)) = unsent.map(|job| command_thread().spawn(job)) {
         tracing::warn!("can't start a thread for a command: {error}");
     }
     in_flight.wait(MAX_COMMANDS - 1, None);
+}
+
+fn command_thread() -> Builder {
+    Builder::new().name("command".to_owned())
 }
 
 fn answer(mut stream: Stream, at: &Path, handler: &dyn Handler) -> io::Result<()> {

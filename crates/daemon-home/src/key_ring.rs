@@ -26,6 +26,17 @@ pub struct KeyRing {
     changed: Option<KeyFile>,
 }
 
+/// How a machine's present keys compare with those that another machine has published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// They are the same.
+    Current,
+    /// The published ones are among its former keys, or can't be read.
+    Newer,
+    /// It doesn't know the published ones.
+    Outdated,
+}
+
 impl KeyRing {
     /// Creates a ring from its present keys and a result of [`Self::to_bytes`], which may be empty.
     pub fn new(present: Arc<RootKeys>, history: &[u8]) -> Self {
@@ -51,7 +62,7 @@ impl KeyRing {
             Some(stored) => load_files(home, stored)?,
             None => RootKeys::load_or_make(home)?,
         };
-        let mut ring = Self::checked(keys, stored.as_ref(), source);
+        let mut ring = Self::checked(Arc::new(keys), stored.as_ref(), source);
         // Somebody prepares a restore by copying keys into an unused home directory.
         ring.changed = ring.changed.filter(|_| is_in_use(home));
         Ok(ring)
@@ -63,15 +74,15 @@ impl KeyRing {
         if let Some(stored) = stored.as_ref().filter(|_| !source.is_external()) {
             check_has_files(home, stored)?;
         }
-        Ok(Self::checked(source.read(home)?, stored.as_ref(), source))
+        Ok(Self::checked(Arc::new(source.read(home)?), stored.as_ref(), source))
     }
 
-    fn checked(keys: RootKeys, stored: Option<&KeyRingFile>, source: &KeySource) -> Self {
+    fn checked(keys: Arc<RootKeys>, stored: Option<&KeyRingFile>, source: &KeySource) -> Self {
         let changed = [(KeyFile::Root, &keys.root), (KeyFile::Maker, &keys.maker)]
             .into_iter()
             .find_map(|(file, key)| (!stored?.names(file, key)).then_some(file));
         let history = stored.and_then(|stored| sealer(&keys).open(&[], &parse_hex(&stored.sealed)?).ok());
-        Self { source: source.clone(), changed, ..Self::new(Arc::new(keys), &history.unwrap_or_default()) }
+        Self { source: source.clone(), changed, ..Self::new(keys, &history.unwrap_or_default()) }
     }
 
     /// Returns whether a home directory knows the ids of its keys. Formats 1 and 2 don't.
@@ -127,6 +138,30 @@ impl KeyRing {
         Self { all, ..self.clone() }
     }
 
+    /// Compares the present keys with the result of another machine's [`Self::to_file`].
+    pub fn standing(&self, published: &[u8]) -> Standing {
+        let Some(published) = KeyRingFile::decode(published) else { return Standing::Newer };
+        match self.pairs().position(|pair| published.names(KeyFile::Root, &pair.root)) {
+            Some(0) => Standing::Current,
+            Some(_) => Standing::Newer,
+            None => Standing::Outdated,
+        }
+    }
+
+    /// Returns the ring that another machine has published, if these are its present keys.
+    pub fn published(keys: &Arc<RootKeys>, published: &[u8], source: &KeySource) -> Option<Self> {
+        let ring = Self::checked(Arc::clone(keys), Some(&KeyRingFile::decode(published)?), source);
+        ring.changed.is_none().then_some(ring)
+    }
+
+    /// Returns the published ring if the changed keys are its present ones, and the home directory was used
+    /// with former ones. Then somebody has copied the keys here after a rotation on another machine.
+    pub fn rotated_elsewhere(&self, home: &Home, published: &[u8]) -> Option<Self> {
+        let stored = KeyRingFile::read(home)?;
+        let ring = Self::published(&self.present, published, &self.source)?;
+        ring.all.iter().any(|pair| stored.names(KeyFile::Root, &pair.root)).then_some(ring)
+    }
+
     /// Returns this ring for a daemon with another source of the same keys.
     #[must_use]
     pub fn with_source(self, source: &KeySource) -> Self {
@@ -163,9 +198,9 @@ impl KeyRing {
 
     /// Makes other keys the present ones. The change takes effect when `keyring.json` is replaced: after a
     /// crash, the next start finishes or discards it.
-    pub fn rotate(&self, home: &Home, keys: RootKeys) -> io::Result<Self> {
-        let present = Arc::new(keys);
-        let all = self.all.iter().chain([&present]).cloned().collect();
+    pub fn rotate(&self, home: &Home, keys: impl Into<Arc<RootKeys>>) -> io::Result<Self> {
+        let present = keys.into();
+        let all = self.all.iter().filter(|pair| !pair.is_same(&present)).chain([&present]).cloned().collect();
         let rotated = Self { present, all, source: self.source.clone(), changed: None };
         if self.source.is_external() {
             return rotated.save(home).map(|()| rotated);
@@ -302,6 +337,23 @@ mod tests {
         for merged in [first.merged(&third), third.merged(&first), forgetful.merged(&third)] {
             assert_eq!((merged.first_root().to_bytes(), merged.pairs().count()), (first.root.to_bytes(), 3));
         }
+    }
+
+    #[test]
+    fn published_ring_tells_outdated_keys_and_completes_copied_ones() {
+        let (_dir, home, first) = used_home();
+        let (_other_dir, other, stranger) = used_home();
+        let second = first.rotate(&other, RootKeys::generate()).unwrap();
+        let third = second.rotate(&other, RootKeys::generate()).unwrap();
+        let standings = [&first, &second, &third].map(|ring| ring.standing(&second.to_file()));
+        assert_eq!(standings, [Standing::Outdated, Standing::Current, Standing::Newer]);
+
+        third.write(home.path()).unwrap();
+        let copied = open(&home);
+        assert!(copied.rotated_elsewhere(&home, &third.to_file()).unwrap().has(&second));
+        assert!(copied.rotated_elsewhere(&home, &second.to_file()).is_none());
+        stranger.write(home.path()).unwrap();
+        assert!(open(&home).rotated_elsewhere(&home, &stranger.to_file()).is_none());
     }
 
     #[test]

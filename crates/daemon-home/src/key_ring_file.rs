@@ -33,10 +33,12 @@ struct Checked<T> {
 impl KeyRingFile {
     /// Reads the first of the two files that is intact.
     pub(crate) fn read(home: &Home) -> Option<Self> {
-        home.key_ring().iter().find_map(|path| {
-            let Checked::<Self> { content, checksum } = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
-            (content.checksum() == checksum).then_some(content)
-        })
+        home.key_ring().iter().find_map(|path| Self::decode(&fs::read(path).ok()?))
+    }
+
+    pub(crate) fn decode(text: &[u8]) -> Option<Self> {
+        let Checked::<Self> { content, checksum } = serde_json::from_slice(text).ok()?;
+        (content.checksum() == checksum).then_some(content)
     }
 
     /// Writes the files that differ. The first one decides, so an error of the copy is only logged.

@@ -5,11 +5,13 @@
 mod error;
 pub mod files;
 mod format;
+mod identities;
 mod key_ring;
 mod key_ring_file;
 mod key_source;
 mod lock;
 mod root_keys;
+mod saved_passwords;
 mod twins;
 
 use std::fs;
@@ -22,9 +24,11 @@ use strongroom_os::files::{Access, PRIVATE_FOLDER, access, create_folder, is_wri
 use strongroom_os::places;
 
 pub use error::HomeError;
-pub use key_ring::KeyRing;
+pub use identities::{Identities, Identity};
+pub use key_ring::{KeyRing, Standing};
 pub use key_source::{KeyCommand, KeyCommandError, KeySource};
 pub use root_keys::{KeyFile, KeyFileError, OtherKeysError, RootKeys};
+pub use saved_passwords::{ClusterSecrets, SavedPasswords, UserSecret};
 
 /// The mode of the home directory. Other users can reach the sockets, but can't list the files.
 const HOME_MODE: u32 = 0o711;
@@ -34,7 +38,7 @@ const HOME_MODE: u32 = 0o711;
 pub struct Home(PathBuf);
 
 /// An AWS API with records of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AwsApi {
     /// CloudHSM's API, which manages clusters.
     CloudHsm,
@@ -54,6 +58,15 @@ impl AwsApi {
             Self::CloudHsm => "cloudhsm",
             Self::Kms => "kms",
             Self::PrivateCa => "private-ca",
+        }
+    }
+
+    /// Returns the name of the cluster with its own keys, if it has one.
+    pub const fn own_cluster(self) -> Option<&'static str> {
+        match self {
+            Self::CloudHsm => None,
+            Self::Kms => Some(KMS_CLUSTER),
+            Self::PrivateCa => Some(CA_CLUSTER),
         }
     }
 

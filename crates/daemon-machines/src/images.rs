@@ -2,9 +2,12 @@
 //!
 //! A machine writes a request, and any other that has the image answers with the next part.
 
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::time::{Duration, Instant};
 
-use strongroom_daemon_backups::{BackupError, Backups, OtherImages};
+use strongroom_cluster::MAX_IMAGE;
+use strongroom_daemon_backups::{BackupError, Backups, OtherMachines};
+use strongroom_daemon_home::KeyRing;
 use strongroom_formats::v2::{ImagePart, ImageRequest};
 use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
 
@@ -12,7 +15,7 @@ use super::invitation::{decode, encode};
 use super::{MachinesError, SharedStores};
 
 /// The length of a part, in bytes. It fits into a transaction of etcd.
-const PART: usize = 1024 * 1024;
+const PART: u64 = 1024 * 1024;
 /// How long the other machines may take for a part.
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
@@ -26,10 +29,15 @@ impl SharedStores {
         if daemon == self.daemon.0 {
             return Ok(false);
         }
-        let Some(image) = backups.image_here(&wanted.id) else { return Ok(false) };
-        let from = usize::try_from(wanted.from).unwrap_or(usize::MAX).min(image.len());
-        let content = image[from..image.len().min(from + PART)].to_vec();
-        let part = ImagePart { request: wanted, len: image.len() as u64, content };
+        let read = || {
+            let mut image = backups.image_here(&wanted.id)?;
+            let len = image.seek(SeekFrom::End(0)).ok()?;
+            image.seek(SeekFrom::Start(wanted.from.min(len))).ok()?;
+            let mut content = Vec::new();
+            image.take(PART).read_to_end(&mut content).ok().map(|_| (len, content))
+        };
+        let Some((len, content)) = read() else { return Ok(false) };
+        let part = ImagePart { request: wanted, len, content };
         let transaction = Transaction {
             when: vec![(request.key.clone(), request.changed)],
             then: vec![
@@ -63,23 +71,29 @@ impl SharedStores {
     }
 }
 
-impl OtherImages for SharedStores {
-    fn fetch(&self, id: &str) -> Result<Vec<u8>, BackupError> {
+impl OtherMachines for SharedStores {
+    fn fetch(&self, id: &str, to: &mut dyn Write) -> Result<(), BackupError> {
         // A machine has one request at a time.
         let _requesting = self.requesting.lock();
-        let mut image = Vec::new();
+        let mut from = 0;
         loop {
-            let part = self.request(&ImageRequest { id: id.to_owned(), from: image.len() as u64 });
+            let part = self.request(&ImageRequest { id: id.to_owned(), from });
             let part = part.map_err(|error| BackupError::OtherMachines(error.into()))?;
             let part = part.ok_or_else(|| BackupError::MachineUnreachable { id: id.to_owned() })?;
-            let is_empty = part.content.is_empty();
-            image.extend(part.content);
-            if image.len() as u64 >= part.len {
-                return Ok(image);
+            to.write_all(&part.content).map_err(|error| BackupError::OtherMachines(error.into()))?;
+            from += part.content.len() as u64;
+            if from >= part.len {
+                return Ok(());
             }
-            if is_empty {
+            if part.content.is_empty() || part.len > MAX_IMAGE as u64 {
                 return Err(BackupError::ChangedWhileCopied { id: id.to_owned() });
             }
         }
+    }
+
+    fn have_replaced(&self, keys: &KeyRing) -> bool {
+        // A backup must work while etcd doesn't, so the last answer counts then.
+        let _ = self.read_keys();
+        self.are_outdated(keys)
     }
 }

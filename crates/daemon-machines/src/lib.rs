@@ -12,12 +12,14 @@ mod joining;
 mod leaving;
 mod offline;
 mod records;
+mod root_keys;
 mod settings;
 mod stores;
 
 pub use error::{MachinesError, SetupError};
 pub use joining::{JoinError, join};
 pub use leaving::{leave, leave_at_next_start};
-pub use offline::{accept_older, accepted_clusters, accepted_marker, use_etcd};
+pub use offline::{accept_older, accepted_clusters, accepted_marker, acknowledged_clusters, use_etcd};
 pub use records::{AdoptError, DamagedRecords};
+pub use root_keys::published_keys;
 pub use stores::{Messages, SharedStores, own_address};

@@ -27,8 +27,21 @@ pub fn accepted_marker(home: &Home, name: &str) -> PathBuf {
 
 /// Returns the clusters in etcd whose older state the next start accepts.
 pub fn accepted_clusters(home: &Home) -> Vec<String> {
+    names_with(home, ".accepted")
+}
+
+/// Returns the clusters in etcd of which this machine has acknowledged changes.
+pub fn acknowledged_clusters(home: &Home) -> Vec<String> {
+    names_with(home, ".witness")
+}
+
+fn names_with(home: &Home, extension: &str) -> Vec<String> {
     let files = fs::read_dir(home.shared()).into_iter().flatten().flatten();
-    files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".accepted")?.to_owned())).collect()
+    let mut names: Vec<_> = files
+        .filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(extension)?.to_owned()))
+        .collect();
+    names.sort();
+    names
 }
 
 /// Makes the next start accept the state that etcd has of a cluster, even if it's older than what this

@@ -5,14 +5,16 @@
 //! | key | content |
 //! |---|---|
 //! | `/g` | identifies the installation |
-//! | `/n/` + name | a cluster exists, or is being created |
-//! | `/c/` + tag + `/` | the beginning of a cluster's keys |
-//! | `/r/` + name + `/` | the beginning of the keys of other records ([`records`](super::records)) |
-//! | `/i/`, `/j/`, `/k/` + id | invitations, and the messages between the machines |
-//! | `/w/`, `/p/` + daemon | requests for images of backups, and their parts |
+//! | `/e` | the key ring ([`root_keys`](super::root_keys)) |
+//! | `/n/` + name | a cluster exists, or is being created. It's written once, so its revision tells clusters
+//! with one name apart | | `/c/` + tag + `/` | the beginning of a cluster's keys | | `/r/` + name + `/` | the
+//! beginning of the keys of other records ([`records`](super::records)) | | `/i/`, `/j/`, `/k/` + id |
+//! invitations, and the messages between the machines | | `/w/`, `/p/` + daemon | requests for images of
+//! backups, and their parts |
 //!
 //! Names of clusters are encrypted. A tag is the beginning of an encrypted name.
 
+use std::collections::HashMap;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::sync::Arc;
@@ -26,11 +28,12 @@ use strongroom_daemon_home::Home;
 use strongroom_os::files::PRIVATE_FOLDER;
 use strongroom_os::process::host_name;
 use strongroom_store::etcd::{
-    AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdStore, KeyCipher, Memo, Operation,
-    Transaction, TxnResponse,
+    AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdRevision, EtcdStore, KeyCipher, Memo,
+    Operation, Transaction, TxnResponse,
 };
 use strongroom_store::{Store, StoreError};
 
+use super::root_keys::KEY_RING;
 use super::{MachinesError, SetupError, settings};
 
 /// The length of a tag.
@@ -48,12 +51,18 @@ pub struct SharedStores {
     pub(super) records: SealingKey,
     /// Held while this machine requests an image.
     pub(super) requesting: Mutex<()>,
+    /// The key ring when etcd last answered.
+    pub(super) key_ring: Mutex<Option<EtcdRecord>>,
+    /// When each cluster that this daemon has opened was created.
+    opened: Mutex<HashMap<String, EtcdRevision>>,
 }
 
 /// What other machines have written for this one.
 pub struct Messages {
     /// The names of all clusters.
     pub clusters: Vec<String>,
+    /// Those of them that were deleted and created again since this daemon opened them.
+    pub replaced: Vec<String>,
     /// Machines that want to join.
     pub joining: Vec<EtcdRecord>,
     /// Requests for images of backups.
@@ -97,6 +106,8 @@ impl SharedStores {
             invitations: root.derive("invitations"),
             records: root.derive("records in etcd"),
             requesting: Mutex::default(),
+            key_ring: Mutex::default(),
+            opened: Mutex::default(),
         };
         let own = root.derive("installation in etcd").to_bytes()[..16].to_vec();
         let key = stores.key("g", &[]);
@@ -120,26 +131,45 @@ impl SharedStores {
     /// Returns what is new on other machines.
     pub fn look(&self) -> Result<Messages, MachinesError> {
         let [names, joining, images] = ["n/", "j/", "w/"].map(|kind| self.key(kind, &[]));
-        let then = [&names, &joining, &images].map(|prefix| Operation::GetAll(prefix.clone())).to_vec();
+        let key_ring = self.key(KEY_RING, &[]);
+        let mut then = [&names, &joining, &images].map(|prefix| Operation::GetAll(prefix.clone())).to_vec();
+        then.push(Operation::Get(key_ring.clone()));
         let answer = self.transact(Transaction { then, ..Transaction::default() })?;
+        *self.key_ring.lock() = answer.records.iter().find(|record| record.key == key_ring).cloned();
         let name = |record: &EtcdRecord| {
             let name = self.cipher.decrypt(record.key.strip_prefix(&names[..])?)?;
             String::from_utf8(name).ok()
         };
         let mut clusters: Vec<_> = answer.records.iter().filter_map(name).collect();
         clusters.sort();
+        let is_replaced = |record: &EtcdRecord| {
+            name(record)
+                .filter(|name| self.opened.lock().get(name).is_some_and(|created| *created < record.changed))
+        };
+        let replaced = answer.records.iter().filter_map(is_replaced).collect();
         let under = |prefix: &[u8]| {
             answer.records.iter().filter(|record| record.key.starts_with(prefix)).cloned().collect()
         };
-        Ok(Messages { clusters, joining: under(&joining), images: under(&images) })
+        Ok(Messages { clusters, replaced, joining: under(&joining), images: under(&images) })
     }
 
     /// Opens the store of a cluster. `is_new` also adds its name.
     pub fn store(&self, name: &str, is_new: bool) -> Result<Arc<dyn Store>, StoreError> {
-        if is_new {
-            let then = vec![Operation::Put(self.key("n/", &self.cipher.encrypt(name.as_bytes())), vec![1])];
-            let named = self.client.transact(&Transaction { then, ..Transaction::default() });
-            named.map_err(|error| StoreError::from(&error))?;
+        let key = self.key("n/", &self.cipher.encrypt(name.as_bytes()));
+        let put = is_new.then(|| Operation::Put(key.clone(), vec![1]));
+        let transaction = Transaction {
+            when: vec![(key.clone(), 0)],
+            then: put.into_iter().chain([Operation::Get(key.clone())]).collect(),
+            otherwise: vec![Operation::Get(key)],
+        };
+        let answer = self.client.transact(&transaction).map_err(|error| StoreError::from(&error))?;
+        if let Some(created) = answer.records.first().map(|record| record.changed) {
+            // What this daemon acknowledged before the creation was of a deleted cluster with the same name.
+            let mut memo = self.memo(name);
+            if memo.read()?.is_some_and(|last| last.cluster == answer.cluster && last.etcd < created) {
+                memo.write(None)?;
+            }
+            self.opened.lock().insert(name.to_owned(), created);
         }
         Ok(Arc::new(self.store_of(name)?))
     }
@@ -170,11 +200,13 @@ impl SharedStores {
             Operation::Delete(self.key("n/", &name_key)),
         ];
         self.transact(Transaction { then, ..Transaction::default() })?;
+        self.opened.lock().remove(name);
         Ok(self.memo(name).write(None)?)
     }
 
     /// Forgets what this daemon has acknowledged of a cluster that was removed.
     pub fn forget(&self, name: &str) {
+        self.opened.lock().remove(name);
         if let Err(error) = self.memo(name).write(None) {
             tracing::warn!("{error}");
         }

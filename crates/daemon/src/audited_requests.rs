@@ -2,7 +2,7 @@
 //! new request needs a decision here.
 
 use strongroom_daemon_audit::OwnerAction;
-use strongroom_daemon_control::{BackupCommand, ControlRequest, Part};
+use strongroom_daemon_control::{BackupCommand, ControlRequest, Part, RestoreRequest, Selection};
 
 /// What `strongroom store accept` has the daemon do.
 pub(crate) const ACCEPT_STORE: &str = "accept a store that doesn't match its commit marker";
@@ -27,7 +27,7 @@ impl AuditedRequest {
             R::Backup(command) => return Self::of_backup(command),
             R::AddNode { cluster } => Self::recorded(Some(cluster), "add a node"),
             R::RemoveNode { cluster, node } => Self::recorded(Some(cluster), format!("remove node {}", node.0)),
-            R::RotateRootKeys(_) => Self::recorded(None, "rotate the root keys"),
+            R::RotateRootKeys { .. } => Self::recorded(None, "rotate the root keys"),
             R::RotateMaskingKey { cluster } => Self::recorded(Some(cluster), "replace the masking key"),
             R::RenewCertificate { cluster, .. } => Self::recorded(Some(cluster), "renew the cluster's certificate"),
             R::DeleteCluster { cluster } => Self::recorded(Some(cluster), "delete the cluster"),
@@ -78,15 +78,18 @@ impl AuditedRequest {
             B::CreateWhole => Self::recorded(None, "create a backup"),
             B::Copy { id, .. } => Self::recorded(None, format!("copy {id}")),
             B::Delete { id } => Self::recorded(None, format!("delete {id}")),
-            B::Restore { .. } => Self::recorded(None, "restore a cluster"),
-            B::RestoreParts { .. } => Self::new(None, "restore parts of the installation"),
-            B::RestoreWithAllSettings { .. } => {
+            B::Restore(RestoreRequest { is_dry_run: true, .. }) => return None,
+            B::Restore(RestoreRequest { selection: Selection::Cluster { .. }, .. }) => {
+                Self::recorded(None, "restore a cluster")
+            }
+            B::Restore(RestoreRequest { all_settings: true, .. }) => {
                 Self::new(None, "restore parts of the installation, with all settings")
             }
+            B::Restore(_) => Self::new(None, "restore parts of the installation"),
             B::Undelete { id } => Self::new(None, format!("undelete {id}")),
             B::Keep { id, forever: true } => Self::new(None, format!("keep {id} forever")),
             B::Keep { id, forever: false } => Self::new(None, format!("let {id} expire")),
-            B::List { .. } | B::Verify { .. } => return None,
+            B::List { .. } | B::Verify { .. } | B::CheckConsistency => return None,
         })
     }
 

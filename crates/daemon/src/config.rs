@@ -84,13 +84,25 @@ impl Config {
         let text = files::read_at_most(file, MAX_CONFIG_MIB).map(Blob::from);
         let text = text.map_err(|error| problem(ConfigError::Unreadable(error)))?;
         let text = strongroom_text::decode(&text).map_err(|why| problem(ConfigError::NotText(why)))?;
-        let config: Self =
+        let mut config: Self =
             strongroom_text::from_toml(&text).map_err(|error| problem(ConfigError::Toml(error)))?;
         if config.has_secrets() {
             check_is_private(file)?;
         }
         config.validate().map_err(problem)?;
+        // A relative path is meant from the file, unless it works from the daemon's directory.
+        for path in config.files_mut().filter(|path| !path.exists()) {
+            *path = file.parent().unwrap_or(file).join(&*path);
+        }
         Ok(config)
+    }
+
+    /// Returns the files that it names.
+    pub(crate) fn files_mut(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let proxies = self.aws.iter_mut().flat_map(|aws| &mut aws.xks_proxies);
+        (self.xks.iter_mut().flat_map(XksConfig::files_mut))
+            .chain(proxies.filter_map(|proxy| proxy.ca_file.as_mut()))
+            .chain(self.backups.bucket.as_mut().and_then(|bucket| bucket.ca_file.as_mut()))
     }
 
     fn validate(&self) -> Result<(), ConfigError> {

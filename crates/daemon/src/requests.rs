@@ -10,6 +10,7 @@ use crate::audited_requests::AuditedRequest;
 use crate::manager::ClusterManager;
 use crate::manager::fault_plans::Reach;
 use crate::monitoring::Monitors;
+use crate::recovery::{Recovery, backup_command, retry_unserved};
 
 /// Carries out the requests of the control socket.
 pub(crate) struct RequestHandler {
@@ -63,16 +64,16 @@ impl RequestHandler {
             ControlRequest::RemoveNode { cluster, node } => {
                 self.manager.remove_node(&cluster, node).map(ControlResponse::Cluster)
             }
-            ControlRequest::Backup(command) => self.manager.backup(command),
-            ControlRequest::RotateRootKeys(keys) => {
-                self.manager.rotate_root_keys(keys.as_ref()).map(ControlResponse::RotatedKeys)
-            }
+            ControlRequest::Backup(command) => return Ok(backup_command(&self.manager, command)?),
+            ControlRequest::RotateRootKeys { keys, force } => Ok(ControlResponse::RotatedKeys(
+                Recovery::begin(&self.manager).rotate_root_keys(keys.as_ref(), force)?,
+            )),
             ControlRequest::AcceptStore(part) => {
-                self.manager.accept_store(&part)?;
+                Recovery::begin(&self.manager).accept_store(&part)?;
                 return self.handle(ControlRequest::Status);
             }
             ControlRequest::RetryUnserved => {
-                self.manager.retry_unserved();
+                retry_unserved(&self.manager);
                 return self.handle(ControlRequest::Status);
             }
             ControlRequest::ConfirmClock => {
@@ -100,10 +101,10 @@ impl RequestHandler {
                 self.manager.rotate_masking_key(&cluster).map(ControlResponse::Cluster)
             }
             ControlRequest::DeleteCluster { cluster } => {
-                self.manager.delete_cluster(&cluster).map(ControlResponse::Backup)
+                self.manager.delete_cluster(&cluster).map(Box::new).map(ControlResponse::Backup)
             }
             ControlRequest::DeleteUnserved { cluster } => {
-                self.manager.delete_unserved(&cluster).map(ControlResponse::SetAside)
+                Ok(ControlResponse::SetAside(Recovery::begin(&self.manager).delete_unserved(&cluster)?))
             }
             ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
             ControlRequest::FaultPlan { cluster, command } => {

@@ -14,12 +14,13 @@ use strongroom_os::files::remove_tree_in_use;
 use strongroom_os::process::on_stop_signals;
 
 use crate::audited_requests::ACCEPT_STORE;
-use crate::aws::Aws;
+use crate::aws::{Aws, XksConfig};
 use crate::config::{Config, ConfigError};
 use crate::logging::LogFile;
 use crate::manager::apis::ApiHost;
-use crate::manager::{ClusterManager, Followed};
+use crate::manager::{ClusterManager, Configured, Followed};
 use crate::monitoring::{Monitors, keep_timelines};
+use crate::recovery::{keep_backups, retry_unserved};
 use crate::requests::RequestHandler;
 use crate::{ServeError, logging, process, temporary};
 
@@ -68,7 +69,7 @@ pub struct ServeOptions {
 ///
 /// See [`ServeError`]. Each message says what to do.
 pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
-    let (home, config) = configure(options)?;
+    let (home, mut config) = configure(options)?;
     let log = logging::start(&home, options.log_to_file, config.log.as_deref())?;
     process::prepare();
 
@@ -85,6 +86,10 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     } else {
         HashCost::Secure
     };
+    let configured = Configured {
+        files: config.files_mut().map(|path| path.clone()).collect(),
+        xks_login: config.xks.as_ref().map(XksConfig::login),
+    };
     let key_source = KeySource::choose(config.root_keys);
     let config_file = options.config.clone().unwrap_or_else(|| home.config());
     let accepted = strongroom_daemon_machines::accepted_clusters(&home);
@@ -96,6 +101,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         &key_source,
         config_file.clone(),
     )?);
+    manager.configured.get_or_init(|| configured);
     for cluster in accepted {
         manager.audit(&cluster, &OwnerAction::Other(ACCEPT_STORE.to_owned()));
     }
@@ -126,8 +132,8 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     tracing::info!("serving {}", home.path().display());
     // Backups have their own thread, because a bucket's service can be slow. One that is being written when
     // the process ends is complete or doesn't exist.
-    repeat("backups", BACKUP_CHECK_INTERVAL, &manager, ClusterManager::keep_backups)
-        .and_then(|()| repeat("retry", RETRY_INTERVAL, &manager, ClusterManager::retry_unserved))
+    repeat("backups", BACKUP_CHECK_INTERVAL, &manager, keep_backups)
+        .and_then(|()| repeat("retry", RETRY_INTERVAL, &manager, retry_unserved))
         .and_then(|()| {
             repeat("upkeep", UPKEEP_INTERVAL, &manager, move |manager| {
                 let now = manager.confirmed_time().now();

@@ -9,10 +9,11 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use rustix::process::Signal;
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon::{ClusterManager, Network};
+use strongroom_daemon::{backup_command, keep_backups};
 use strongroom_daemon_backups::BackupPolicy;
 use strongroom_daemon_control::{
-    BackupCommand, BackupSource, ControlError, ControlRequest, ControlResponse, Fault, RequestError, Status,
-    call,
+    BackupCommand, BackupSource, ControlError, ControlRequest, ControlResponse, Fault, RequestError,
+    RestoreRequest, Selection, Status, call,
 };
 use strongroom_daemon_home::Home;
 use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType, NodeId, Params};
@@ -225,7 +226,9 @@ fn damaged_cluster_is_isolated_and_restorable() {
     let daemon = home.start();
     daemon.create_cluster(cluster("second")).unwrap();
     let create = BackupCommand::Create { cluster: "default".to_owned() };
-    let Ok(ControlResponse::Backup(backup)) = daemon.backup(create) else { panic!("there is no backup") };
+    let Ok(ControlResponse::Backup(backup)) = backup_command(&daemon, create) else {
+        panic!("there is no backup")
+    };
     drop(daemon);
     let marker = fs::read(home.home.clusters().join("default.witness")).unwrap();
     let data = home.home.cluster("default").join("db");
@@ -245,15 +248,23 @@ fn damaged_cluster_is_isolated_and_restorable() {
 
     let restore = |name: &str| {
         let source = BackupSource::Id(backup.id.clone());
-        let command =
-            BackupCommand::Restore { source, name: name.to_owned(), nodes: 2, keys: None, replace: false };
-        match daemon.backup(command) {
+        let selection = Selection::Cluster { name: name.to_owned(), source: None, nodes: 2 };
+        let request = RestoreRequest {
+            source,
+            keys: None,
+            selection,
+            replace: false,
+            all_settings: false,
+            is_dry_run: false,
+        };
+        let command = BackupCommand::Restore(request);
+        match backup_command(&daemon, command) {
             Ok(ControlResponse::Restored(restored)) => Ok(restored),
             other => Err(other.unwrap_err()),
         }
     };
     let restored = restore("default").unwrap();
-    assert_eq!((restored.cluster.nodes.len(), restored.has_other_keys), (2, false));
+    assert_eq!((daemon.status().clusters[0].nodes.len(), restored.has_other_keys), (2, false));
     assert!(Client::login(&home.socket(0), 1).is_served());
     assert!(daemon.status().unserved.is_empty());
     let former = Home::new(restored.set_aside.expect("the damaged files"));
@@ -268,7 +279,7 @@ fn damaged_cluster_is_isolated_and_restorable() {
 fn backup_lists_twins_as_missing_if_client_toml_is_invalid() {
     let home = TestHome::new();
     let daemon = home.start();
-    let missing = || match daemon.backup(BackupCommand::CreateWhole) {
+    let missing = || match backup_command(&daemon, BackupCommand::CreateWhole) {
         Ok(ControlResponse::Backup(backup)) => backup.parts.missing,
         other => panic!("{other:?}"),
     };
@@ -302,9 +313,9 @@ fn replaced_root_keys_are_written_back() {
     let own = fs::read(home.home.root_key()).unwrap();
     fs::write(home.home.root_key(), [7; 32]).unwrap();
     // Somebody may still be copying.
-    daemon.keep_backups();
+    keep_backups(&daemon);
     assert_eq!(fs::read(home.home.root_key()).unwrap(), [7; 32]);
-    daemon.keep_backups();
+    keep_backups(&daemon);
     assert_eq!(fs::read(home.home.root_key()).unwrap(), own);
     let aside = fs::read_dir(home.home.replaced()).unwrap().next().expect("a folder").unwrap().path();
     assert_eq!(fs::read(aside.join("root.key")).unwrap(), [7; 32]);

@@ -53,6 +53,12 @@ pub(crate) fn decode<T: for<'b> Decode<'b, ()>>(bytes: &[u8]) -> Option<T> {
     (decoder.position() == bytes.len()).then_some(content)
 }
 
+/// Decodes structs that follow each other (RFC 8742).
+pub(crate) fn decode_sequence<T: for<'b> Decode<'b, ()>>(bytes: &[u8]) -> Option<Vec<T>> {
+    let mut decoder = Decoder::new(bytes);
+    std::iter::from_fn(|| (decoder.position() < bytes.len()).then(|| decoder.decode().ok())).collect()
+}
+
 /// Secret bytes, for `#[cbor(with)]`.
 pub(crate) mod blob {
     use minicbor::decode::Error as DecodeError;

@@ -16,10 +16,10 @@ use strongroom_model::Blob;
 pub const NEWEST: u8 = 2;
 
 /// The format of a home directory as a whole, and of backups. Every change of a stored struct raises it.
-pub const HOME: u32 = 4;
+pub const HOME: u32 = 5;
 
 /// The oldest version of Strongroom that can read it.
-pub const READABLE_SINCE: &str = "0.4.0";
+pub const READABLE_SINCE: &str = "0.5.0";
 
 /// The format of the records in a backup, by the backup's own.
 pub const fn records_in(backup: u32) -> u8 {
@@ -82,4 +82,13 @@ pub fn read<T: Stored>(format: u8, bytes: &[u8]) -> Result<T, Unreadable> {
         NEWEST => cbor::decode(bytes).ok_or(Unreadable::Damaged),
         later => Err(Unreadable::Format(later)),
     }
+}
+
+/// Decodes the items in a chunk of an image.
+///
+/// # Errors
+///
+/// [`Unreadable::Damaged`].
+pub fn read_items(bytes: &[u8]) -> Result<Vec<v2::ImageItem>, Unreadable> {
+    cbor::decode_sequence(bytes).ok_or(Unreadable::Damaged)
 }

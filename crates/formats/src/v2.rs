@@ -12,9 +12,11 @@ mod shared;
 use minicbor::{Decode, Encode};
 use strongroom_model::Attributes;
 
-pub use backup::{Backup, BackupHeader, BackupRecord, CountedFailures, Each};
+pub use backup::{Backup, BackupHeader, BackupRecord, CountedFailures};
 pub use cluster::{Cluster, Count, FormerKey, FormerKeys, Members, Missed, State, Version};
-pub use image::{ApiRecords, ClusterLayout, Image, Installation, NamedBytes, NestedBackup, RawRecord};
+pub use image::{
+    ApiRecords, ClusterLayout, Image, ImageItem, Installation, NamedBytes, NestedBackup, RawRecord,
+};
 pub use policy::{HsmType, Mode, Policy, Profile, Quirks, QuorumSettings};
 pub use shared::{
     Acceptance, Fence, Head, ImagePart, ImageRequest, Invitation, JoiningFile, JoiningFiles, LargeCommit,

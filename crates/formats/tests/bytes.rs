@@ -194,8 +194,11 @@ fn records_of_the_cluster() {
         epoch: 5,
         masking: Blob::from([9; 32]),
         former: None,
+        token_serial: None,
     };
     check("cluster", &cluster);
+    let restored = Cluster { token_serial: Some("a".to_owned()), ..cluster.clone() };
+    assert_eq!(hex(&write(&restored)), format!("88{}f66161", &hex(&write(&cluster))[2..]));
     check("members", &Members { nodes: vec![0, 300], next: 301, epoch: 5 });
     check("count", &Count(1025));
     check("state", &State { count: 1, sum: SUM });
@@ -260,8 +263,34 @@ fn installation_image_keeps_its_bytes() {
         aws_address: Some("e".to_owned()),
         missing: vec!["f".to_owned()],
     };
-    let image: Image = Image { clusters: Vec::new(), installation };
+    let image = Image { clusters: Vec::new(), installation };
     let bytes = "828088f54101818461610281826162038182410441058182616341068182616441078182410841096165816166";
     assert_eq!(hex(&write(&image)), bytes);
     assert_eq!(read(2, &unhex(bytes)), Ok(image));
+}
+
+#[test]
+fn image_items_keep_their_bytes() {
+    let backup = Backup {
+        serial: "a".to_owned(),
+        profile: Profile::Standard,
+        masking: Blob::from([1]),
+        next_handle: 2,
+        records: Vec::new(),
+        failures: Vec::new(),
+    };
+    let items = vec![
+        ImageItem::Cluster(ClusterLayout::default(), backup),
+        ImageItem::ClusterRecord(BackupRecord { key: vec![3], record: Record::Failures(4) }),
+        ImageItem::Api("b".to_owned()),
+        ImageItem::ApiRecord(RawRecord { key: vec![5], value: vec![6] }),
+        ImageItem::Nested(vec![7]),
+        ImageItem::NestedBytes(vec![8]),
+        ImageItem::Installation(Installation::default()),
+    ];
+    let bytes = "8200828460800000866161004101028080820181824103820504820281616282\
+                 038182410541068204814107820581410882068188f44080808080f680";
+    assert_eq!(items.iter().map(|item| hex(&write(item))).collect::<String>(), bytes);
+    assert_eq!(strongroom_formats::read_items(&unhex(bytes)), Ok(items));
+    assert!(strongroom_formats::read_items(&unhex(&bytes[..bytes.len() - 2])).is_err());
 }

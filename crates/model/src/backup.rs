@@ -1,5 +1,6 @@
 //! The description of a backup, for the daemon, its commands and the AWS API.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -60,6 +61,12 @@ pub struct BackupParts {
     pub missing: Vec<String>,
     /// Whether the other clusters or the records have keys, or anything else that users have created.
     pub has_data: bool,
+    /// The serial number of each cluster, by its name. Entries before format 5 have none.
+    pub serials: BTreeMap<String, String>,
+    /// Whether the cluster was deleted after this backup.
+    pub is_final: bool,
+    /// The files that the configuration refers to. No backup contains them.
+    pub referenced_files: Vec<String>,
 }
 
 impl BackupInfo {
@@ -67,6 +74,18 @@ impl BackupInfo {
     pub fn clusters(&self) -> impl Iterator<Item = &str> {
         let all = std::iter::once(&self.cluster).chain(&self.parts.clusters);
         all.map(String::as_str).filter(|name| !name.is_empty())
+    }
+
+    /// Returns whether it has keys, or anything else that users have created.
+    pub const fn has_data(&self) -> bool {
+        self.objects > 0 || self.parts.has_data
+    }
+
+    /// Returns the serial number of a cluster in the backup. Entries before format 5 know only the first's.
+    pub fn serial_of(&self, cluster: &str) -> Option<&str> {
+        let serial =
+            if cluster == self.cluster { Some(&self.serial) } else { self.parts.serials.get(cluster) };
+        serial.map(String::as_str)
     }
 }
 

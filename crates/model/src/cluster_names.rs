@@ -17,3 +17,9 @@ pub fn is_managed_cluster(name: &str) -> bool {
             && id.bytes().all(|byte| matches!(byte, b'2'..=b'7' | b'a'..=b'z' | b'A'..=b'Z'))
     })
 }
+
+/// Splits the serial number that nodes report into the token's and the HSMs'. They are the same 16 digits
+/// until a restore in place, which keeps the first and appends a new second one.
+pub fn split_serial(serial: &str) -> (&str, &str) {
+    serial.split_at_checked(16).filter(|(_, of_hsms)| !of_hsms.is_empty()).unwrap_or((serial, serial))
+}

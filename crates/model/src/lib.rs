@@ -30,7 +30,7 @@ pub use aws_functions::{AWS_NO_REPLY, AWS_OK, AWS_THROTTLING, AwsService, ISSUED
 pub use backup::{BackupInfo, BackupOrigin, BackupParts, BackupReason, BackupState};
 pub use blob::{Blob, wipe};
 pub use bounded::at_most;
-pub use cluster_names::{CA_CLUSTER, KMS_CLUSTER, is_managed_cluster, is_service_cluster};
+pub use cluster_names::{CA_CLUSTER, KMS_CLUSTER, is_managed_cluster, is_service_cluster, split_serial};
 pub use error::{Error, Result, ReturnCode};
 pub use functions::{CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS};
 pub use handle::{Handle, NodeId, ObjectLocation};

@@ -240,9 +240,14 @@ impl Node {
         self.boot
     }
 
-    /// Returns the cluster's serial number.
+    /// Returns the cluster's serial number, as clients get it.
     pub fn serial(&self) -> &str {
         &self.serial
+    }
+
+    /// Returns the cluster's name.
+    pub(crate) fn cluster_name(&self) -> &str {
+        &self.cluster
     }
 
     /// Returns the node's number.

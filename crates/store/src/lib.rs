@@ -24,7 +24,7 @@ pub use error::{StoreError, StoreErrorKind};
 pub use etcd::{Commit, News, SharedStore};
 pub use follower::StoreFollower;
 pub use memory::{Fault, MemoryStore};
-pub use records::{Attempt, RecordSet, Records, RecordsError};
+pub use records::{Attempt, Export, Exportable, RecordSet, Records, RecordsError};
 pub use sled_store::{Accepted, SledStore};
 
 /// The number of changes that a store has accepted.

@@ -44,6 +44,27 @@ pub trait RecordSet: Sized {
     fn caught_up(&self) {}
 }
 
+/// Records that a backup takes from memory.
+pub trait Exportable: RecordSet {
+    /// Returns an entry for each record. Changes wait during this call, so it should only clone references,
+    /// and leave the rest to the iterator.
+    fn entries(&self) -> impl Iterator<Item = Self::Entry> + use<Self>;
+}
+
+/// All records of one revision, as they are stored.
+pub struct Export {
+    /// The revision.
+    pub revision: Revision,
+    /// The key and the value of each record, in any order.
+    pub records: Box<dyn Iterator<Item = (Vec<u8>, Vec<u8>)>>,
+}
+
+impl From<Snapshot> for Export {
+    fn from(Snapshot { revision, records }: Snapshot) -> Self {
+        Self { revision, records: Box::new(records.into_iter()) }
+    }
+}
+
 /// Why records can't be read or changed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RecordsError {
@@ -152,26 +173,6 @@ impl<S: RecordSet> Records<S> {
         self.begin().catch_up()
     }
 
-    /// Returns the records as they are stored, for a backup. Changes wait meanwhile, but readers don't.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::catch_up`].
-    pub fn snapshot(&self) -> Result<Snapshot, S::Error> {
-        let mut attempt = self.begin();
-        attempt.catch_up()?;
-        let snapshot = self.store.load().map_err(RecordsError::Store)?;
-        // A shared store doesn't report commits as news once it has loaded them.
-        if snapshot.revision != attempt.memory.revision {
-            let replaced = attempt.replace(snapshot.clone());
-            attempt.memory.with_upgraded(|memory| memory.must_load = replaced.is_err());
-            replaced?;
-            attempt.memory.set.caught_up();
-            attempt.note_applied();
-        }
-        Ok(snapshot)
-    }
-
     /// Calls `plan` with the newest records, and returns its result when all daemons have what it has committed.
     ///
     /// If another daemon was faster, this drops the result and calls `plan` again. Earlier commits of that attempt stay.
@@ -240,6 +241,21 @@ impl<S: RecordSet> Records<S> {
     fn begin(&self) -> Attempt<'_, S> {
         let memory = self.memory.upgradable_read();
         Attempt { store: &*self.store, memory, has_committed: false, lost_to: None }
+    }
+}
+
+impl<S: Exportable + 'static> Records<S> {
+    /// Returns the newest records for a backup. They are encoded one by one, while changes go on.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::catch_up`].
+    pub fn export(&self) -> Result<Export, S::Error> {
+        let mut attempt = self.begin();
+        attempt.catch_up()?;
+        let writes = attempt.entries().map(|entry| S::encode(&entry));
+        let records = writes.filter_map(|Write { key, value }| Some((key, value?)));
+        Ok(Export { revision: attempt.memory.revision, records: Box::new(records) })
     }
 }
 
@@ -316,10 +332,7 @@ impl<S: RecordSet> Attempt<'_, S> {
     }
 
     fn load(&mut self) -> Result<(), S::Error> {
-        self.replace(self.store.load().map_err(RecordsError::Store)?)
-    }
-
-    fn replace(&mut self, snapshot: Snapshot) -> Result<(), S::Error> {
+        let snapshot = self.store.load().map_err(RecordsError::Store)?;
         let mut set = self.memory.set.emptied();
         for (key, value) in snapshot.records {
             set.receive(Write { key, value: Some(value) })?;

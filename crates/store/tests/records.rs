@@ -41,6 +41,12 @@ impl RecordSet for Counters {
     }
 }
 
+impl strongroom_store::Exportable for Counters {
+    fn entries(&self) -> impl Iterator<Item = (u8, u8)> + use<> {
+        self.values.clone().into_iter()
+    }
+}
+
 fn machines() -> [(Arc<Records<Counters>>, Option<StoreFollower>); 2] {
     let etcd = Arc::new(MemoryEtcd::default());
     [1, 2].map(|number| {
@@ -112,12 +118,14 @@ fn a_write_that_could_not_be_applied_is_read_again() {
 }
 
 #[test]
-fn snapshot_has_the_commits_of_other_daemons() {
+fn export_has_the_commits_of_other_daemons() {
     let [(one, _one), (two, _two)] = machines();
     for _ in 0..5 {
         let count = one.change(count_up).flatten().unwrap();
-        let snapshot = two.snapshot().unwrap();
-        assert_eq!(snapshot.records, [(vec![0], vec![count])]);
-        assert_eq!(snapshot.revision, two.revision());
+        let export = two.export().unwrap();
+        assert_eq!(export.revision, two.revision());
+        // A change neither waits for the export nor gets into it.
+        two.change(count_up).flatten().unwrap();
+        assert_eq!(export.records.collect::<Vec<_>>(), [(vec![0], vec![count])]);
     }
 }

@@ -139,7 +139,9 @@ pub struct ClusterInfo {
     pub name: String,
     /// The token's label, at most 32 bytes.
     pub label: String,
-    /// The token's serial number: 16 hexadecimal digits, generated when the cluster was created.
+    /// The token's serial number: 16 hexadecimal digits, generated when the cluster was created. After a
+    /// restore in place, 16 more follow, so that clients drop what they know. `CK_TOKEN_INFO` has room for
+    /// only the first 16, in every version of the module. See [`strongroom_model::split_serial`].
     pub serial: String,
     /// The cluster's profile.
     pub profile: Profile,

@@ -119,6 +119,8 @@ class Health(unittest.TestCase):
         shutil.rmtree(home / "private-ca")
         (home / "private-ca.witness").unlink()
         self.restart()
+        self.assertIn(f"no records of the keys in the cluster {CLUSTER}", self.trouble("serve Private CA")["cause"])
+        self.service.strongroom("store", "accept", "--api", "private-ca")
         self.trouble(f"no records of the keys in the cluster {CLUSTER}")
         self.assertEqual(self.service.objects(), 2)
 

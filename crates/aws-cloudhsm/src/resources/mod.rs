@@ -19,6 +19,7 @@ mod policies;
 mod policy;
 mod reconcile;
 mod records;
+mod restored;
 mod stored;
 mod tags;
 #[cfg(test)]
@@ -34,16 +35,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use strongroom_aws::{CallCounts, Caller, Exception, HostedService, ServiceTrouble, Worker, lasts};
-use strongroom_store::{Records, RecordsError, Snapshot, Store};
+use strongroom_store::{Export, Records, RecordsError, Store};
 
 use crate::errors;
 use crate::shapes::{ClusterState, HsmState, Timestamp};
+use records::ClusterRecord;
 use stored::{Attempt, Resources};
 use work::{Retries, Work};
 
 pub use config::{LimitError, ResourceConfig};
 pub use data_plane::{DataPlane, DataPlaneError, PlacedNode};
-pub use stored::inventory;
+pub use stored::INVENTORY;
 pub use strongroom_aws::{Clock, SystemClock};
 
 /// How often [`HostedService::run`] looks for changes in the clusters, such as an activation.
@@ -187,8 +189,8 @@ impl HostedService for ResourceManager {
         self.records.store()
     }
 
-    fn snapshot(&self) -> Result<Snapshot, RecordsError> {
-        self.records.snapshot()
+    fn export(&self) -> Result<Export, RecordsError> {
+        self.records.export()
     }
 
     fn catch_up(&self) -> Result<(), RecordsError> {
@@ -222,25 +224,13 @@ impl HostedService for ResourceManager {
         kinds.into_iter().map(|kind| (kind, String::new())).collect()
     }
 
-    /// Returns the HSMs whose nodes can't be created or removed, and the clusters that only the records have.
+    /// Returns the HSMs whose nodes can't be created or removed.
     fn troubles(&self) -> Vec<ServiceTrouble> {
         let resources = self.records.read();
         let hsms = resources
             .clusters
             .values()
             .flat_map(|cluster| cluster.hsms.iter().map(move |hsm| (cluster, hsm)));
-        let missing = resources.clusters.values().filter(|cluster| {
-            let id = cluster.id.as_str();
-            let has_hsms = cluster.hsms.iter().any(|hsm| hsm.state == HsmState::Active);
-            has_hsms && self.plane.nodes(id).is_none() && !self.plane.is_unserved(id)
-        });
-        let missing = missing.map(|cluster| ServiceTrouble {
-            cluster: cluster.id.to_string(),
-            text: format!("The cluster {} of the CloudHSM API is missing", cluster.id),
-            cause: "Its record has HSMs. Restore it from a backup that `strongroom backup list` shows"
-                .to_owned(),
-            since: None,
-        });
         hsms.filter_map(|(cluster, hsm)| {
             hsm.message.clone().map(|cause| ServiceTrouble {
                 cluster: cluster.id.to_string(),
@@ -249,8 +239,27 @@ impl HostedService for ResourceManager {
                 since: None,
             })
         })
-        .chain(missing)
         .collect()
+    }
+
+    fn managed_clusters(&self) -> Vec<(String, bool)> {
+        let resources = self.records.read();
+        let has_node = |cluster: &ClusterRecord| cluster.hsms.iter().any(|hsm| hsm.node.is_some());
+        // An HSM that is being created or deleted can be ahead of its record.
+        let is_changing =
+            |cluster: &ClusterRecord| cluster.hsms.iter().any(|hsm| hsm.state != HsmState::Active);
+        let has_hsms = |id: &str, cluster| {
+            if is_changing(cluster) {
+                self.plane.nodes(id).is_some() || self.plane.is_unserved(id)
+            } else {
+                has_node(cluster)
+            }
+        };
+        resources.clusters.iter().map(|(id, cluster)| (id.clone(), has_hsms(id, cluster))).collect()
+    }
+
+    fn follow_restore(&self, closed: &[String]) -> Result<(), Exception> {
+        self.match_nodes(closed)
     }
 }
 

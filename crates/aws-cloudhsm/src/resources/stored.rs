@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_aws::Exception;
-use strongroom_aws::stored::{count, decode, encode};
-use strongroom_store::{RecordSet, RecordsError, Write};
+use strongroom_aws::stored::{Inventory, decode, encode};
+use strongroom_store::{Exportable, RecordSet, RecordsError, Write};
 
 use super::DataPlane;
 use super::records::{BackupNotes, ClusterRecord};
@@ -79,11 +79,18 @@ impl RecordSet for Resources {
     }
 }
 
-/// Counts the things of value among the records of a store. A deleted cluster counts while it has a record,
-/// because that says who owns its backups.
-pub fn inventory(records: &[(Vec<u8>, Vec<u8>)]) -> Vec<(&'static str, u64)> {
-    vec![("clusters", count(records, CLUSTER_KEY))]
+impl Exportable for Resources {
+    fn entries(&self) -> impl Iterator<Item = Entry> + use<> {
+        // The pattern names every member, so that no new kind of record can be missing from backups.
+        let Self { clusters, backups, plane: _ } = self;
+        let clusters = clusters.clone().into_values().map(|record| Entry::Cluster(Box::new(record)));
+        clusters.chain(backups.clone().into_iter().map(|(id, notes)| Entry::Backup(id, notes)))
+    }
 }
+
+/// The things of value among the records. A deleted cluster counts while it has a record, because that says
+/// who owns its backups.
+pub const INVENTORY: Inventory = &[("clusters", CLUSTER_KEY)];
 
 /// Makes changes by one commit, and logs a failure.
 pub(super) fn save(resources: &mut Attempt<'_>, entries: Vec<Entry>) -> Result<(), Exception> {

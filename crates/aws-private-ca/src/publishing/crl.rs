@@ -11,7 +11,8 @@ use super::Unanswered;
 use super::cache::{Basis, Signed};
 use crate::PrivateCa;
 use crate::access::Found;
-use crate::state::State;
+use crate::records::AuthorityRecord;
+use crate::state::{Entry, State};
 use crate::status::Rule;
 
 /// How much earlier than its signature a CRL is valid, in seconds, for clients whose clocks are late.
@@ -50,18 +51,24 @@ impl PrivateCa {
         if let Some(crl) = crls.get(&named.key, named.basis, now) {
             return Ok(crl);
         }
-        let _making = self.published.making.try_lock_for(PATIENCE).ok_or(Unanswered::Unavailable)?;
-        let (state, now) = (self.records.read(), self.clock.now());
-        let Named { found, key, basis } = self.named_crl(&state, path, now).ok_or(Unanswered::Unknown)?;
-        if let Some(crl) = crls.get(&key, basis, now) {
+        let mut unsaved = self.published.making.try_lock_for(PATIENCE).ok_or(Unanswered::Unavailable)?;
+        let now = self.clock.now();
+        let named = self.named_crl(&self.records.read(), path, now).ok_or(Unanswered::Unknown)?;
+        if let Some(crl) = crls.get(&named.key, named.basis, now) {
             return Ok(crl);
         }
-        let (issued, partition, seconds) = (state.issued(&key.0), &key.1, now.whole_seconds());
-        // Clients ignore CRLs with lower numbers than they have seen, so a wrong clock must not raise it.
+        // A wrong clock must neither raise the number nor drop entries.
         let certain = if self.clock.is_in_doubt() { self.clock.confirmed() } else { now };
+        // The number comes first, so that no CRL lacks a revocation that one with a lower number has.
+        let number = self.next_crl_number(named.found.record(), certain, &mut unsaved);
+        let (state, now) = (self.records.read(), self.clock.now());
+        let Named { found, key, basis } = self.named_crl(&state, path, now).ok_or(Unanswered::Unknown)?;
+        let (issued, partition, seconds) = (state.issued(&key.0), &key.1, now.whole_seconds());
         let revoked: Vec<_> = (issued.revoked.iter())
             .filter_map(|serial| issued.certificates.get(serial))
-            .filter(|certificate| partition.is_none() || certificate.partition == *partition)
+            .filter(|certificate| {
+                partition.is_none() || certificate.partition == *partition || certificate.is_placeholder()
+            })
             // An expired certificate is in one more CRL (RFC 5280 section 3.3).
             .filter(|certificate| certain.whole_seconds() <= certificate.not_after + basis.life)
             .filter_map(|certificate| certificate.revoked(now))
@@ -69,7 +76,7 @@ impl PrivateCa {
         let chain = state.chain(&key.0, basis.import);
         drop(state);
         let crl = Crl {
-            number: certain.millis().unsigned_abs(),
+            number,
             this_update: seconds - BACKDATED,
             next_update: seconds + basis.life,
             partition_url: partition.as_deref(),
@@ -77,6 +84,27 @@ impl PrivateCa {
         };
         let der = self.sign_published(&found, found.issuer(chain.as_deref()).crl(&crl))?;
         Ok(crls.put(key, Signed::new(der, now, basis, &revoked)))
+    }
+
+    /// Returns a higher number than any CRL of the authority has had (RFC 5280 section 5.2.3), and stores it.
+    /// It follows the time, so that a restore can go on above the numbers that it has lost.
+    fn next_crl_number(&self, authority: &AuthorityRecord, time: Timestamp, unsaved: &mut u64) -> u64 {
+        let after = |record: &AuthorityRecord| {
+            let last = record.crl_number.unwrap_or_default().max(*unsaved);
+            last.saturating_add(1).max(time.millis().unsigned_abs())
+        };
+        let saved = self.change(|state| {
+            let Some(present) = state.authorities.get(&authority.id) else { return Ok((Vec::new(), 0)) };
+            let number = after(&present.record);
+            let record = AuthorityRecord { crl_number: Some(number), ..present.record.clone() };
+            Ok((vec![Entry::authority(record)], number))
+        });
+        // A full disk must not stop the CRLs.
+        let number = saved.clone().unwrap_or_else(|_| after(authority));
+        if saved.is_err() {
+            *unsaved = number;
+        }
+        number
     }
 
     /// Returns the CRL at a path that ends with `AUTHORITY.crl` or `AUTHORITY/PARTITION.crl`.

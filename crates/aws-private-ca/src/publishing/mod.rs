@@ -23,8 +23,9 @@ use cache::Cache;
 pub(crate) struct Published {
     /// By the id of the authority, and the URL of the partition.
     crls: Cache<(String, Option<String>)>,
-    /// Held while a CRL is made, so that requests at the same time share it.
-    making: Mutex<()>,
+    /// Held while a CRL is made, so that requests at the same time share it. It has the highest number that
+    /// the records couldn't take.
+    making: Mutex<u64>,
     ocsp: Cache<OcspRequest>,
 }
 

@@ -47,8 +47,10 @@ impl PrivateCa {
             let found = self.lookup(&state, id, now)?;
             let certificate = Arc::clone(state.issued(id).certificates.get(&access_request.serial()?)?);
             // The authority's present certificate can have another subject than the one that issued this.
-            let chain =
-                state.chain(id, certificate.import).filter(|chain| access_request.names_issuer(chain))?;
+            let last = certificate.import?;
+            let imports = if certificate.is_placeholder() { 0..=last } else { last..=last };
+            let mut chains = imports.rev().filter_map(|import| state.chain(id, Some(import)));
+            let chain = chains.find(|chain| access_request.names_issuer(chain))?;
             (Rule::IN_USE.allows(found.status) && found.record().revocation.has_ocsp()).then_some((
                 found,
                 certificate,

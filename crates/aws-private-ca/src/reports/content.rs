@@ -46,7 +46,7 @@ pub(super) fn write(
 }
 
 fn row(arn: &AuthorityArn, report: &Report, certificate: &CertificateRecord) -> Result<Row, Exception> {
-    let Summary { subject, not_before, not_after } = Summary::of(&certificate.der.0)?;
+    let summary = (!certificate.is_placeholder()).then(|| Summary::of(&certificate.der.0)).transpose()?;
     let revocation = certificate.revocation.filter(|revocation| revocation.number < report.revocations);
     let time = |time: Timestamp| time.to_text().replace('Z', "+0000");
     Ok([
@@ -54,13 +54,13 @@ fn row(arn: &AuthorityArn, report: &Report, certificate: &CertificateRecord) -> 
         None,
         Some(arn.of_certificate(certificate.serial)),
         Some(certificate.serial.with_colons()),
-        Some(subject),
-        Some(time(Timestamp::from_seconds(not_before))),
-        Some(time(Timestamp::from_seconds(not_after))),
-        Some(time(certificate.issued)),
+        summary.as_ref().map(|summary| summary.subject.clone()),
+        summary.as_ref().map(|summary| time(Timestamp::from_seconds(summary.not_before))),
+        summary.as_ref().map(|summary| time(Timestamp::from_seconds(summary.not_after))),
+        summary.as_ref().map(|_| time(certificate.issued)),
         revocation.map(|revocation| time(revocation.time)),
         revocation.map(|revocation| revocation.reason.to_string()),
-        Some(certificate.template.clone()),
+        summary.as_ref().map(|_| certificate.template.clone()),
     ])
 }
 

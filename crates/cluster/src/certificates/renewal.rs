@@ -59,7 +59,7 @@ impl Cluster {
             }
             let key = if renewal.new_key { new_ec_key()? } else { self.key_of(old)? };
             let mut new = self.identity_of(&key)?;
-            new.cluster = Some(authority.certify_cluster(&key, &self.nodes.serial, now)?);
+            new.cluster = Some(authority.certify_cluster(&key, self.nodes.token_serial(), now)?);
             new.trust_anchor = Some(anchor.to_vec());
             Ok(new)
         })
@@ -86,7 +86,7 @@ impl Cluster {
     pub fn renewal_request(&self) -> Result<Option<String>, ClusterError> {
         let Some(identity) = self.identity().filter(|_| self.has_customer_ca()) else { return Ok(None) };
         let key = self.key_of(identity.next.as_deref().unwrap_or(&identity))?;
-        let subject = hardware::subject(&self.nodes.serial, self.info().cloudhsm_options.mode);
+        let subject = hardware::subject(self.nodes.token_serial(), self.info().cloudhsm_options.mode);
         Ok(Some(to_pem(PemKind::Request, &request(&key, &subject)?)))
     }
 

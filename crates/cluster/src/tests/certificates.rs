@@ -337,7 +337,7 @@ fn a_cluster_that_certifies_itself_shows_its_certificate_at_once() {
 fn backups_carry_certificates_and_which_clients_are_accepted() {
     use strongroom_node::state::{ClientTrust, TrustAnchor};
 
-    use crate::{Backup, BackupRoots, RestoreOptions};
+    use crate::{BackupRoots, RestoreOptions};
 
     let fixture = Fixture::new();
     let cluster = awaiting(&fixture);
@@ -356,16 +356,16 @@ fn backups_carry_certificates_and_which_clients_are_accepted() {
     assert_eq!((told.anchors, told.enforced), (vec![vec![1, 2, 3]], true));
 
     let roots = BackupRoots::new(&Blob::from([1; 32]), &Blob::from([2; 32]));
-    let image = cluster.back_up(&roots, "backup-one", 99).unwrap();
+    let image = backup::back_up(&cluster, &roots);
     let private_key = cluster.tls_identity().unwrap().key;
     assert!(!image.windows(16).any(|part| private_key[64..].windows(16).any(|other| part == other)));
-    let backup = Backup::read(&roots, &image).unwrap();
+    let mut backup = backup::read(&roots, &image).unwrap();
     let elsewhere = Fixture::new();
-    let options =
-        RestoreOptions { name: "clone".to_owned(), nodes: 3, first_node: 0, cloudhsm_options: None };
+    let options = RestoreOptions::new("clone", 0..3);
     let clone = Cluster::restore(
         Arc::<TestStore>::clone(&elsewhere.store),
-        &backup,
+        &mut backup,
+        0,
         &options,
         &elsewhere.root,
         Arc::<HandClock>::clone(&elsewhere.clock),

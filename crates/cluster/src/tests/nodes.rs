@@ -140,6 +140,7 @@ fn a_cluster_without_a_list_of_nodes_has_those_it_was_made_with() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
     let unlisted = crate::members::Members::as_made(&crate::meta::Meta {
+        token_serial: None,
         name: String::new(),
         serial: String::new(),
         profile: Profile::Standard,

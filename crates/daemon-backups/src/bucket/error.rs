@@ -57,6 +57,8 @@ pub enum RequestError {
     Refused { status: StatusCode, reason: String },
     #[error("it has too many versions, and the rest will be deleted later")]
     TooManyVersions,
+    #[error("the file on this machine can't be used: {0}")]
+    File(std::io::Error),
     #[error(transparent)]
     Connection(#[from] ureq::Error),
 }

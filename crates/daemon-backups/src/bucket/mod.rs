@@ -4,10 +4,11 @@ mod agent;
 mod credentials;
 mod error;
 mod location;
+mod retries;
 #[cfg(test)]
 mod tests;
 
-use std::io::Read;
+use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
@@ -15,7 +16,7 @@ use serde::Deserialize;
 use strongroom_aws::presign::Presign;
 use strongroom_aws::{Secret, Timestamp};
 use strongroom_cluster::MAX_IMAGE;
-use strongroom_crypto::digest::digest;
+use strongroom_crypto::digest::DigestStream;
 use strongroom_model::Hash;
 use ureq::http::{Response, StatusCode};
 use ureq::{Agent, Body};
@@ -23,9 +24,14 @@ use ureq::{Agent, Body};
 use credentials::CredentialSource;
 use error::RequestError;
 use location::Location;
+use retries::with_retries;
+
+use super::ImageFile;
 
 pub use error::BucketError;
 
+/// How many bytes of an image are read at once.
+const BUFFER: usize = 256 * 1024;
 /// How long a signed request may be used.
 const SIGNED_FOR: Duration = Duration::from_secs(300);
 /// How much of an answer that tells of a problem is read, in bytes.
@@ -100,26 +106,39 @@ impl Bucket {
         })
     }
 
-    pub(super) fn put(&self, id: &str, image: &[u8]) -> Result<(), BucketError> {
+    pub(super) fn put(&self, id: &str, image: &ImageFile) -> Result<(), BucketError> {
         let key = self.key(id);
+        let failed = |error| self.trouble("take", &key, RequestError::File(error));
         // A bucket with Object Lock refuses an upload without a checksum (Amazon S3 API, "PutObject"). All
         // services know this one.
-        let checksum = Base64::encode_string(&digest(Hash::Md5, &[image]));
-        let url = self.url("PUT", &key, &[], &[("content-md5", &checksum)])?;
-        let request = self.agent.put(url.as_str()).header("content-md5", &checksum);
-        // Without this, a service that refuses the upload at once breaks the connection, and its reason is
-        // lost.
-        let sent = request.header("expect", "100-continue").send(image);
-        self.answered("take", &key, sent, StatusCode::is_success).map(drop)
+        let checksum = Base64::encode_string(&image.rewound().and_then(md5).map_err(failed)?);
+        with_retries(|| {
+            let url = self.url("PUT", &key, &[], &[("content-md5", &checksum)])?;
+            let request = self.agent.put(url.as_str()).header("content-md5", &checksum);
+            // Without this, a service that refuses the upload at once breaks the connection, and its reason is
+            // lost.
+            let sent = request.header("expect", "100-continue").send(image.rewound().map_err(failed)?);
+            self.answered("take", &key, sent, StatusCode::is_success).map(drop)
+        })
     }
 
-    pub(super) fn get(&self, id: &str) -> Result<Vec<u8>, BucketError> {
+    pub(super) fn get(&self, id: &str, to: &mut ImageFile) -> Result<(), BucketError> {
         let key = self.key(id);
-        let url = self.url("GET", &key, &[], &[])?;
-        let mut response =
-            self.answered("give", &key, self.agent.get(url.as_str()).call(), StatusCode::is_success)?;
-        let body = response.body_mut().with_config().limit(MAX_IMAGE as u64 + 1).read_to_vec();
-        body.map_err(|error| self.trouble("give", &key, error.into()))
+        let failed = |error| self.trouble("give", &key, error);
+        with_retries(|| {
+            let url = self.url("GET", &key, &[], &[])?;
+            let mut response =
+                self.answered("give", &key, self.agent.get(url.as_str()).call(), StatusCode::is_success)?;
+            let mut body = response.body_mut().with_config().limit(MAX_IMAGE as u64 + 1).reader();
+            to.clear().map_err(|error| failed(RequestError::File(error)))?;
+            let mut buffer = vec![0; BUFFER];
+            loop {
+                match body.read(&mut buffer).map_err(|error| failed(ureq::Error::from(error).into()))? {
+                    0 => return Ok(()),
+                    len => to.write_all(&buffer[..len]).map_err(|error| failed(RequestError::File(error)))?,
+                }
+            }
+        })
     }
 
     /// Removes an image that may be there. In a versioned bucket it removes all versions, since a deletion
@@ -151,11 +170,13 @@ impl Bucket {
 
     /// Asks for the latest version of an image.
     fn latest(&self, key: &str) -> Result<Latest, BucketError> {
-        let url = self.url("HEAD", key, &[], &[])?;
         let known = |status: &StatusCode| {
             status.is_success() || [StatusCode::NOT_FOUND, StatusCode::FORBIDDEN].contains(status)
         };
-        let response = self.answered("delete", key, self.agent.head(url.as_str()).call(), known)?;
+        let response = with_retries(|| {
+            let url = self.url("HEAD", key, &[], &[])?;
+            self.answered("delete", key, self.agent.head(url.as_str()).call(), known)
+        })?;
         let version = response.headers().get("x-amz-version-id").and_then(|version| version.to_str().ok());
         Ok(match (response.status(), version) {
             (StatusCode::NOT_FOUND, _) => Latest::Missing,
@@ -166,9 +187,11 @@ impl Bucket {
 
     fn delete(&self, key: &str, version: Option<&str>) -> Result<(), BucketError> {
         let version = version.map(|version| ("versionId", version));
-        let url = self.url("DELETE", key, version.as_slice(), &[])?;
         let gone = |status: &StatusCode| status.is_success() || *status == StatusCode::NOT_FOUND;
-        self.answered("delete", key, self.agent.delete(url.as_str()).call(), gone).map(drop)
+        with_retries(|| {
+            let url = self.url("DELETE", key, version.as_slice(), &[])?;
+            self.answered("delete", key, self.agent.delete(url.as_str()).call(), gone).map(drop)
+        })
     }
 
     /// Returns the presigned URL of a request for an object.
@@ -205,8 +228,10 @@ impl Bucket {
         if good(&status) {
             return Ok(response);
         }
-        // They may have been revoked.
-        self.credentials.forget();
+        if status.is_client_error() {
+            // They may have been revoked.
+            self.credentials.forget();
+        }
         let mut text = Vec::new();
         // What came before an error is enough.
         let _ = response.body_mut().as_reader().take(MAX_TROUBLE).read_to_end(&mut text);
@@ -220,6 +245,17 @@ impl Bucket {
             action,
             key: key.to_owned(),
             error: Box::new(error),
+        }
+    }
+}
+
+fn md5(mut file: impl Read) -> io::Result<Vec<u8>> {
+    let mut digest = DigestStream::open(Hash::Md5);
+    let mut buffer = vec![0; BUFFER];
+    loop {
+        match file.read(&mut buffer)? {
+            0 => return Ok(digest.finish()),
+            len => digest.update(&buffer[..len]),
         }
     }
 }

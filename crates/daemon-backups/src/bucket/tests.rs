@@ -88,7 +88,7 @@ fn error(code: &str, rest: &str) -> String {
 #[test]
 fn an_upload_has_a_signed_checksum() {
     let (bucket, serving) = serve(vec![("200 OK", "", String::new())]);
-    bucket.put("backup-a", b"abc").unwrap();
+    bucket.put("backup-a", &ImageFile::with(b"abc")).unwrap();
     let asked = serving.join().unwrap().remove(0);
     assert_eq!(asked.body, b"abc");
     // RFC 1321, appendix A.5, in base64.
@@ -104,13 +104,34 @@ fn an_upload_has_a_signed_checksum() {
 fn s3_error_code_is_shown_for_early_and_long_responses() {
     let long = error("InvalidRequest", &format!("<HostId>{}</HostId>", "x".repeat(100_000)));
     let (bucket, serving) = serve(vec![("400 Bad Request", "", long)]);
-    let refused = bucket.put("backup-a", &vec![7; 20_000_000]).unwrap_err().to_string();
+    let refused = bucket.put("backup-a", &ImageFile::with(&vec![7; 20_000_000])).unwrap_err().to_string();
     assert!(refused.contains("400 Bad Request InvalidRequest: Because."), "{refused}");
     assert!(serving.join().unwrap()[0].body.is_empty());
 
-    let (bucket, serving) = serve(vec![("503 Slow Down", "", "<html>busy</html>".to_owned())]);
-    let refused = bucket.get("backup-a").unwrap_err().to_string();
+    let (bucket, serving) = serve(vec![("503 Slow Down", "", "<html>busy</html>".to_owned()); 3]);
+    let refused = bucket.get("backup-a", &mut ImageFile::with(b"")).unwrap_err().to_string();
     assert!(refused.contains(": 503 Service Unavailable; see"), "{refused}");
+    serving.join().unwrap();
+}
+
+#[test]
+fn transient_answers_are_retried_and_others_are_not() {
+    let busy = ("500 Internal Server Error", "", error("InternalError", ""));
+    let late = ("400 Bad Request", "", error("RequestTimeout", ""));
+    let (bucket, serving) = serve(vec![busy.clone(), late, ("200 OK", "", String::new())]);
+    bucket.put("backup-a", &ImageFile::with(b"abc")).unwrap();
+    assert_eq!(serving.join().unwrap()[2].body, b"abc");
+
+    // The second answer ends before its announced length.
+    let cut = ("200 OK", "transfer-encoding: chunked\r\n", "9\r\nhalf".to_owned());
+    let (bucket, serving) = serve(vec![busy, cut, ("200 OK", "", "image".to_owned())]);
+    let mut image = ImageFile::with(b"");
+    bucket.get("backup-a", &mut image).unwrap();
+    assert_eq!(io::read_to_string(image.rewound().unwrap()).unwrap(), "image");
+    serving.join().unwrap();
+
+    let (bucket, serving) = serve(vec![("404 Not Found", "", error("NoSuchKey", ""))]);
+    assert!(bucket.get("backup-a", &mut image).unwrap_err().is_not_found());
     serving.join().unwrap();
 }
 

@@ -49,7 +49,7 @@ pub(crate) struct XksProxy {
     address: SocketAddr,
     /// The certificates of the authorities that can certify it, in PEM. By default, those that the system
     /// trusts.
-    ca_file: Option<PathBuf>,
+    pub(crate) ca_file: Option<PathBuf>,
     /// The time limit for each call.
     #[serde(default = "xks_timeout")]
     timeout_ms: u64,

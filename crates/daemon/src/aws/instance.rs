@@ -16,7 +16,7 @@ use super::clock::ServiceClock;
 use super::data_plane::RealPlane;
 use super::error::ApiError;
 use super::interceptor::AwsInterceptor;
-use super::records::{OpenError, has_records, open_records, read_records};
+use super::records::{OpenError, open_records, read_records};
 use super::services::{open_kms, open_private_ca};
 use super::{AwsConfig, AwsError, https};
 use crate::manager::ClusterManager;
@@ -49,7 +49,7 @@ impl Running {
         let home = manager.home();
         let path = home.records_of(AwsApi::CloudHsm);
         // On several machines, each can have HSMs that the API of another creates.
-        if config.is_none() && !has_records(manager, AwsApi::CloudHsm) {
+        if config.is_none() && !manager.has_store(AwsApi::CloudHsm) {
             return Ok(aws);
         }
         if manager.stores().is_some() {

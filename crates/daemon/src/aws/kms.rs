@@ -52,7 +52,9 @@ impl Clusters for KmsClusters {
             zones,
             config: client_config(&self.manager, id, &nodes, anchor.as_deref()),
             anchor,
-            certificate: certificates.and_then(|known| known.cluster),
+            // Without HSMs, or while it's damaged, only the API's record has it.
+            certificate: (certificates.and_then(|known| known.cluster))
+                .or_else(|| cluster.certificates?.cluster_certificate),
             has_user,
             is_user_logged_in,
         })

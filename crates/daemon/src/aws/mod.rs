@@ -20,18 +20,17 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_aws::HostedService;
-use strongroom_daemon_backups::RecordSource;
+use strongroom_daemon_backups::{ApiExport, RecordSource};
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
-use strongroom_formats::v2::ApiRecords;
-use strongroom_store::Snapshot;
+use strongroom_store::Export;
 
 pub(crate) use self::config::AwsConfig;
 pub use self::error::AwsError;
 pub(crate) use self::xks::{XksConfig, XksError};
 
 use self::instance::Running;
-use self::records::{OpenError, for_backup, has_records, read_records};
+use self::records::{OpenError, inventory, read_records};
 use crate::manager::ClusterManager;
 use crate::manager::apis::ApiHost;
 use crate::manager::unserved::{Remedy, Unserved};
@@ -77,23 +76,19 @@ impl Aws {
         std::mem::take(&mut *self.running.lock())
     }
 
-    fn service(&self, api: AwsApi) -> Option<Arc<dyn HostedService>> {
-        self.running.lock().services.iter().find(|(of, _)| *of == api).map(|(_, service)| Arc::clone(service))
-    }
-
     /// Reads the records of an API, whether it runs or not, and notes the problem of one that doesn't.
-    fn snapshot(&self, api: AwsApi) -> Result<Option<Snapshot>, String> {
+    fn export(&self, api: AwsApi) -> Result<Option<Export>, String> {
         let has_stopped = self.has_stopped.lock();
         if let Some(service) = self.service(api) {
-            return service.snapshot().map(Some).map_err(|error| error.to_string());
+            return service.export().map(Some).map_err(|error| error.to_string());
         }
         if *has_stopped {
             return Err("the daemon is stopping".to_owned());
         }
-        if !has_records(&self.manager, api) {
+        if !self.manager.has_store(api) && !self.manager.has_lost_store(api) {
             return Ok(None);
         }
-        read_records(&self.manager, api).map(Some).map_err(|error| match error {
+        read_records(&self.manager, api).map(|snapshot| Some(snapshot.into())).map_err(|error| match error {
             OpenError::Fatal(error) => error.to_string(),
             OpenError::Unserved(problem) => {
                 let message = problem.to_string();
@@ -107,8 +102,8 @@ impl Aws {
 }
 
 impl RecordSource for Aws {
-    fn records(&self, api: AwsApi) -> Result<Option<ApiRecords>, String> {
-        Ok(self.snapshot(api)?.map(|snapshot| for_backup(api, snapshot)))
+    fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, String> {
+        Ok(self.export(api)?.map(|export| ApiExport { export, inventory: inventory(api) }))
     }
 
     fn has_stopped(&self) -> bool {
@@ -117,8 +112,8 @@ impl RecordSource for Aws {
 }
 
 impl ApiHost for Aws {
-    fn services(&self) -> Vec<Arc<dyn HostedService>> {
-        AwsApi::ALL.into_iter().filter_map(|api| self.service(api)).collect()
+    fn service(&self, api: AwsApi) -> Option<Arc<dyn HostedService>> {
+        self.running.lock().services.iter().find(|(of, _)| *of == api).map(|(_, service)| Arc::clone(service))
     }
 
     fn address(&self) -> Option<SocketAddr> {
@@ -163,7 +158,7 @@ impl ApiHost for Aws {
 
     fn retry(&self) {
         // A restart interrupts the other APIs, so it waits until the store opens.
-        if AwsApi::ALL.into_iter().any(|api| self.manager.may_recover(api) && self.snapshot(api).is_ok())
+        if AwsApi::ALL.into_iter().any(|api| self.manager.may_recover(api) && self.export(api).is_ok())
             && let Err(error) = self.pause().and(self.resume())
         {
             tracing::warn!("the AWS APIs can't be restarted: {error}");

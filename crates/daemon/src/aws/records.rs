@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use strongroom_aws::stored::Inventory;
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
 use strongroom_daemon_machines::AdoptError;
-use strongroom_formats::v2::{ApiRecords, RawRecord};
 use strongroom_store::{RecordsError, SledStore, Snapshot, Store};
 
 use super::AwsError;
 use super::error::ApiError;
 use crate::manager::ClusterManager;
+use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::unserved::{Remedy, Unserved};
 
 /// Why an API doesn't start.
@@ -41,22 +42,22 @@ impl OpenError {
     }
 }
 
-/// Returns whether an API has a store, or has had one.
-pub(super) fn has_records(manager: &ClusterManager, api: AwsApi) -> bool {
-    let path = manager.home().records_of(api);
-    manager.stores().is_some() || path.exists() || path.with_extension("witness").exists()
-}
-
 /// Opens the records of an API: in etcd if the clusters are there, else in the home directory.
 pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<dyn Store>, OpenError> {
     let part = Part::Api(api);
-    if let Err(error) = manager.check_restored(Some(&part)) {
-        return Err(OpenError::Unserved(Unserved::new(
-            part,
-            error.to_string(),
-            Remedy::InCause,
-            manager.backups(),
-        )));
+    let unserved = |cause, remedy| {
+        Err(OpenError::Unserved(Unserved::new(part.clone(), cause, remedy, manager.backups())))
+    };
+    if let Err(marker) = RestoreMarker::check(manager.home(), Some(&part)) {
+        return unserved(marker.to_string(), Remedy::InCause);
+    }
+    if let Some(cluster) = api.own_cluster().filter(|_| manager.has_lost_store(api)) {
+        let path = manager.home().records_of(api);
+        let cause = format!(
+            "{} is missing, so there are no records of the keys in the cluster {cluster}",
+            path.display()
+        );
+        return unserved(cause, Remedy::RestoreOrAccept);
     }
     let failed = |error| OpenError::new(manager, api, error);
     match manager.stores() {
@@ -78,17 +79,11 @@ pub(super) fn read_records(manager: &ClusterManager, api: AwsApi) -> Result<Snap
     snapshot.map_err(|error| OpenError::new(manager, api, error))
 }
 
-/// Returns the records of an API as a backup has them.
-pub(super) fn for_backup(api: AwsApi, Snapshot { revision, records }: Snapshot) -> ApiRecords {
-    let inventory = match api {
-        AwsApi::CloudHsm => strongroom_aws_cloudhsm::inventory(&records),
-        AwsApi::Kms => strongroom_aws_kms::inventory(&records),
-        AwsApi::PrivateCa => strongroom_aws_private_ca::inventory(&records),
-    };
-    ApiRecords {
-        name: api.name().to_owned(),
-        revision,
-        inventory: inventory.into_iter().map(|(kind, count)| (kind.to_owned(), count)).collect(),
-        records: records.into_iter().map(|(key, value)| RawRecord { key, value }).collect(),
+/// Returns the kinds of an API's records that users create.
+pub(super) const fn inventory(api: AwsApi) -> Inventory {
+    match api {
+        AwsApi::CloudHsm => strongroom_aws_cloudhsm::INVENTORY,
+        AwsApi::Kms => strongroom_aws_kms::INVENTORY,
+        AwsApi::PrivateCa => strongroom_aws_private_ca::INVENTORY,
     }
 }

@@ -11,6 +11,7 @@ use strongroom_client::{ClusterConfig, Endpoint, Tls, TlsFiles};
 use strongroom_daemon_control::{ClusterStatus, CreateCluster, NodeStatus};
 use strongroom_daemon_home::files;
 use strongroom_daemon_home::files::FileError;
+use strongroom_daemon_machines::SharedStores;
 use strongroom_model::{Blob, CA_CLUSTER, CloudHsmOptions, KMS_CLUSTER, Profile, Role, UserName};
 use strongroom_node::UserOverview;
 use strongroom_node::state::Replica;
@@ -65,7 +66,18 @@ impl ServiceCluster {
             let config = self.open(&opener, &password).map_err(|error| error.to_string())?;
             Ok(Hsm::new(config, self.user(), password.clone()))
         };
+        let checked = Arc::clone(manager);
         LazyHsm::new(connect, user_epoch(manager, self.name, self.user()))
+            .missing_if(move || self.is_missing(&checked))
+    }
+
+    /// Returns whether the cluster exists neither here, in any state, nor in etcd.
+    fn is_missing(self, manager: &ClusterManager) -> bool {
+        let may_be_in_etcd = |stores: Arc<SharedStores>| {
+            stores.look().map_or(true, |found| found.clusters.iter().any(|name| name == self.name))
+        };
+        matches!(manager.cluster_of(self.name), Err(ManagerError::NoCluster { .. }))
+            && !manager.stores().is_some_and(may_be_in_etcd)
     }
 
     /// Returns how to reach the cluster. Creates it with this password, and a node on this machine, if they

@@ -62,6 +62,16 @@ enum Cause {
 }
 
 impl XksConfig {
+    /// Returns the files that it names.
+    pub(crate) const fn files_mut(&mut self) -> [&mut PathBuf; 2] {
+        [&mut self.certificate, &mut self.private_key]
+    }
+
+    /// Returns the cluster, the crypto user and the password.
+    pub(crate) fn login(&self) -> (String, UserName, Blob) {
+        (self.cluster.clone(), self.user.clone(), Blob::from(self.password.expose().as_bytes()))
+    }
+
     /// Starts the proxy.
     pub(crate) fn start(self, manager: &Arc<ClusterManager>) -> Result<Server, XksError> {
         let listen = self.listen;

@@ -1,6 +1,7 @@
 //! What the manager and the AWS APIs need from each other. The APIs are built on the manager, so it knows
 //! them only by a trait.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -11,15 +12,15 @@ use strongroom_daemon_backups::RecordSource;
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::{Blob, hex};
 
+use super::ClusterManager;
 use super::clock::HsmClocks;
 use super::confirmed_time::ConfirmedTime;
 use super::unserved::Unserved;
-use super::{ClusterManager, ManagerError};
 
 /// The AWS APIs of a daemon.
 pub(crate) trait ApiHost: RecordSource {
-    /// Returns the services that run.
-    fn services(&self) -> Vec<Arc<dyn HostedService>>;
+    /// Returns the service of an API, if it runs.
+    fn service(&self, api: AwsApi) -> Option<Arc<dyn HostedService>>;
 
     /// Returns the address of the APIs, if they are served.
     fn address(&self) -> Option<SocketAddr>;
@@ -45,7 +46,7 @@ impl ClusterManager {
 
     /// Returns the AWS services that run.
     pub(crate) fn hosted_services(&self) -> Vec<Arc<dyn HostedService>> {
-        self.apis().map(|apis| apis.services()).unwrap_or_default()
+        AwsApi::ALL.into_iter().filter_map(|api| self.apis()?.service(api)).collect()
     }
 
     pub(crate) const fn clocks(&self) -> &HsmClocks {
@@ -67,23 +68,33 @@ impl ClusterManager {
         Blob::from(hex(&self.keys().first_root().derive("private-ca").to_bytes()[..16]).into_bytes())
     }
 
-    pub(super) fn apis(&self) -> Option<Arc<dyn ApiHost>> {
+    pub(crate) fn apis(&self) -> Option<Arc<dyn ApiHost>> {
         self.apis.get()?.upgrade()
     }
 
-    /// Calls `change` while the APIs are stopped. The caller holds `maintenance`.
-    pub(super) fn without_apis<T>(
-        &self,
-        change: impl FnOnce() -> Result<T, ManagerError>,
-    ) -> Result<T, ManagerError> {
-        let Some(apis) = self.apis() else { return change() };
-        let changed = apis.pause().map_err(ManagerError::Apis).and_then(|()| change());
-        let resumed = apis.resume().map_err(ManagerError::Apis);
-        changed.and_then(|result| resumed.map(|()| result))
+    /// Returns the clusters that the CloudHSM API knows, and whether each has HSMs. Returns `None` while its
+    /// records can't be read.
+    pub(crate) fn api_clusters(&self) -> Option<BTreeMap<String, bool>> {
+        if let Some(service) = self.apis()?.service(AwsApi::CloudHsm) {
+            return Some(service.managed_clusters().into_iter().collect());
+        }
+        (!self.has_store(AwsApi::CloudHsm) && !self.is_in_maintenance()).then(BTreeMap::new)
+    }
+
+    /// Returns whether an API has a store, or has had one.
+    pub(crate) fn has_store(&self, api: AwsApi) -> bool {
+        let path = self.home.records_of(api);
+        self.stores().is_some() || path.exists() || path.with_extension("witness").exists()
+    }
+
+    /// Returns whether all files of an API's records are gone, although its cluster has keys.
+    pub(crate) fn has_lost_store(&self, api: AwsApi) -> bool {
+        let has_keys = |cluster| self.status_of(cluster).is_some_and(|status| status.objects > 0);
+        !self.has_store(api) && api.own_cluster().is_some_and(has_keys)
     }
 
     /// Returns whether an API has records that users have created, or records that can't be read.
-    pub(super) fn has_api_data(&self, api: AwsApi) -> bool {
+    pub(crate) fn has_api_data(&self, api: AwsApi) -> bool {
         match self.apis() {
             Some(apis) => apis.records(api).map_or(true, |found| found.is_some_and(|found| found.has_data())),
             None => self.home.records_of(api).exists(),

@@ -84,7 +84,7 @@ impl Authorities {
     }
 
     /// Returns the name and the content of each authority that exists, for a backup.
-    pub(super) fn export(&self) -> Vec<(&'static str, Result<Blob, AuthorityError>)> {
+    pub(crate) fn export(&self) -> Vec<(&'static str, Result<Blob, AuthorityError>)> {
         let loaded = self.loaded.lock();
         KINDS
             .into_iter()
@@ -93,7 +93,7 @@ impl Authorities {
     }
 
     /// Returns what is wrong with a key file.
-    pub(super) fn damage(&self) -> Option<AuthorityError> {
+    pub(crate) fn damage(&self) -> Option<AuthorityError> {
         self.export().into_iter().find_map(|(_, content)| content.err())
     }
 
@@ -109,7 +109,7 @@ impl Authorities {
 
     /// Writes the authorities of a backup that are missing or damaged here, and with `replace` all that
     /// differ. Returns their files.
-    pub(super) fn import(
+    pub(crate) fn import(
         &self,
         backup: &[NamedBytes],
         replace: bool,

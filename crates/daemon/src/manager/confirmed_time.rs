@@ -38,7 +38,7 @@ struct State {
 
 impl ConfirmedTime {
     /// Reads the state. Without a valid file, it begins at `last_backup`, or now.
-    pub(super) fn open(home: &Home, last_backup: Option<u64>) -> Self {
+    pub(crate) fn open(home: &Home, last_backup: Option<u64>) -> Self {
         let file = home.clock();
         let stored = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         let state = stored.unwrap_or_else(|| State::at(last_backup.unwrap_or_else(|| SystemClock.now())));
@@ -66,13 +66,13 @@ impl ConfirmedTime {
     }
 
     /// Goes on from a time, such as that of a restored backup.
-    pub(super) fn set(&self, time: u64) {
+    pub(crate) fn set(&self, time: u64) {
         *self.state.lock() = (State::at(time), Instant::now());
         *self.saved.lock() = None;
         self.save_if_due();
     }
 
-    pub(super) fn save_if_due(&self) {
+    pub(crate) fn save_if_due(&self) {
         let mut saved = self.saved.lock();
         if saved.is_some_and(|saved| saved.elapsed() < SAVE_EVERY) {
             return;

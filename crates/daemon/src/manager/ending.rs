@@ -5,26 +5,26 @@ use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
 
-use strongroom_daemon_home::{Home, HomeError};
+use strongroom_daemon_home::{Home, HomeError, Identities};
 use strongroom_os::files::{flush_folder, remove_tree};
 
 /// The extension of the file that marks a cluster as removed.
 const MARK: &str = "removing";
 
 /// Marks a cluster as removed. From then on no start opens it.
-pub(super) fn mark(home: &Home, name: &str) -> io::Result<()> {
+pub(crate) fn mark(home: &Home, name: &str) -> io::Result<()> {
     File::create(mark_of(home, name))?.sync_all()?;
     flush_folder(&home.clusters())
 }
 
 /// Removes the mark.
-pub(super) fn unmark(home: &Home, name: &str) -> io::Result<()> {
+pub(crate) fn unmark(home: &Home, name: &str) -> io::Result<()> {
     fs::remove_file(mark_of(home, name))?;
     flush_folder(&home.clusters())
 }
 
 /// Deletes a cluster's files, and then its mark. The audit logs stay.
-pub(super) fn remove(home: &Home, name: &str) -> io::Result<()> {
+pub(crate) fn remove(home: &Home, name: &str) -> io::Result<()> {
     gone(fs::remove_file(home.commit_marker(name)))?;
     gone(remove_tree(&home.cluster(name)))?;
     flush_folder(&home.clusters())?;
@@ -33,18 +33,19 @@ pub(super) fn remove(home: &Home, name: &str) -> io::Result<()> {
 
 /// Deletes what is left of a removed cluster, before another with this name is created. Otherwise its mark
 /// would make the next start delete the new cluster.
-pub(super) fn finish_removal(home: &Home, name: &str) -> io::Result<()> {
+pub(crate) fn finish_removal(home: &Home, name: &str) -> io::Result<()> {
     if mark_of(home, name).try_exists()? { remove(home, name) } else { Ok(()) }
 }
 
 /// Deletes the files of all clusters that are marked as removed.
-pub(super) fn finish(home: &Home) -> Result<(), HomeError> {
+pub(crate) fn finish(home: &Home, identities: &Identities) -> Result<(), HomeError> {
     let dir = home.clusters();
     let unreadable = |error| HomeError::io("read", &dir, error);
     for entry in fs::read_dir(&dir).map_err(unreadable)? {
         let name = entry.map_err(unreadable)?.file_name();
         let name = name.to_str().and_then(|name| name.strip_suffix(MARK)?.strip_suffix('.'));
         if let Some(name) = name {
+            identities.forget(name);
             remove(home, name).map_err(|error| HomeError::io("remove", &home.cluster(name), error))?;
             tracing::info!("deleted the files of the removed cluster {name}");
         }
@@ -79,7 +80,7 @@ mod tests {
         fs::remove_dir_all(home.cluster("half-gone")).unwrap();
         mark(&home, "staying").unwrap();
         unmark(&home, "staying").unwrap();
-        finish(&home).unwrap();
+        finish(&home, &Identities::open(&home)).unwrap();
         let mut left: Vec<_> = fs::read_dir(home.clusters())
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())

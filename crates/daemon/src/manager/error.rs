@@ -5,16 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use strongroom_cluster::ClusterError;
-use strongroom_daemon_backups::{BackupError, BucketError, OpenError};
-use strongroom_daemon_control::{Part, RequestError};
+use strongroom_daemon_backups::{BackupError, BucketError, OpenError, OutdatedKeysError};
+use strongroom_daemon_control::RequestError;
 use strongroom_daemon_home::{HomeError, OtherKeysError};
 use strongroom_daemon_machines::{MachinesError, SetupError};
 use strongroom_store::StoreError;
 
 use super::authorities::AuthorityError;
 use super::machines::MoveError;
-use super::restore_cluster::RestoreError;
-use super::rotation::RotationError;
 use super::unserved::Unserved;
 use crate::cluster::addresses::AddressError;
 use crate::cluster::{NotServedError, ServiceError};
@@ -92,17 +90,9 @@ pub enum ManagerError {
         .0.display()
     )]
     RecordsNotShared(PathBuf),
-    /// `store accept` names a part that has no problem.
-    #[error(
-        "the daemon hasn't refused the store of {0}, so there is nothing to accept: see `strongroom status`"
-    )]
-    NothingToAccept(Part),
-    /// The AWS APIs can't be stopped for a change of their records, or don't start after it.
-    #[error("the AWS APIs can't be restarted: {0}; run `strongroom down`, then this command again")]
-    Apis(Box<dyn std::error::Error + Send + Sync>),
-    /// The root keys can't be replaced.
+    /// Another machine has rotated the root keys.
     #[error(transparent)]
-    Rotation(#[from] RotationError),
+    OutdatedKeys(#[from] OutdatedKeysError),
     /// A node gets no TCP address.
     #[error(transparent)]
     Address(#[from] AddressError),
@@ -121,9 +111,6 @@ pub enum ManagerError {
     /// A fault plan can't be loaded.
     #[error(transparent)]
     Plan(#[from] PlanError),
-    /// A backup can't take the place of a cluster.
-    #[error(transparent)]
-    Restore(#[from] RestoreError),
     /// A file or a socket in the home directory can't be used.
     #[error(transparent)]
     Home(#[from] HomeError),

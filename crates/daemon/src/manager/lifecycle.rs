@@ -1,12 +1,10 @@
 //! Creates and deletes clusters, and replaces their secrets.
 
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
 
 use strongroom_cluster::{CreateOptions, Issue};
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, ResetPassword};
-use strongroom_daemon_home::AwsApi;
-use strongroom_model::{CloudHsmOptions, NodeId, Profile};
+use strongroom_model::{CloudHsmOptions, NodeId, Profile, is_managed_cluster};
 
 use super::{ClusterManager, ManagerError};
 use crate::cluster::ServiceError;
@@ -93,46 +91,24 @@ impl ClusterManager {
     /// Deletes a cluster, and returns its last backup.
     pub(crate) fn delete_cluster(&self, name: &str) -> Result<BackupInfo, ManagerError> {
         let service = self.clusters.get(name)?;
-        service.check_deletable()?;
+        // After a restore, the CloudHSM API may know neither the cluster nor its HSMs, and so can't delete
+        // it.
+        let is_unrecorded = self.api_clusters().is_some_and(|known| known.get(name) != Some(&true));
+        if !(is_managed_cluster(name) && is_unrecorded) {
+            service.check_deletable()?;
+        }
+        let serial = service.cluster().info().serial;
         let before = self.backups.list(Some(name));
         service.deleting(|| self.end_cluster(name, true))?;
+        self.backups.note_deletion(name, Some(&serial));
         let is_new = |backup: &BackupInfo| before.iter().all(|earlier| earlier.id != backup.id);
         let last = self.backups.list(Some(name)).into_iter().rfind(is_new);
         Ok(last.ok_or_else(|| ServiceError::Removed { cluster: name.to_owned() })?)
     }
 
-    /// Deletes a cluster of the home directory that can't be served. It can't get a last backup, so this
-    /// moves its files away, and returns their folder.
-    pub(crate) fn delete_unserved(&self, name: &str) -> Result<PathBuf, ManagerError> {
-        let _alone = self.maintenance.lock();
-        self.check_root_key()?;
-        let problem = match self.clusters.get(name) {
-            Err(ManagerError::Unserved(problem)) => problem,
-            Err(error) => return Err(error),
-            Ok(_) => return Err(ManagerError::Exists),
-        };
-        let may_be_in_etcd = self.stores().is_some() && !self.home.cluster(name).exists();
-        if may_be_in_etcd || AwsApi::of_cluster(name).is_some() {
-            return Err(ManagerError::Unserved(problem));
-        }
-        let mut reservation = self.clusters.reserve_again(name)?;
-        let folder = self.set_aside(name)?.path().to_owned();
-        self.addresses.free_all(name);
-        reservation.forget_unserved();
-        drop(reservation);
-        tracing::warn!(
-            "deleted cluster {name}, which couldn't be served: its files are in {}",
-            folder.display()
-        );
-        // `status` misses the cluster as long as the newest backup names it.
-        if let Err(error) = self.back_up_whole() {
-            tracing::warn!("the backup after that has failed: {error}");
-        }
-        Ok(folder)
-    }
-
     /// Replaces a cluster's masking key.
     pub(crate) fn rotate_masking_key(&self, cluster: &str) -> Result<ClusterStatus, ManagerError> {
+        self.check_sealing()?;
         self.with(cluster, |service| {
             service.replace_masking_key(&self.keys().root)?;
             Ok(service.status())

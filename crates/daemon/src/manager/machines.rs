@@ -61,7 +61,7 @@ pub enum MoveError {
 }
 
 /// Opens a cluster in etcd.
-pub(super) fn open_shared(
+pub(crate) fn open_shared(
     home: &Home,
     stores: &SharedStores,
     name: &str,
@@ -193,6 +193,7 @@ impl ClusterManager {
             self.addresses.set_machine(address);
         }
         self.service_certificates.add_etcd(settings);
+        begun.publish_keys(&self.keys(), false)?;
         let begun = Arc::new(begun);
         *self.backup_follower.lock() = share_backups(&self.backups, &begun)?;
         *stores = Some(begun);
@@ -217,6 +218,7 @@ impl ClusterManager {
         if self.home.has_aws_records() {
             return Err(ManagerError::RecordsNotShared(self.home.path().to_owned()));
         }
+        self.check_sealing()?;
         // The new machine gets its certificates, too.
         self.authorities.customer()?;
         self.authorities.hardware()?;
@@ -295,8 +297,9 @@ impl ClusterManager {
         let Some(stores) = self.stores() else { return false };
         let mut is_copied = false;
         match stores.look() {
-            Ok(Messages { clusters, joining, images }) => {
-                for message in joining {
+            Ok(Messages { clusters, replaced, joining, images }) => {
+                // A machine with the present keys answers instead.
+                for message in joining.into_iter().filter(|_| !self.has_outdated_keys()) {
                     if let Err(problem) = stores.answer(&self.home, &self.keys(), &message) {
                         tracing::warn!("a machine can't join: {problem}");
                     }
@@ -307,7 +310,7 @@ impl ClusterManager {
                         Err(problem) => tracing::warn!("another machine can't copy a backup: {problem}"),
                     }
                 }
-                self.follow_clusters(&stores, &clusters, followed);
+                self.follow_clusters(&stores, &clusters, &replaced, followed);
             }
             // The nodes notice that by themselves.
             Err(problem) => tracing::debug!("{problem}"),
@@ -331,15 +334,25 @@ impl ClusterManager {
     }
 
     /// Serves clusters that other machines have created, and ends those that they have removed.
-    fn follow_clusters(&self, stores: &SharedStores, names: &[String], followed: &mut Followed) {
+    fn follow_clusters(
+        &self,
+        stores: &SharedStores,
+        names: &[String],
+        replaced: &[String],
+        followed: &mut Followed,
+    ) {
         for service in self.clusters.all() {
             let name = service.cluster().name().to_owned();
-            if service.cluster().is_shared() && !names.contains(&name) {
+            if service.cluster().is_shared() && (!names.contains(&name) || replaced.contains(&name)) {
                 tracing::info!("another machine has removed cluster {name}");
                 // A move or a removal by this daemon may just have done the same.
                 if service.end_at_once().is_ok() {
                     drop(service);
-                    self.clusters.clear_away(&name, || stores.forget(&name));
+                    self.clusters.clear_away(&name, || {
+                        stores.forget(&name);
+                        self.backups.identities().forget(&name);
+                    });
+                    followed.stopped.retain(|stopped| *stopped != name);
                 }
             }
         }

@@ -4,12 +4,11 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use strongroom_cluster::RestoreOptions;
+use strongroom_cluster::{ClusterError, RestoreOptions};
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::{BackupInfo, BackupReason, ClusterStatus};
 use strongroom_model::{CloudHsmOptions, NodeId};
 
-use super::restore_cluster::take_cluster;
 use super::{ClusterManager, ManagerError, ending};
 use crate::cluster::ClusterService;
 use crate::cluster::addresses::AddressError;
@@ -44,20 +43,19 @@ impl ClusterManager {
         address: Option<Ipv4Addr>,
     ) -> Result<NodeId, ManagerError> {
         let first_node = self.fresh_number(name);
-        let options = RestoreOptions {
-            name: name.to_owned(),
-            nodes: 1,
-            first_node,
-            cloudhsm_options: Some(cloudhsm_options),
-        };
         self.at_address(name, first_node, address, || {
-            options.check()?;
             self.follow_key_files(true)?;
-            let backup = take_cluster(&mut self.backups.read(image)?, None)?;
-            let (reservation, is_replaced) = self.reserve_for_restore(name, false)?;
-            let aside = is_replaced.then(|| self.set_aside(name)).transpose()?;
-            self.restore_and_serve(reservation, &backup, &options)
-                .inspect_err(|_| aside.into_iter().for_each(|files| self.put_back(name, files)))
+            let mut image = self.backups.read(image)?;
+            let index =
+                image.clusters.iter().position(|cluster| cluster.lineage().serial == image.header.serial);
+            let index = index.ok_or_else(|| ClusterError::Backup("it isn't of a cluster".to_owned()))?;
+            let options = RestoreOptions {
+                is_in_place: image.clusters[index].layout.name == name,
+                cloudhsm_options: Some(cloudhsm_options),
+                ..RestoreOptions::new(name, [first_node])
+            };
+            options.check()?;
+            self.restore_and_serve(self.clusters.reserve(name)?, &mut image, index, &options)
         })
     }
 
@@ -67,12 +65,12 @@ impl ClusterManager {
         cluster: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<NodeId, ManagerError> {
-        self.with(cluster, |service| service.add_node(address, None))
+        self.change_nodes(cluster, |service| service.add_node(address, None))
     }
 
     /// Removes a node without making a backup.
     pub(crate) fn remove_managed(&self, cluster: &str, node: NodeId) -> Result<(), ManagerError> {
-        self.with(cluster, |service| service.remove_node(node, None))
+        self.change_nodes(cluster, |service| service.remove_node(node, None))
     }
 
     /// Makes a backup of a cluster; for [`BackupReason::Activated`] only if there is none yet.
@@ -106,7 +104,11 @@ impl ClusterManager {
         };
         service.end(last)?;
         drop(service);
-        self.clusters.clear_away(name, || self.remove_ended(name));
+        self.clusters.clear_away(name, || {
+            self.backups.identities().forget(name);
+            self.remove_ended(name);
+        });
+        strongroom_os::process::release_free_memory();
         Ok(())
     }
 

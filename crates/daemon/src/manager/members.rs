@@ -6,6 +6,7 @@ use strongroom_daemon_control::ClusterStatus;
 use strongroom_model::NodeId;
 
 use super::{ClusterManager, ManagerError};
+use crate::cluster::{ClusterService, ServiceError};
 
 impl ClusterManager {
     /// Adds a node to a cluster, after a backup. Returns its number and the cluster's new status.
@@ -27,7 +28,7 @@ impl ClusterManager {
         cluster: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<(NodeId, ClusterStatus), ManagerError> {
-        self.with(cluster, |service| {
+        self.change_nodes(cluster, |service| {
             let node = service.add_node(address, Some(&self.backups))?;
             Ok((node, service.status()))
         })
@@ -82,9 +83,18 @@ impl ClusterManager {
     ///
     /// [`ManagerError`], also if it's the last node. Then nothing has changed.
     pub fn remove_node(&self, cluster: &str, node: NodeId) -> Result<ClusterStatus, ManagerError> {
-        self.with(cluster, |service| {
+        self.change_nodes(cluster, |service| {
             service.remove_node(node, Some(&self.backups))?;
             Ok(service.status())
         })
+    }
+
+    /// Calls `change` with a cluster, and notes its nodes afterward.
+    pub(super) fn change_nodes<T>(
+        &self,
+        cluster: &str,
+        change: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
+    ) -> Result<T, ManagerError> {
+        self.with(cluster, |service| change(service).inspect(|_| self.note_identity(service)))
     }
 }

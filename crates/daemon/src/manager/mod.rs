@@ -1,35 +1,27 @@
-//! All clusters of a home directory: opens, creates, backs up, restores and moves them.
+//! All clusters of a home directory: opens, creates, deletes and moves them.
 
 pub(crate) mod apis;
 pub(crate) mod authorities;
-mod backup_schedule;
 mod certificates;
 pub(crate) mod clock;
 mod confirmed_time;
-mod damaged_in_etcd;
 pub(crate) mod disk_space;
-mod ending;
+pub(crate) mod ending;
 mod error;
 pub(crate) mod expiry;
 pub(crate) mod fault_plans;
 mod inspection;
 mod lifecycle;
-mod machines;
+pub(crate) mod machines;
 mod managed;
 mod members;
-mod opening;
-mod registry;
-mod repair;
-mod restore_cluster;
-mod restore_files;
-mod restore_parts;
-mod restore_plan;
-mod restored_settings;
-mod root_keys;
-mod rotation;
-mod set_aside;
+pub(crate) mod opening;
+pub(crate) mod registry;
+mod reopen;
+pub(crate) mod restore_marker;
+pub(crate) mod root_keys;
+pub(crate) mod set_aside;
 pub(crate) mod unserved;
-mod whole_backup;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -39,15 +31,17 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use strongroom_cluster::{Cluster, ClusterError, CreateOptions};
+use strongroom_client::{ClusterConfig, Config};
+use strongroom_cluster::{Cluster, ClusterError, CreateOptions, Image, RestoreOptions, SystemClock};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::{ChainKey, Logs, OwnerAction};
-use strongroom_daemon_backups::{BackupPolicy, Backups};
-use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Status};
-use strongroom_daemon_home::{Home, KeyRing, KeySource, check_socket_path};
+use strongroom_daemon_backups::{BackupPolicy, Backups, wiping_stack};
+use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Part, Status};
+use strongroom_daemon_home::{AwsApi, Home, KeyRing, KeySource, check_socket_path};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::{SharedStores, leave, own_address};
-use strongroom_model::NodeId;
+use strongroom_model::{Blob, NodeId, UserName};
+use strongroom_monitor::Moment;
 use strongroom_store::{Store, StoreFollower};
 
 use crate::cluster::addresses::{Addresses, Network};
@@ -57,11 +51,11 @@ use crate::manager::clock::HsmClocks;
 use crate::manager::disk_space::{DiskSpace, open_store};
 use crate::manager::expiry::ServiceCertificates;
 use apis::ApiHost;
-use backup_schedule::ScheduleError;
 use confirmed_time::ConfirmedTime;
 use machines::{finish_moves, open_shared, share_backups};
 use opening::{OpenError, Opened, cluster_names, open};
 use registry::{NameReservation, Registry};
+use restore_marker::RestoreMarker;
 use root_keys::KeyFiles;
 use unserved::Unserved;
 
@@ -71,17 +65,34 @@ pub(crate) use machines::Followed;
 /// How long calls may take when the daemon stops.
 const GRACE: Duration = Duration::from_secs(2);
 
+/// What the daemon's configuration relies on besides the home directory.
+#[derive(Default)]
+pub(crate) struct Configured {
+    /// The files that it names, such as certificates.
+    pub(crate) files: Vec<PathBuf>,
+    /// The cluster, the crypto user and the password of the XKS proxy.
+    pub(crate) xks_login: Option<(String, UserName, Blob)>,
+}
+
+/// Why scheduled backups fail.
+#[derive(Clone, Debug)]
+pub(crate) struct ScheduleError {
+    pub(crate) message: String,
+    pub(crate) since: Moment,
+    pub(crate) next_try: Instant,
+}
+
 /// Serves the clusters of a home directory until it's stopped or dropped.
 pub struct ClusterManager {
     home: Home,
     keys: RwLock<Arc<KeyRing>>,
-    key_files: Mutex<KeyFiles>,
-    authorities: Authorities,
+    pub(crate) key_files: Mutex<KeyFiles>,
+    pub(crate) authorities: Authorities,
     service_certificates: ServiceCertificates,
     common: Arc<SharedState>,
     logs: Arc<Logs>,
-    addresses: Arc<Addresses>,
-    clusters: Registry,
+    pub(crate) addresses: Arc<Addresses>,
+    pub(crate) clusters: Registry,
     backups: Arc<Backups>,
     /// The thread that follows the list of backups of all machines.
     backup_follower: Mutex<Option<StoreFollower>>,
@@ -90,19 +101,20 @@ pub struct ClusterManager {
     /// The file to which AWS calls are appended.
     pub(crate) aws_recording: RwLock<Option<PathBuf>>,
     confirmed_time: ConfirmedTime,
-    hash_cost: HashCost,
+    pub(crate) hash_cost: HashCost,
     /// The stores in etcd, if new clusters are there.
     stores: RwLock<Option<Arc<SharedStores>>>,
     /// Whether fault plans may be loaded.
     allows_plans: AtomicBool,
     /// Why scheduled backups fail, if they do.
-    backup_problem: Mutex<Option<ScheduleError>>,
+    pub(crate) backup_problem: Mutex<Option<ScheduleError>>,
     apis: OnceLock<Weak<dyn ApiHost>>,
     /// The file that the daemon reads its configuration from, if it exists.
-    config_file: PathBuf,
-    /// Held while a backup is made or restored, or the root keys change. The threads of the AWS APIs never take
-    /// it, because a restore waits for them.
-    maintenance: Mutex<()>,
+    pub(crate) config_file: PathBuf,
+    pub(crate) configured: OnceLock<Configured>,
+    /// The lock of the layer `recovery`. The threads of the AWS APIs never take it, because a restore waits
+    /// for them.
+    pub(crate) maintenance: Mutex<()>,
     // Fields are dropped in order, so the lock is released last.
     lock: File,
 }
@@ -118,8 +130,8 @@ impl ClusterManager {
         Self::start_with(home, BackupPolicy::default(), Network::default(), HashCost::Secure)
     }
 
-    /// Starts as [`ClusterManager::start`] does, with a policy for [`ClusterManager::keep_backups`], a
-    /// configuration of the nodes' TCP addresses, and the cost of the password hashes of all clusters.
+    /// Starts as [`ClusterManager::start`] does, with a policy for `keep_backups`, a configuration of the
+    /// nodes' TCP addresses, and the cost of the password hashes of all clusters.
     ///
     /// # Errors
     ///
@@ -144,9 +156,11 @@ impl ClusterManager {
         home.prepare()?;
         let lock = home.take()?;
         let keys = Arc::new(root_keys::open(home, key_source)?);
-        let root = keys.first_root();
         let backups = Arc::new(Backups::open(home, &keys, policy)?);
-        ending::finish(home)?;
+        let keys = root_keys::with_lost_ring(home, &keys, &backups).map_or(keys, Arc::new);
+        backups.set_keys(&keys);
+        let root = keys.first_root();
+        ending::finish(home, backups.identities())?;
         // As late as possible, since an older version can't read the home directory any more. Each cluster
         // notes its start.
         home.raise_format()?;
@@ -158,6 +172,10 @@ impl ClusterManager {
         let service_certificates = ServiceCertificates::default();
         if let Some(stores) = &stores {
             service_certificates.add_etcd(stores.settings());
+            // This finishes a rotation that a crash has interrupted, before any cluster is sealed again.
+            if keys.changed().is_none() {
+                stores.publish_keys(&keys, false)?;
+            }
             backup_follower = share_backups(&backups, stores)?;
             for name in finish_moves(home, stores, &keys, &disk_space)? {
                 let cluster = open_shared(home, stores, &name, &keys, &clocks, hash_cost)?;
@@ -191,7 +209,8 @@ impl ClusterManager {
         for (name, cluster) in opened {
             let problem = match cluster {
                 Opened::Cluster(cluster) => {
-                    let is_restored = restore_parts::was_being_restored(home, &name);
+                    let is_restored = RestoreMarker::read(home)
+                        .is_some_and(|marker| marker.parts.contains(&Part::Cluster(name.clone())));
                     match ClusterService::start(home, *cluster, is_restored, &common, &logs, &addresses) {
                         Ok(service) => {
                             served.insert(name, service);
@@ -208,6 +227,7 @@ impl ClusterManager {
             };
             not_served.insert(name.clone(), Unserved::cluster(name, &problem, &backups).logged());
         }
+        backups.identities().note(served.iter().map(|(name, service)| (name.clone(), service.identity())));
         let authorities = Authorities::new(home, &keys.roots());
         authorities.repair();
         Ok(Self {
@@ -232,6 +252,7 @@ impl ClusterManager {
             backup_problem: Mutex::default(),
             apis: OnceLock::new(),
             config_file,
+            configured: OnceLock::new(),
             maintenance: Mutex::default(),
             lock,
         })
@@ -241,8 +262,17 @@ impl ClusterManager {
     fn create(&self, options: CreateOptions) -> Result<ClusterStatus, ManagerError> {
         options.check()?;
         let reservation = self.clusters.reserve(&options.name)?;
+        let name = &options.name;
+        // It gets the slot of a deleted cluster, whose applications may still have handles.
+        let has_namesake = AwsApi::of_cluster(name).is_none()
+            && (self.home.audit_of(name).exists() || !self.backups.list(Some(name)).is_empty());
         self.create_and_serve(reservation, options.first_node + options.nodes - 1, false, |store| {
-            Cluster::create(store, &options, &self.keys().root, self.clocks.of(&options.name), self.hash_cost)
+            let cluster =
+                Cluster::create(store, &options, &self.keys().root, self.clocks.of(name), self.hash_cost)?;
+            if has_namesake {
+                cluster.skip_handles(SystemClock::since_epoch())?;
+            }
+            Ok(cluster)
         })
     }
 
@@ -255,7 +285,7 @@ impl ClusterManager {
         create: impl FnOnce(Arc<dyn Store>) -> Result<Cluster, ClusterError>,
     ) -> Result<ClusterStatus, ManagerError> {
         let name = reservation.name();
-        self.check_root_key()?;
+        self.check_sealing()?;
         // A plan may have moved the clock of a former cluster with this name.
         self.clocks.move_by(name, false, 0);
         self.protect_new_cluster(name);
@@ -293,8 +323,40 @@ impl ClusterManager {
         let service = service.inspect_err(|_| self.remove_failed_cluster(name, last_node, had_logs))?;
         let status = service.status();
         tracing::info!("created cluster {name}: {} nodes, profile {}", status.nodes.len(), status.profile);
+        self.note_identity(&service);
         reservation.fill(service);
         Ok(status)
+    }
+
+    /// Creates the cluster at `index` of an image in a new store, and serves it.
+    pub(crate) fn restore_and_serve(
+        &self,
+        reservation: NameReservation<'_>,
+        image: &mut Image,
+        index: usize,
+        options: &RestoreOptions,
+    ) -> Result<ClusterStatus, ManagerError> {
+        let clock = self.clocks.of(&options.name);
+        self.create_and_serve(reservation, options.last_node(), true, |store| {
+            wiping_stack(|| {
+                Cluster::restore(store, image, index, options, &self.keys().root, clock, self.hash_cost)
+            })
+        })
+    }
+
+    /// Remembers a cluster's serial number and nodes, for the day on which its store can't tell them.
+    fn note_identity(&self, service: &ClusterService) {
+        self.backups.identities().note([(service.cluster().name().to_owned(), service.identity())]);
+    }
+
+    /// Returns the name of the cluster that commands use without `--cluster`.
+    pub(crate) fn first_cluster(&self) -> String {
+        self.configured_clusters().next().map_or_else(|| "default".to_owned(), |cluster| cluster.name)
+    }
+
+    /// Returns the clusters of `client.toml`; none if it can't be read.
+    pub(crate) fn configured_clusters(&self) -> impl Iterator<Item = ClusterConfig> {
+        Config::from_file(&self.home.client_config()).into_iter().flat_map(|config| config.clusters)
     }
 
     /// Injects a fault into a node, or ends one. Returns the cluster's new status.
@@ -328,12 +390,12 @@ impl ClusterManager {
     }
 
     /// Returns the root keys of the home directory.
-    fn keys(&self) -> Arc<KeyRing> {
+    pub(crate) fn keys(&self) -> Arc<KeyRing> {
         Arc::clone(&self.keys.read())
     }
 
     /// Calls `act` with a cluster.
-    fn with<T>(
+    pub(crate) fn with<T>(
         &self,
         cluster: &str,
         act: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
@@ -364,6 +426,13 @@ impl ClusterManager {
     /// Returns the audit logs.
     pub(crate) fn logs(&self) -> &Logs {
         &self.logs
+    }
+
+    /// Records an action of the daemon's owner. A full disk must not stop a rescue, so the record may wait.
+    pub(crate) fn audit(&self, cluster: &str, action: &OwnerAction) {
+        if let Err(error) = self.logs.record_owner(cluster, action) {
+            tracing::warn!("the audit log of cluster {cluster} gets a record later: {error}");
+        }
     }
 
     /// Returns the key that checks the audit logs.

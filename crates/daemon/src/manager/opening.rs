@@ -10,7 +10,7 @@ use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_home::{Home, HomeError, KeyRing, files};
 use strongroom_daemon_machines::MachinesError;
-use strongroom_store::{Store, StoreError};
+use strongroom_store::{SledStore, Store, StoreError};
 
 use super::StartError;
 use crate::cluster::{NotServedError, ServiceError};
@@ -18,7 +18,7 @@ use crate::manager::clock::{HsmClock, HsmClocks};
 use crate::manager::disk_space::{DiskSpace, open_store};
 
 /// The result of opening a cluster.
-pub(super) enum Opened {
+pub(crate) enum Opened {
     /// It can be served.
     Cluster(Box<Cluster>),
     /// Its creation was interrupted, or another machine is creating it.
@@ -29,7 +29,7 @@ pub(super) enum Opened {
 
 /// Why a cluster can't be served, while others can.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum OpenError {
+pub(crate) enum OpenError {
     #[error(
         "its name was {former} when it was created: rename {} and its .witness file back, and restart the daemon",
         path.display()
@@ -53,21 +53,21 @@ pub(super) enum OpenError {
 }
 
 impl Opened {
-    pub(super) const fn needs_other_root(&self) -> bool {
+    pub(crate) const fn needs_other_root(&self) -> bool {
         matches!(self, Self::Unserved(OpenError::Unreadable { error: ClusterError::OtherRoot, .. }))
     }
 }
 
 /// The names of the clusters in the home directory.
-pub(super) struct Names {
+pub(crate) struct Names {
     /// Those that have a directory.
-    pub(super) present: Vec<String>,
+    pub(crate) present: Vec<String>,
     /// Those whose directory is missing, while their commit marker is there.
-    pub(super) missing: Vec<String>,
+    pub(crate) missing: Vec<String>,
 }
 
 /// Opens a cluster. Fails if another process has its store.
-pub(super) fn open(
+pub(crate) fn open(
     home: &Home,
     name: &str,
     keys: &KeyRing,
@@ -83,7 +83,10 @@ pub(super) fn open(
         .and_then(|cluster| {
             let accepted = accepted_marker(home, name);
             if accepted.exists() {
-                cluster.skip_numbers()?;
+                // The store may also have lost what an earlier `store accept` has skipped.
+                for _ in 0..SledStore::times_accepted(&path).max(1) {
+                    cluster.skip_numbers()?;
+                }
                 // If the file stays, the next start only skips more numbers.
                 let _ = files::remove(&accepted);
             }
@@ -116,7 +119,7 @@ pub(super) fn open(
 }
 
 /// Opens a cluster under any root key of the installation, and finishes a rotation that it has missed.
-pub(super) fn open_cluster(
+pub(crate) fn open_cluster(
     store: Arc<dyn Store>,
     keys: &KeyRing,
     clock: Arc<HsmClock>,
@@ -128,12 +131,12 @@ pub(super) fn open_cluster(
 }
 
 /// Returns the file that exists after `store accept`, until the cluster has skipped the handles of lost objects.
-pub(super) fn accepted_marker(home: &Home, name: &str) -> PathBuf {
+pub(crate) fn accepted_marker(home: &Home, name: &str) -> PathBuf {
     home.clusters().join(format!("{name}.accepted"))
 }
 
 /// Returns the names of all clusters in the home directory.
-pub(super) fn cluster_names(home: &Home) -> Result<Names, HomeError> {
+pub(crate) fn cluster_names(home: &Home) -> Result<Names, HomeError> {
     let dir = home.clusters();
     let unreadable = |error| HomeError::io("read", &dir, error);
     let mut present = Vec::new();

@@ -13,7 +13,7 @@ use super::unserved::Unserved;
 use crate::cluster::ClusterService;
 
 /// The clusters of a daemon.
-pub(super) struct Registry {
+pub(crate) struct Registry {
     list: Mutex<List>,
     /// Signals that a cluster was created or removed.
     changed: Condvar,
@@ -36,7 +36,7 @@ enum Entry {
 
 /// The name of a cluster that is being created. Dropping it frees the name, or returns it to the cluster that
 /// had it.
-pub(super) struct NameReservation<'a> {
+pub(crate) struct NameReservation<'a> {
     clusters: &'a Registry,
     name: &'a str,
     /// Why the cluster that had the name can't be served.
@@ -44,7 +44,7 @@ pub(super) struct NameReservation<'a> {
 }
 
 impl Registry {
-    pub(super) fn new(
+    pub(crate) fn new(
         served: BTreeMap<String, ClusterService>,
         unserved: BTreeMap<String, Unserved>,
     ) -> Self {
@@ -55,18 +55,18 @@ impl Registry {
     }
 
     /// Returns all clusters that are served.
-    pub(super) fn all(&self) -> Vec<Arc<ClusterService>> {
+    pub(crate) fn all(&self) -> Vec<Arc<ClusterService>> {
         self.list.lock().service().map(|(_, service)| Arc::clone(service)).collect()
     }
 
     /// Returns the clusters that can't be served.
-    pub(super) fn unserved(&self) -> Vec<UnservedCluster> {
+    pub(crate) fn unserved(&self) -> Vec<UnservedCluster> {
         let problems = self.problems().into_iter();
         problems.map(|(name, problem)| UnservedCluster { name, problem: problem.to_string() }).collect()
     }
 
     /// Returns why clusters can't be served, by their names.
-    pub(super) fn problems(&self) -> BTreeMap<String, Arc<Unserved>> {
+    pub(crate) fn problems(&self) -> BTreeMap<String, Arc<Unserved>> {
         let list = self.list.lock();
         let problems = list.entries.iter().filter_map(|(name, entry)| match entry {
             Entry::Unserved(problem) | Entry::Creating(Some(problem)) => {
@@ -78,35 +78,35 @@ impl Registry {
     }
 
     /// Replaces the reason why a cluster can't be served.
-    pub(super) fn update_problem(&self, name: &str, problem: Unserved) {
+    pub(crate) fn update_problem(&self, name: &str, problem: Unserved) {
         if let Some(Entry::Unserved(known)) = self.list.lock().entries.get_mut(name) {
             *known = Arc::new(problem);
         }
     }
 
     /// Returns whether there is a cluster that works.
-    pub(super) fn has_any_served(&self) -> bool {
+    pub(crate) fn has_any_served(&self) -> bool {
         self.list.lock().entries.values().any(|entry| !matches!(entry, Entry::Unserved(_)))
     }
 
-    /// Returns whether there is another cluster than this one.
-    pub(super) fn has_other(&self, name: &str) -> bool {
-        self.list.lock().entries.keys().any(|other| other != name)
+    /// Returns whether there is no cluster in any state.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.list.lock().entries.is_empty()
     }
 
     /// Returns a cluster, without waiting for one that is being created or removed.
-    pub(super) fn served(&self, name: &str) -> Option<Arc<ClusterService>> {
+    pub(crate) fn served(&self, name: &str) -> Option<Arc<ClusterService>> {
         self.list.lock().find(name)
     }
 
     /// Returns a cluster. Waits while it's being created or removed.
-    pub(super) fn find(&self, name: &str) -> Option<Arc<ClusterService>> {
+    pub(crate) fn find(&self, name: &str) -> Option<Arc<ClusterService>> {
         self.wait_for(name).find(name)
     }
 
     /// Returns a cluster as [`Self::find`] does, or an error that says why it can't be served, or lists the
     /// clusters.
-    pub(super) fn get(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
+    pub(crate) fn get(&self, name: &str) -> Result<Arc<ClusterService>, ManagerError> {
         let list = self.wait_for(name);
         match list.entries.get(name) {
             Some(Entry::Served(service)) => Ok(Arc::clone(service)),
@@ -119,7 +119,7 @@ impl Registry {
     }
 
     /// Reserves the name of a new cluster.
-    pub(super) fn reserve<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, ManagerError> {
+    pub(crate) fn reserve<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, ManagerError> {
         let reservation = self.reserve_again(name)?;
         match &reservation.unserved {
             Some(problem) => Err(ManagerError::Unserved(Arc::clone(problem))),
@@ -128,7 +128,7 @@ impl Registry {
     }
 
     /// Reserves the name of a new cluster, also if it belongs to one that can't be served.
-    pub(super) fn reserve_again<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, ManagerError> {
+    pub(crate) fn reserve_again<'a>(&'a self, name: &'a str) -> Result<NameReservation<'a>, ManagerError> {
         let mut list = self.wait_for(name);
         if list.is_closed {
             return Err(ManagerError::Stopping);
@@ -150,7 +150,7 @@ impl Registry {
     }
 
     /// Takes a cluster that has ended off the list, and reserves its name for another.
-    pub(super) fn replace<'a>(&'a self, name: &'a str, on_failure: Unserved) -> NameReservation<'a> {
+    pub(crate) fn replace<'a>(&'a self, name: &'a str, on_failure: Unserved) -> NameReservation<'a> {
         // Closing its store takes time, so it's done without the lock.
         let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Creating(None));
         drop(ended);
@@ -160,7 +160,7 @@ impl Registry {
 
     /// Takes a cluster off the list, and calls `clear` to delete its files. Its name stays reserved until
     /// then.
-    pub(super) fn clear_away<T>(&self, name: &str, clear: impl FnOnce() -> T) -> T {
+    pub(crate) fn clear_away<T>(&self, name: &str, clear: impl FnOnce() -> T) -> T {
         // Closing its store takes time, so it's done without the lock.
         let ended = self.list.lock().entries.insert(name.to_owned(), Entry::Removing);
         drop(ended);
@@ -170,7 +170,7 @@ impl Registry {
     }
 
     /// Takes all clusters off the list, and accepts no more.
-    pub(super) fn close(&self) -> Vec<Arc<ClusterService>> {
+    pub(crate) fn close(&self) -> Vec<Arc<ClusterService>> {
         let mut list = self.list.lock();
         list.is_closed = true;
         std::mem::take(&mut list.entries)
@@ -215,23 +215,23 @@ impl List {
 
 impl<'a> NameReservation<'a> {
     /// Returns the name.
-    pub(super) const fn name(&self) -> &'a str {
+    pub(crate) const fn name(&self) -> &'a str {
         self.name
     }
 
     /// Returns whether the name belongs to a cluster that can't be served, whose files are still there.
-    pub(super) const fn is_of_unserved(&self) -> bool {
+    pub(crate) const fn is_of_unserved(&self) -> bool {
         self.unserved.is_some()
     }
 
     /// Frees the name when this is dropped, because the files of the cluster that had it are gone.
-    pub(super) fn forget_unserved(&mut self) {
+    pub(crate) fn forget_unserved(&mut self) {
         self.unserved = None;
     }
 
     /// Puts the cluster on the list. If the daemon has stopped meanwhile, the cluster is dropped, which stops
     /// its nodes.
-    pub(super) fn fill(self, service: ClusterService) {
+    pub(crate) fn fill(self, service: ClusterService) {
         let mut list = self.clusters.list.lock();
         if !list.is_closed {
             list.entries.insert(self.name.to_owned(), Entry::Served(Arc::new(service)));

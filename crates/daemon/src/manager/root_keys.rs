@@ -5,18 +5,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fs, io};
 
-use strongroom_daemon_control::KeyCopies;
+use strongroom_daemon_backups::{Backups, OutdatedKeysError};
+use strongroom_daemon_control::{BackupInfo, KeyCopies};
 use strongroom_daemon_home::{
     AwsApi, Home, HomeError, KeyFile, KeyFileError, KeyRing, KeySource, OtherKeysError, RootKeys,
 };
+use strongroom_daemon_machines::published_keys;
 
-use super::restore_cluster::RestoreError;
 use super::set_aside::SetAside;
 use super::{ClusterManager, ManagerError};
 
 /// What the daemon knows of the files.
 #[derive(Default)]
-pub(super) struct KeyFiles {
+pub(crate) struct KeyFiles {
     /// Whether the last look found other keys. Somebody may not have copied both yet.
     have_changed: bool,
     /// The keys that somebody copied into the home directory although it needs its own.
@@ -28,11 +29,25 @@ pub(super) struct KeyFiles {
 /// Reads the root keys at the daemon's start.
 pub(super) fn open(home: &Home, source: &KeySource) -> Result<KeyRing, HomeError> {
     let keys = KeyRing::open(home, source)?;
-    // Nothing in etcd can even be found.
-    if keys.changed() == Some(KeyFile::Root) && home.store_settings().exists() {
-        return Err(changed(home, &keys, KeyFile::Root));
+    if keys.changed() != Some(KeyFile::Root) || !home.store_settings().exists() {
+        return Ok(keys);
     }
-    Ok(keys)
+    // Without the first key, nothing else in etcd can even be found.
+    let rotated = published_keys(home).and_then(|published| keys.rotated_elsewhere(home, &published));
+    let rotated = rotated.ok_or_else(|| changed(home, &keys, KeyFile::Root))?;
+    tracing::info!("the root keys are those of another machine's rotation");
+    Ok(rotated)
+}
+
+/// Returns the keys with the former ones from etcd or from a backup, if both files of the key ring are lost.
+/// Without the first key, the daemon would take its audit logs for altered.
+pub(super) fn with_lost_ring(home: &Home, keys: &KeyRing, backups: &Backups) -> Option<KeyRing> {
+    if KeyRing::is_saved(home) {
+        return None;
+    }
+    let present = keys.pairs().next()?;
+    let published = published_keys(home).and_then(|ring| KeyRing::published(present, &ring, keys.source()));
+    published.or_else(|| backups.newest_key_ring()).map(|ring| keys.merged(&ring))
 }
 
 /// Stores the ids of the keys, unless the keys are wrong. In a home directory without ids, only its data can
@@ -59,7 +74,7 @@ fn changed(home: &Home, keys: &KeyRing, file: KeyFile) -> HomeError {
     }
 }
 
-pub(super) fn given_keys(keys: &KeyCopies) -> Result<RootKeys, OtherKeysError> {
+pub(crate) fn given_keys(keys: &KeyCopies) -> Result<RootKeys, OtherKeysError> {
     RootKeys::from_copies(&keys.root, &keys.maker)
 }
 
@@ -84,6 +99,20 @@ impl ClusterManager {
         }
     }
 
+    /// Returns whether another machine had rotated the root keys when etcd last answered.
+    pub(crate) fn has_outdated_keys(&self) -> bool {
+        self.stores().is_some_and(|stores| stores.are_outdated(&self.keys()))
+    }
+
+    /// Fails unless the root keys are right, and the present ones of all machines.
+    pub(crate) fn check_sealing(&self) -> Result<(), ManagerError> {
+        self.check_root_key()?;
+        if let Some(stores) = self.stores() {
+            stores.read_keys()?;
+        }
+        if self.has_outdated_keys() { Err(OutdatedKeysError.into()) } else { Ok(()) }
+    }
+
     /// Looks whether somebody has replaced the files of the root keys since the daemon read them.
     ///
     /// - If a cluster works, it needs the daemon's keys, so the daemon puts them back. The copied keys are
@@ -93,7 +122,7 @@ impl ClusterManager {
     ///   uses them.
     ///
     /// Unless `at_once` is set, it waits for the next call before it changes anything.
-    pub(super) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, ManagerError> {
+    pub(crate) fn follow_key_files(&self, at_once: bool) -> Result<Option<Arc<RootKeys>>, ManagerError> {
         let mut key_files = self.key_files.lock();
         let own = self.keys();
         if own.source().is_external() {
@@ -131,7 +160,7 @@ impl ClusterManager {
             return Ok(key_files.copied.clone());
         }
         let found = found?;
-        if !is_used && own.changed().is_none() && self.needs_no_keys("") {
+        if !is_used && own.changed().is_none() && self.needs_no_keys() {
             let mut files = SetAside::begin(&self.home, &own).map_err(OtherKeysError::NotReplaced)?;
             let adopted = self.switch_keys(&KeyRing::new(Arc::new(found), &[]), &mut files);
             adopted.inspect_err(|_| files.undo()).map_err(OtherKeysError::NotReplaced)?;
@@ -155,7 +184,7 @@ impl ClusterManager {
     }
 
     /// Returns whether the keys of a backup are those of this installation.
-    pub(super) fn is_own(&self, keys: &KeyRing) -> bool {
+    pub(crate) fn is_own(&self, keys: &KeyRing) -> bool {
         let own = self.keys();
         match own.changed() {
             None => own.has(keys),
@@ -164,35 +193,16 @@ impl ClusterManager {
         }
     }
 
-    /// Returns whether nothing of value needs the root keys of this home directory, apart from a cluster with
-    /// this name, whose files are moved away with copies of the keys.
-    pub(super) fn needs_no_keys(&self, former: &str) -> bool {
-        !self.clusters.has_other(former)
-            && self.backup_with_data().is_none()
+    /// Returns whether nothing of value needs the root keys of this home directory.
+    fn needs_no_keys(&self) -> bool {
+        self.clusters.is_empty()
+            && !self.backups.list(None).iter().any(BackupInfo::has_data)
             && !AwsApi::ALL.into_iter().any(|api| self.has_api_data(api))
-    }
-
-    /// Returns the id of a backup that has keys or other data.
-    pub(super) fn backup_with_data(&self) -> Option<String> {
-        let mut all = self.backups.list(None).into_iter();
-        all.find(|backup| backup.objects > 0 || backup.parts.has_data).map(|backup| backup.id)
-    }
-
-    /// Checks that the daemon can switch to the keys of a backup.
-    pub(super) fn check_adoption(&self, keys: &KeyRing) -> Result<(), ManagerError> {
-        let own = self.keys();
-        if self.stores().is_some() {
-            return Err(RestoreError::OtherKeysInEtcd.into());
-        }
-        if own.source().is_external() && !own.is_same(keys) {
-            return Err(OtherKeysError::External(own.source().to_string()).into());
-        }
-        Ok(())
     }
 
     /// Replaces the root keys of a home directory that needs none. What was made under the former ones is
     /// moved away with them. The AWS APIs must be stopped.
-    pub(super) fn adopt(&self, keys: &KeyRing, files: &mut SetAside) -> Result<(), ManagerError> {
+    pub(crate) fn adopt(&self, keys: &KeyRing, files: &mut SetAside) -> Result<(), ManagerError> {
         let _key_files = self.key_files.lock();
         Ok(self.switch_keys(keys, files).map_err(OtherKeysError::NotReplaced)?)
     }
@@ -220,30 +230,7 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Learns the former root keys that a backup of this installation knows. Returns whether the daemon must
-    /// restart, because running parts use another first key.
-    pub(super) fn merge_keys(&self, of_backup: &KeyRing) -> Result<bool, ManagerError> {
-        let _key_files = self.key_files.lock();
-        let own = self.keys();
-        let merged = own.merged(of_backup);
-        if own.changed().is_some() || merged.pairs().count() == own.pairs().count() {
-            return Ok(false);
-        }
-        let has_other_first = merged.first_root().to_bytes() != own.first_root().to_bytes();
-        if has_other_first && self.stores().is_some() {
-            // The names of all records in etcd depend on the first key.
-            return Err(RestoreError::OtherKeysInEtcd.into());
-        }
-        merged.save(&self.home).map_err(OtherKeysError::NotReplaced)?;
-        let is_idle = self.clusters.all().is_empty();
-        if has_other_first && is_idle {
-            self.logs.switch_root_keys(merged.first_root());
-        }
-        self.use_keys(merged);
-        Ok(has_other_first && !is_idle)
-    }
-
-    pub(super) fn use_keys(&self, keys: KeyRing) {
+    pub(crate) fn use_keys(&self, keys: KeyRing) {
         let keys = Arc::new(keys);
         self.authorities.switch_root_keys(&keys.roots());
         self.backups.set_keys(&keys);

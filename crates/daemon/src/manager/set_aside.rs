@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use strongroom_cluster::SystemClock;
 use strongroom_daemon_home::files::FileError;
-use strongroom_daemon_home::{AwsApi, Home, KeyRing, files};
+use strongroom_daemon_home::{AwsApi, Home, KeyRing, RootKeys, files};
 use strongroom_node::Clock;
 use strongroom_os::files::{PRIVATE_FOLDER, create_folder, create_folders, remove_tree, rename};
 
 /// Files that were moved out of the way. Their folder has the layout of a home directory, with the root keys
 /// that they need, unless those are kept elsewhere.
-pub(super) struct SetAside {
+pub(crate) struct SetAside {
     home: Home,
     folder: Home,
     moved: Vec<PathBuf>,
@@ -21,7 +21,7 @@ pub(super) struct SetAside {
 
 impl SetAside {
     /// Creates the folder, in `replaced/` in the home directory.
-    pub(super) fn begin(home: &Home, keys: &KeyRing) -> io::Result<Self> {
+    pub(crate) fn begin(home: &Home, keys: &KeyRing) -> io::Result<Self> {
         let create = |path: &Path| create_folder(path, PRIVATE_FOLDER);
         let all = home.replaced();
         create(&all)
@@ -34,12 +34,12 @@ impl SetAside {
                 created => break created.map(|()| Home::new(&folder))?,
             }
         };
-        keys.install(&folder)?;
+        if are_linked(home, keys) { keys.save(&folder) } else { keys.install(&folder) }?;
         Ok(Self { home: home.clone(), folder, moved: Vec::new(), is_kept: false })
     }
 
     /// Moves a file or directory of the home directory, if it exists.
-    pub(super) fn take(&mut self, path: PathBuf) -> io::Result<()> {
+    pub(crate) fn take(&mut self, path: PathBuf) -> io::Result<()> {
         let Ok(place) = path.strip_prefix(self.home.path()).map(Path::to_owned) else {
             return Err(ErrorKind::InvalidInput.into());
         };
@@ -55,14 +55,14 @@ impl SetAside {
     }
 
     /// Writes a file that stays, also if the others are moved back.
-    pub(super) fn keep(&mut self, name: &str, content: &str) -> Result<(), FileError> {
+    pub(crate) fn keep(&mut self, name: &str, content: &str) -> Result<(), FileError> {
         files::write_new(&self.folder.path().join(name), content.as_bytes())?;
         self.is_kept = true;
         Ok(())
     }
 
     /// Moves the files of a cluster.
-    pub(super) fn take_cluster(&mut self, name: &str) -> io::Result<()> {
+    pub(crate) fn take_cluster(&mut self, name: &str) -> io::Result<()> {
         self.take(self.home.cluster(name))?;
         self.take(self.home.commit_marker(name))?;
         // The nodes of the new cluster begin logs of their own.
@@ -70,14 +70,14 @@ impl SetAside {
     }
 
     /// Moves the store of an AWS API.
-    pub(super) fn take_records(&mut self, api: AwsApi) -> io::Result<()> {
+    pub(crate) fn take_records(&mut self, api: AwsApi) -> io::Result<()> {
         let store = self.home.records_of(api);
         let marker = store.with_extension("witness");
         self.take(store).and_then(|()| self.take(marker))
     }
 
     /// Returns the folder, or deletes it if nothing was moved there.
-    pub(super) fn finish(self) -> Option<PathBuf> {
+    pub(crate) fn finish(self) -> Option<PathBuf> {
         if self.is_kept || !self.moved.is_empty() {
             return Some(self.path().to_owned());
         }
@@ -86,7 +86,7 @@ impl SetAside {
     }
 
     /// Moves everything back.
-    pub(super) fn undo(self) {
+    pub(crate) fn undo(self) {
         for place in self.moved.iter().rev() {
             let from = self.folder.path().join(place);
             let to = self.home.path().join(place);
@@ -100,7 +100,13 @@ impl SetAside {
         }
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         self.folder.path()
     }
+}
+
+/// Returns whether the home directory has only symbolic links to these keys. Then they must stay outside it.
+pub(crate) fn are_linked(home: &Home, keys: &KeyRing) -> bool {
+    (home.root_key().is_symlink() || home.maker_key().is_symlink())
+        && RootKeys::load(home).is_ok_and(|found| found.is_same(keys))
 }

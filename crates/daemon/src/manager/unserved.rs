@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strongroom_cluster::ClusterError;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::Part;
-use strongroom_daemon_home::HomeError;
+use strongroom_daemon_home::{AwsApi, HomeError};
 use strongroom_daemon_machines::MachinesError;
 use strongroom_model::ReturnCode;
 use strongroom_os::files::is_device_error;
@@ -37,6 +37,8 @@ pub(crate) enum Remedy {
     AcceptOlder,
     /// Data is lost.
     Restore,
+    /// The store is gone, and an empty one would hide that.
+    RestoreOrAccept,
 }
 
 impl Unserved {
@@ -110,7 +112,7 @@ impl Unserved {
     }
 
     /// Returns whether all data is probably there, so that a restore would lose some for nothing.
-    pub(super) const fn is_intact(&self) -> bool {
+    pub(crate) const fn is_intact(&self) -> bool {
         matches!(self.remedy, Remedy::Retry | Remedy::Accept)
     }
 
@@ -145,6 +147,12 @@ impl fmt::Display for Unserved {
             Remedy::Restore => {
                 write!(f, ". {} replaces it with a backup, and keeps the current files", restore())
             }
+            Remedy::RestoreOrAccept => write!(
+                f,
+                ". {} brings them back. Without a backup, {} gives up those keys",
+                restore(),
+                self.accept_command()
+            ),
         }
     }
 }
@@ -161,7 +169,12 @@ impl std::error::Error for Unserved {}
 pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
     let source = backups.newest_with(part).map(|backup| format!("--id {}", backup.id));
     let selection = match part {
-        Part::Cluster(name) => format!("--name {name}"),
+        Part::Cluster(name) => {
+            let nodes = backups.identities().all().remove(name).map_or(0, |identity| identity.nodes.len());
+            // The command's default is two, and the clusters of the APIs get their nodes back anyway.
+            let is_default = matches!(nodes, 0 | 2) || AwsApi::of_cluster(name).is_some();
+            if is_default { format!("--name {name}") } else { format!("--name {name} --nodes {nodes}") }
+        }
         Part::Api(api) => format!("--only {}", api.name()),
         Part::Files => "--only files".to_owned(),
     };

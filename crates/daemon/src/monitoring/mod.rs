@@ -111,7 +111,7 @@ impl Monitors {
 
     /// Returns what is wrong with the daemon and each cluster, also while no console runs.
     pub(crate) fn troubles(&self) -> Vec<ClusterTroubles> {
-        troubles::troubles(&self.manager, &self.source.comparison)
+        troubles::troubles(&self.manager, &self.source.consistency)
     }
 
     /// Makes modules report the calls that they refuse themselves.

@@ -8,21 +8,22 @@ use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
 
-use super::troubles::{Comparison, troubles};
+use super::troubles::troubles;
 use super::{figures, inventory, overview};
 use crate::cluster::ClusterService;
 use crate::manager::fault_plans::{PlanError, Reach};
 use crate::manager::{ClusterManager, ManagerError};
+use crate::recovery::Consistency;
 
 /// Looks into a daemon, as long as it runs.
 pub(super) struct ManagerSource {
     manager: Weak<ClusterManager>,
-    pub(super) comparison: Comparison,
+    pub(super) consistency: Consistency,
 }
 
 impl ManagerSource {
     pub(super) fn new(manager: &Arc<ClusterManager>) -> Self {
-        Self { manager: Arc::downgrade(manager), comparison: Comparison::default() }
+        Self { manager: Arc::downgrade(manager), consistency: Consistency::default() }
     }
 
     fn manager(&self) -> Result<Arc<ClusterManager>, SourceError> {
@@ -33,7 +34,7 @@ impl ManagerSource {
 impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, SourceError> {
         let manager = self.manager()?;
-        Ok(overview::of(&manager, &troubles(&manager, &self.comparison)))
+        Ok(overview::of(&manager, &troubles(&manager, &self.consistency)))
     }
 
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {
@@ -86,7 +87,7 @@ impl Source for ManagerSource {
     fn figures(&self) -> Figures {
         self.manager
             .upgrade()
-            .map(|manager| figures::of(&manager, &troubles(&manager, &self.comparison)))
+            .map(|manager| figures::of(&manager, &troubles(&manager, &self.consistency)))
             .unwrap_or_default()
     }
 }

@@ -91,7 +91,16 @@ impl Key {
 
 impl From<Cluster> for v2::Cluster {
     fn from(Cluster { name, serial, profile, nodes, epoch, masking }: Cluster) -> Self {
-        Self { name, serial, profile: profile.into(), nodes, epoch, masking: masking.0, former: None }
+        Self {
+            name,
+            serial,
+            profile: profile.into(),
+            nodes,
+            epoch,
+            masking: masking.0,
+            former: None,
+            token_serial: None,
+        }
     }
 }
 

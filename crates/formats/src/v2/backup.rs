@@ -1,7 +1,6 @@
 //! What a backup's image holds.
 
-use minicbor::encode::{Error, Write};
-use minicbor::{Decode, Encode, Encoder};
+use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
 
 use super::{Profile, Record, Role};
@@ -27,10 +26,10 @@ pub struct BackupHeader {
     pub key_ids: Option<[u32; 2]>,
 }
 
-/// A cluster's state at one revision. Records are written from [`Each`], since a copy of all would take much memory.
+/// A cluster's state at one revision.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub struct Backup<Records = Vec<BackupRecord>> {
-    /// The serial number of its cluster.
+pub struct Backup {
+    /// The serial number of its token.
     #[n(0)]
     pub serial: String,
     /// The profile.
@@ -44,7 +43,7 @@ pub struct Backup<Records = Vec<BackupRecord>> {
     pub next_handle: u64,
     /// The records.
     #[n(4)]
-    pub records: Records,
+    pub records: Vec<BackupRecord>,
     /// Wrong passwords, where nodes count for themselves.
     #[n(5)]
     pub failures: Vec<CountedFailures>,
@@ -73,14 +72,4 @@ pub struct CountedFailures {
     /// How many.
     #[n(2)]
     pub count: u32,
-}
-
-/// Elements that are converted one by one as they are written.
-pub struct Each<'a, T, F>(pub &'a [T], pub F);
-
-impl<T, F: Fn(&T) -> Stored, Stored: Encode<()>> Encode<()> for Each<'_, T, F> {
-    fn encode<W: Write>(&self, encoder: &mut Encoder<W>, _: &mut ()) -> Result<(), Error<W::Error>> {
-        encoder.array(self.0.len() as u64)?;
-        self.0.iter().try_for_each(|element| encoder.encode(self.1(element)).map(drop))
-    }
 }

@@ -30,6 +30,9 @@ pub struct Cluster {
     /// What is left of earlier masking keys; `None` if there were none.
     #[n(6)]
     pub former: Option<FormerKeys>,
+    /// The token's serial number, if a restore in place has kept that of the backup. Format 5 added it.
+    #[n(7)]
+    pub token_serial: Option<String>,
 }
 
 /// What is left of a cluster's earlier masking keys.

@@ -3,15 +3,42 @@
 use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
 
-use super::Backup;
+use super::{Backup, BackupRecord};
 use crate::cbor::blob;
 
-/// The sealed part of an image. The parameter lets a writer borrow what it encodes.
+/// A piece of an image since format 5. A part begins with `Cluster`, `Api` or `Nested`, and has the items up
+/// to the next part. `Installation` comes last.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
-pub struct Image<Content = Backup> {
+pub enum ImageItem {
+    /// Begins a cluster. The list of records is empty.
+    #[n(0)]
+    Cluster(#[n(0)] ClusterLayout, #[n(1)] Backup),
+    /// A record of the cluster.
+    #[n(1)]
+    ClusterRecord(#[n(0)] BackupRecord),
+    /// Begins the records of the API with this name.
+    #[n(2)]
+    Api(#[n(0)] String),
+    /// A record of the API.
+    #[n(3)]
+    ApiRecord(#[n(0)] RawRecord),
+    /// Begins a nested backup, with its entry in the list of backups.
+    #[n(4)]
+    Nested(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+    /// The next bytes of the nested backup's image.
+    #[n(5)]
+    NestedBytes(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+    /// Everything else. It has no nested backups, and its APIs have no records.
+    #[n(6)]
+    Installation(#[n(0)] Installation),
+}
+
+/// The sealed part of an image in formats 3 and 4.
+#[derive(Clone, Debug, PartialEq, Encode, Decode)]
+pub struct Image {
     /// The clusters. The header has the serial number of the first.
     #[n(0)]
-    pub clusters: Vec<(ClusterLayout, Content)>,
+    pub clusters: Vec<(ClusterLayout, Backup)>,
     /// Everything else.
     #[n(1)]
     pub installation: Installation,

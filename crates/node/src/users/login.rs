@@ -142,7 +142,7 @@ impl Caller<'_> {
         let attempt = self.node.auth.login_throttle.begin(role, name, user.epoch, limit, recorded);
         let Some(attempt) = attempt else {
             self.commit_count(role, name, user.epoch);
-            return Err(locked(&self.node.replica.read(), role, name));
+            return Err(locked(&self.node.replica.read(), self.node.cluster_name(), role, name));
         };
         if is_right() {
             self.record_success(&attempt, role, name, limit)?;
@@ -196,7 +196,7 @@ impl Caller<'_> {
     ) -> Result<()> {
         let recorded = self.node.recorded_failures(&self.node.replica.read(), role, name);
         if recorded >= limit {
-            return Err(locked(&self.node.replica.read(), role, name));
+            return Err(locked(&self.node.replica.read(), self.node.cluster_name(), role, name));
         }
         if recorded == 0 && attempt.uncommitted() == 0 {
             return Ok(());
@@ -205,7 +205,7 @@ impl Caller<'_> {
         let reset = self.commit_if_possible(|replica| {
             let count = self.node.recorded_failures(replica, role, name);
             if count >= limit {
-                return Err(locked(replica, role, name));
+                return Err(locked(replica, self.node.cluster_name(), role, name));
             }
             let change = if count == 0 {
                 Some(Change::default())
@@ -240,7 +240,7 @@ impl Caller<'_> {
         let counted = self.commit_if_possible(|replica| {
             let count = self.node.recorded_failures(replica, role, name);
             if count >= limit {
-                return Err(locked(replica, role, name));
+                return Err(locked(replica, self.node.cluster_name(), role, name));
             }
             let count = count.saturating_add(uncommitted);
             let change = self.counted(replica, attempt, role, name, count);
@@ -332,8 +332,8 @@ fn incorrect(role: Role, name: &UserName) -> Error {
     Error::new(ReturnCode::PIN_INCORRECT, format!("wrong user or password for {role} {name}"))
 }
 
-fn locked(replica: &Replica, role: Role, name: &UserName) -> Error {
-    let advice = replica.unlock_commands(role, "");
+fn locked(replica: &Replica, cluster: &str, role: Role, name: &UserName) -> Error {
+    let advice = replica.unlock_commands(cluster, role, "");
     Error::new(
         ReturnCode::PIN_LOCKED,
         format!("{role} {name} is locked after too many wrong passwords: {advice}"),

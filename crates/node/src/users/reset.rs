@@ -25,7 +25,7 @@ impl Replica {
 
     /// Returns a clause that says who can unlock a user, with the complete commands.
     pub fn unlock_advice(&self, cluster: &str, role: Role, name: &UserName) -> String {
-        self.unlock_commands(role, &format!(" --cluster {cluster} --username {name} --role {role}"))
+        self.unlock_commands(cluster, role, &format!(" --cluster {cluster} --username {name} --role {role}"))
     }
 
     /// Checks that a password has a length that the profile allows.
@@ -55,7 +55,7 @@ impl Replica {
             Error::new(ReturnCode::ARGUMENTS_BAD, message)
         })?;
         if let Some(why) = self.reset_obstacle() {
-            let advice = self.unlock_commands(role, "");
+            let advice = self.unlock_commands("NAME", role, "");
             let message = format!("the password of {role} {name} can't be reset, because {why}: {advice}");
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
@@ -75,7 +75,7 @@ impl Replica {
     }
 
     /// Returns who can unlock a user of this role. `options` follow each command.
-    pub(super) fn unlock_commands(&self, role: Role, options: &str) -> String {
+    pub(super) fn unlock_commands(&self, cluster: &str, role: Role, options: &str) -> String {
         let officers = self.users().filter(|(role, ..)| *role == Role::Admin).count();
         let by_officer = format!("an officer can unlock it with `strongroom user change-password{options}`");
         let reset = format!("`strongroom user reset-password{options}`");
@@ -83,10 +83,16 @@ impl Replica {
             (true, true) => format!("{by_officer}, or the daemon's owner with {reset}"),
             (true, false) => by_officer,
             (false, true) => format!("the daemon's owner can unlock it with {reset}"),
-            (false, false) => {
-                "there is no other officer, so restore an earlier backup with `strongroom backup restore`"
+            (false, false) if strongroom_model::is_managed_cluster(cluster) => {
+                "there is no other officer, so create a cluster from an earlier backup: call CreateCluster with \
+                 SourceBackupId"
                     .to_owned()
             }
+            (false, false) => format!(
+                "there is no other officer, so only an earlier backup helps: run `strongroom cluster delete \
+                 --cluster {cluster}`, whose last backup keeps the later keys, and then `strongroom backup restore \
+                 --id ID --name {cluster}`"
+            ),
         }
     }
 

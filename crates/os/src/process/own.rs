@@ -53,3 +53,13 @@ pub fn leave_terminal() {
 pub fn host_name() -> String {
     system::host_name()
 }
+
+/// Returns freed memory to the system. glibc keeps some megabytes for each thread that has ever needed them.
+#[allow(unsafe_code)]
+pub fn release_free_memory() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: The function has no preconditions, and locks each arena while it works on it.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}

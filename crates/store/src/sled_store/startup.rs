@@ -97,8 +97,7 @@ impl SledStore {
             check_unused(&data)?;
         }
         // Later commits may lie behind a damaged place, and the next opening erases them.
-        let mut copies = (1..u32::MAX).map(|number| dir.join(format!("db.before-accept-{number}")));
-        let copy = copies.find(|copy| !copy.exists()).expect("a directory has fewer files");
+        let copy = copy_before_accept(&dir, Self::times_accepted(&dir) + 1);
         if let Err(error) = fs::copy(&data, &copy).and_then(|_| files::flush_file(&copy)) {
             let _ = fs::remove_file(&copy);
             return Err(StoreError::io("copy", &data, error));
@@ -107,6 +106,15 @@ impl SledStore {
         CommitMarker::create(&marker_path, &state)?;
         Ok(Accepted { revision: state.revision, acknowledged, copy: Some(copy) })
     }
+
+    /// Returns how often [`Self::accept`] has changed the store in `dir`.
+    pub fn times_accepted(dir: &Path) -> usize {
+        (1..usize::MAX).take_while(|number| copy_before_accept(dir, *number).exists()).count()
+    }
+}
+
+fn copy_before_accept(dir: &Path, number: usize) -> PathBuf {
+    dir.join(format!("db.before-accept-{number}"))
 }
 
 /// Locks a store, and reads a copy of it. Returns its canonical path, the lock, and what the copy contained.

@@ -91,18 +91,24 @@ pub(crate) struct Restore {
     /// Restore one cluster under this name; it must not belong to a working cluster
     #[arg(long, value_name = "NAME")]
     pub(crate) name: Option<String>,
+    /// Cluster in the backup to copy, with --name [default: that name, or the only one]
+    #[arg(long, value_name = "NAME", requires = "name")]
+    pub(crate) cluster: Option<String>,
     /// Number of nodes, with --name
     #[arg(long, value_name = "N", default_value_t = 2, requires = "name", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: u16,
     /// Restore one AWS API with its clusters, or the CAs and the configuration
     #[arg(long, value_name = "PART", conflicts_with = "name")]
     pub(crate) only: Option<PartName>,
-    /// Replace clusters that have no objects
+    /// Replace clusters that have no objects, and unserved parts that need another remedy
     #[arg(long)]
     pub(crate) replace: bool,
     /// Also restore settings that run programs, lower the protection or send data elsewhere
     #[arg(long, conflicts_with = "name")]
     pub(crate) all_settings: bool,
+    /// Print what would come back, be lost and be revived, and change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

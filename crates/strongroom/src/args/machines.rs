@@ -105,7 +105,7 @@ pub(crate) struct MoveStore {
 pub(crate) struct AcceptStore {
     #[command(flatten)]
     pub(crate) home: HomeOption,
-    /// Name of the cluster [default: the first in client.toml]
+    /// Name of the cluster [default: all in etcd, or else the first in client.toml]
     #[arg(long, value_name = "NAME")]
     pub(crate) cluster: Option<String>,
     /// Accept the records of an AWS API instead of a cluster

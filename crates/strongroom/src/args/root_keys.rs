@@ -24,6 +24,9 @@ pub(crate) enum RootKeysCommand {
         /// Directory with the new root.key and maker.key [default: random keys]
         #[arg(long, value_name = "FOLDER")]
         keys: Option<PathBuf>,
+        /// Give up the keys of another machine's rotation, because they are lost
+        #[arg(long)]
+        force: bool,
     },
     /// Write a random root.key and maker.key to a directory
     Generate {

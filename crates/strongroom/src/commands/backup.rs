@@ -1,6 +1,7 @@
 //! `strongroom backup ...`.
 
 mod restore;
+mod restore_text;
 mod text;
 mod transfer;
 
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 use strongroom_daemon_backups::verify_file;
 use strongroom_daemon_control::{
-    BackupCommand as Ask, BackupInfo, ControlError, ControlRequest, KeyCopies, VerifiedBackup, call,
+    BackupCommand as Ask, BackupInfo, ControlError, ControlRequest, KeyCopies, Trouble, VerifiedBackup, call,
 };
 use strongroom_daemon_home::{Home, KeyRing, RootKeys};
 use strongroom_os::files::{self, IfExists, PRIVATE};
@@ -22,7 +23,7 @@ use self::transfer::{Given, Staged};
 use crate::args::{BackupCommand, BackupImage};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, say};
+use crate::output::{Output, Text, say};
 use crate::privileges::as_caller;
 use crate::secrets;
 
@@ -59,6 +60,28 @@ pub(crate) fn run(command: &BackupCommand) -> Result<Output, CliError> {
             changed(&super::home(&of.home)?, ask, |_| format!("From now on, {} {effect}.", of.id))
         }
         BackupCommand::Restore(options) => restore::run(options),
+    }
+}
+
+/// Backs up a cluster that has a new key, and says so. Otherwise the backup that `status` advises after
+/// damage would bring back the former key.
+pub(super) fn after_new_key(text: Text, home: &Home, cluster: &str) -> Text {
+    match one(home, Ask::Create { cluster: cluster.to_owned() }) {
+        Ok(made) => text.say(format!("Earlier backups keep the former key, and {} has the new one.", made.id)),
+        Err(error) => text.warn(format!(
+            "Earlier backups keep the former key, and a new one has failed: {}. Then run `strongroom backup create`.",
+            error.message()
+        )),
+    }
+}
+
+/// Returns where the parts of the installation disagree, as sentences without the last full stop.
+pub(super) fn disagreements(home: &Home) -> Vec<String> {
+    let sentences =
+        |Trouble { text, cause, .. }| cause.map_or_else(|| text.clone(), |cause| format!("{text}: {cause}"));
+    match call::<Vec<Trouble>>(home, ControlRequest::Backup(Ask::CheckConsistency)) {
+        Ok(troubles) => troubles.into_iter().map(sentences).collect(),
+        Err(error) => vec![format!("The parts of the installation weren't compared: {error}")],
     }
 }
 
@@ -104,17 +127,25 @@ fn verify_here(
     selection: &BackupImage,
     given: Option<&KeyCopies>,
 ) -> Result<VerifiedBackup, CliError> {
-    let failed = |error: &dyn std::error::Error| CliError::new(ErrorCode::Backup, error.to_string());
-    let keys = match given.map(|keys| RootKeys::from_copies(&keys.root, &keys.maker)) {
-        Some(keys) => KeyRing::new(Arc::new(keys.map_err(|error| failed(&error))?), &[]),
-        None => super::serve::key_ring(home)
-            .map_err(|error| error.then("Name the backup's root keys with --keys FOLDER"))?,
-    };
+    let keys = key_ring(home, given)?;
     let in_home = || Some(home.backups().join(selection.id.as_ref()?).with_extension("image"));
     // Only the daemon reaches a bucket and other machines.
     let path = selection.file.clone().or_else(|| in_home().filter(|path| path.exists()));
     let path = path.ok_or_else(|| ControlError::NotRunning { home: home.path().to_owned() })?;
-    as_caller(&path, || verify_file(&path, &keys)).map_err(|error| failed(&error))
+    as_caller(&path, || verify_file(&path, &keys)).map_err(failed)
+}
+
+/// Returns the given root keys, or else those of a home directory.
+fn key_ring(home: &Home, given: Option<&KeyCopies>) -> Result<KeyRing, CliError> {
+    match given.map(|keys| RootKeys::from_copies(&keys.root, &keys.maker)) {
+        Some(keys) => Ok(KeyRing::new(Arc::new(keys.map_err(failed)?), &[])),
+        None => super::serve::key_ring(home)
+            .map_err(|error| error.then("Name the backup's root keys with --keys FOLDER")),
+    }
+}
+
+fn failed(error: impl std::error::Error) -> CliError {
+    CliError::new(ErrorCode::Backup, error.to_string())
 }
 
 fn changed(home: &Home, ask: Ask, sentence: impl Fn(&BackupInfo) -> String) -> Result<Output, CliError> {
@@ -184,5 +215,6 @@ fn json(info: &BackupInfo) -> Value {
         "clusters": info.clusters().collect::<Vec<_>>(),
         "apis": info.parts.apis,
         "missing": info.parts.missing,
+        "referenced-files": info.parts.referenced_files,
     })
 }

@@ -106,9 +106,11 @@ pub(crate) fn renew(selector: &ClusterSelector, renewal: Renewal) -> Result<Outp
     }
     let end = Certificate::from_pem(&found.cluster.ok_or(ControlError::UnexpectedResponse)?)?.not_after();
     let anchor = anchor_file(&home, &cluster).map_err(|error| error.after("the certificate was renewed"))?;
-    Ok(say(format!("Renewed the certificate of cluster {cluster} until {}.", time(end)))
-        .fields(anchor.iter().map(|path| ("clients trust", path.to_string_lossy())))
-        .with(json!({"cluster": cluster, "renewed": true, "expires": end, "hsm_ca_cert": anchor})))
+    let text = say(format!("Renewed the certificate of cluster {cluster} until {}.", time(end)))
+        .fields(anchor.iter().map(|path| ("clients trust", path.to_string_lossy())));
+    let text =
+        if renewal.new_key { crate::commands::backup::after_new_key(text, &home, &cluster) } else { text };
+    Ok(text.with(json!({"cluster": cluster, "renewed": true, "expires": end, "hsm_ca_cert": anchor})))
 }
 
 fn of(home: &Home, cluster: &str) -> Result<ClusterCertificates, CliError> {

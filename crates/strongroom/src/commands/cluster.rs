@@ -54,9 +54,8 @@ fn rotate_masking_key(selector: &ClusterSelector) -> Result<Output, CliError> {
     let ClusterStatus { name, objects, .. } =
         call(&home, ControlRequest::RotateMaskingKey { cluster }).map_err(refused(ErrorCode::Cluster))?;
     let sealed = count(objects as usize, "token object");
-    Ok(say(format!("Cluster {name} has a new masking key, which seals its {sealed}."))
-        .say("Earlier backups keep the former key. Run `strongroom backup create` for a new one.")
-        .with(json!({"cluster": name, "objects": objects})))
+    let text = say(format!("Cluster {name} has a new masking key, which seals its {sealed}."));
+    Ok(super::backup::after_new_key(text, &home, &name).with(json!({"cluster": name, "objects": objects})))
 }
 
 /// Deletes a cluster. Its table stays in `client.toml`, because the tables' positions are the slots, and its
@@ -80,6 +79,7 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     let config = Config::from_file(&home.client_config());
     let is_first =
         config.is_ok_and(|config| matches!(&config.clusters[..], [first, _, ..] if first.name == name));
+    let disagreements = super::backup::disagreements(home);
     let (nodes, home) = (cluster.nodes.len(), quoted(&status.home));
     let restore = format!("strongroom backup restore --id {id} --name {name} --nodes {nodes} --home {home}");
     let mut text = say(format!("Deleted cluster {name}. To restore it:"))
@@ -88,7 +88,10 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     if is_first {
         text = text.warn("It keeps slot 0, so commands still need --cluster for the other clusters.");
     }
-    Ok(text.with(json!({"cluster": name, "backup": id, "restore": restore})))
+    for warning in &disagreements {
+        text = text.warn(format!("{warning}."));
+    }
+    Ok(text.with(json!({"cluster": name, "backup": id, "restore": restore, "warnings": disagreements})))
 }
 
 fn delete_unserved(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliError> {
@@ -139,7 +142,7 @@ fn described(node: NodeId, info: &ClusterInfo) -> Value {
     json!({
         "vendor": "Strongroom",
         "model": "software HSM",
-        "serial-number": format!("{}-{}", info.serial, node.0),
+        "serial-number": format!("{}-{}", strongroom_model::split_serial(&info.serial).1, node.0),
         "hardware-version-major": "0",
         "hardware-version-minor": "0",
         "firmware-version-major": env!("CARGO_PKG_VERSION_MAJOR"),

@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde_json::json;
 use strongroom_daemon_control::{ClusterStatus, ControlRequest, Invited, Part, Status, call};
 use strongroom_daemon_home::{AwsApi, Home};
-use strongroom_daemon_machines::{accept_older, join as join_installation};
+use strongroom_daemon_machines::{accept_older, acknowledged_clusters, join as join_installation};
 use strongroom_explore::report::{count, duration};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
@@ -103,13 +103,21 @@ fn accept(arguments: &AcceptStore) -> Result<Output, CliError> {
         return accept_here(Part::Api(api), "api", api.name());
     }
     let (_, cluster) = node::select(&arguments.home, arguments.cluster.as_deref())?;
-    if home.cluster(&cluster).exists() {
-        return accept_here(Part::Cluster(cluster.clone()), "cluster", &cluster);
+    // A snapshot sets back all clusters in etcd at once.
+    let means_all = arguments.cluster.is_none() && daemon::status(&home)?.is_none();
+    let mut clusters = if means_all { acknowledged_clusters(&home) } else { Vec::new() };
+    if clusters.is_empty() {
+        if home.cluster(&cluster).exists() {
+            return accept_here(Part::Cluster(cluster.clone()), "cluster", &cluster);
+        }
+        clusters.push(cluster.clone());
     }
-    accept_older(&home, &cluster).map_err(CliError::from)?;
-    let message = format!("the next start accepts the state that etcd has of cluster {cluster}");
-    let text = say(format!("The next start accepts the state that etcd has of cluster {cluster}."));
-    Ok(text.with(json!({ "cluster": cluster, "message": message })))
+    clusters.iter().try_for_each(|cluster| accept_older(&home, cluster)).map_err(CliError::from)?;
+    let named =
+        format!("{} {}", if clusters.len() == 1 { "cluster" } else { "clusters" }, clusters.join(", "));
+    let message = format!("the next start accepts the state that etcd has of {named}");
+    let text = say(format!("The next start accepts the state that etcd has of {named}."));
+    Ok(text.with(json!({ "cluster": cluster, "clusters": clusters, "message": message })))
 }
 
 fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {

@@ -16,7 +16,7 @@ use crate::output::{Output, say};
 /// Replaces or generates root keys.
 pub(crate) fn run(command: &RootKeysCommand) -> Result<Output, CliError> {
     match command {
-        RootKeysCommand::Rotate { home, keys } => rotate(&super::home(home)?, keys.as_deref()),
+        RootKeysCommand::Rotate { home, keys, force } => rotate(&super::home(home)?, keys.as_deref(), *force),
         RootKeysCommand::Generate { to } => generate(&Home::new(to)),
     }
 }
@@ -30,8 +30,8 @@ pub(super) fn read(folder: &Path) -> Result<KeyCopies, CliError> {
     })
 }
 
-fn rotate(home: &Home, folder: Option<&Path>) -> Result<Output, CliError> {
-    let request = ControlRequest::RotateRootKeys(folder.map(read).transpose()?);
+fn rotate(home: &Home, folder: Option<&Path>, force: bool) -> Result<Output, CliError> {
+    let request = ControlRequest::RotateRootKeys { keys: folder.map(read).transpose()?, force };
     let RotatedKeys { backup, external_source } = call(home, request).map_err(refused(ErrorCode::Home))?;
     let mut message = match external_source {
         Some(source) => {

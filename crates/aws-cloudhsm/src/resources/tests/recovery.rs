@@ -3,7 +3,7 @@
 use strongroom_aws::HostedService;
 use strongroom_model::BackupReason;
 
-use super::super::{DataPlane as _, inventory};
+use super::super::DataPlane as _;
 use super::*;
 
 #[test]
@@ -55,21 +55,44 @@ fn lost_records_end_no_cluster_and_delete_no_only_copy() {
     world.clone_of(&ann(), backup_id.as_str()).unwrap();
     world.manager.delete_backup(&ann(), DeleteBackupInput { backup_id }).unwrap();
     let images = world.plane.images();
-    let counted = |world: &World| inventory(&world.manager.snapshot().unwrap().records);
-    assert_eq!(counted(&world), [("clusters", 2)]);
+    let counted = |world: &World| world.manager.managed_clusters().len();
+    assert_eq!(counted(&world), 2);
     world.store = Arc::new(MemoryStore::new());
     world.restart();
     world.wait();
-    assert_eq!(counted(&world), [("clusters", 0)]);
+    assert_eq!(counted(&world), 0);
     assert_eq!(world.plane.images(), images);
     assert!(world.plane.nodes(id.as_str()).is_some());
 }
 
 #[test]
-fn record_without_its_cluster_is_a_trouble() {
+fn missing_cluster_keeps_its_hsms_unless_it_was_closed() {
     let world = World::new();
-    let id = world.active(&ann());
-    assert_eq!(world.manager.troubles(), []);
-    world.plane.close(id.as_str(), false).unwrap();
-    assert!(world.manager.troubles()[0].text.ends_with("is missing"));
+    let id = world.active(&ann()).to_string();
+    world.plane.close(&id, false).unwrap();
+    world.manager.follow_restore(&[]).unwrap();
+    assert_eq!(world.manager.managed_clusters(), [(id.clone(), true)]);
+    world.manager.follow_restore(std::slice::from_ref(&id)).unwrap();
+    assert_eq!(world.manager.managed_clusters(), [(id, false)]);
+}
+
+#[test]
+fn hsms_follow_the_nodes_after_a_restore() {
+    let world = World::new();
+    let id = world.active(&ann()).to_string();
+    let first = world.plane.nodes(&id).unwrap()[0].node;
+    let added = [0, 1].map(|_| Some(world.plane.add_node(&id, None).unwrap().node));
+    world.plane.remove_node(&id, first).unwrap();
+    world.manager.follow_restore(&[]).unwrap();
+    let nodes: Vec<_> = world.manager.records.read().clusters[&id].hsms.iter().map(|hsm| hsm.node).collect();
+    assert_eq!(nodes, added);
+}
+
+#[test]
+fn export_has_what_the_store_has() {
+    let world = World::new();
+    world.active(&ann());
+    let mut exported: Vec<_> = world.manager.export().unwrap().records.collect();
+    exported.sort();
+    assert_eq!(exported, world.manager.store().load().unwrap().records);
 }

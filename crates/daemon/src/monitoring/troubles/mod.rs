@@ -9,8 +9,6 @@ mod clock;
 mod cluster;
 mod disk;
 mod etcd;
-mod key_material;
-mod root_keys;
 
 use std::time::Duration;
 
@@ -18,9 +16,9 @@ use strongroom_aws::ServiceTrouble;
 use strongroom_daemon_control::{About, ClusterTroubles, Severity, Trouble};
 use strongroom_monitor::Moment;
 
-pub(super) use self::key_material::Comparison;
 use super::disk::Space;
 use crate::manager::ClusterManager;
+use crate::recovery::Consistency;
 
 /// Errors of a cluster or an API are only a warning if the last one is older than this.
 const STILL_FAILS: Duration = Duration::from_secs(60);
@@ -29,7 +27,7 @@ const MAX_OF_KIND: usize = 5;
 
 /// Returns the troubles of the daemon, and then those of each cluster. The worst come first, among clusters
 /// too.
-pub(super) fn troubles(manager: &ClusterManager, comparison: &Comparison) -> Vec<ClusterTroubles> {
+pub(super) fn troubles(manager: &ClusterManager, consistency: &Consistency) -> Vec<ClusterTroubles> {
     let of_apis: Vec<_> = manager.hosted_services().iter().flat_map(|api| api.troubles()).collect();
     let served = manager.services().into_iter().map(|service| ClusterTroubles {
         name: service.cluster().name().to_owned(),
@@ -46,17 +44,21 @@ pub(super) fn troubles(manager: &ClusterManager, comparison: &Comparison) -> Vec
     let mut all: Vec<_> = served.chain(unserved).collect();
     all.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
 
-    let troubles = of_daemon(manager, comparison, &of_apis);
+    let troubles = of_daemon(manager, consistency, &of_apis);
     all.insert(0, ClusterTroubles { name: ClusterTroubles::DAEMON.to_owned(), troubles });
     all
 }
 
 /// Returns the troubles that belong to no served cluster, the worst first.
-fn of_daemon(manager: &ClusterManager, comparison: &Comparison, of_apis: &[ServiceTrouble]) -> Vec<Trouble> {
+fn of_daemon(
+    manager: &ClusterManager,
+    consistency: &Consistency,
+    of_apis: &[ServiceTrouble],
+) -> Vec<Trouble> {
     // A full disk comes first, because it causes many of the others.
     let home = manager.home().path();
     let mut troubles = Vec::from_iter(Space::of(home).and_then(|space| disk::trouble(space, home)));
-    troubles.extend(root_keys::troubles(manager));
+    troubles.extend(consistency.troubles(manager));
     troubles.extend(backups::unfinished_restore(manager));
     troubles.extend(apis::unserved(manager));
     troubles.extend(backups::damaged_images(manager));
@@ -68,7 +70,6 @@ fn of_daemon(manager: &ClusterManager, comparison: &Comparison, of_apis: &[Servi
     troubles.extend(audit_logs::troubles(manager));
     troubles.extend(apis::lost_trail_records(manager));
     troubles.extend(apis::failing_calls(manager));
-    troubles.extend(comparison.troubles(manager));
     let without_cluster = of_apis.iter().filter(|trouble| manager.served(&trouble.cluster).is_none());
     troubles.extend(
         without_cluster.take(MAX_OF_KIND).map(|trouble| apis::reported(manager, trouble, About::Daemon)),

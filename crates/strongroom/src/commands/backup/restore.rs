@@ -1,22 +1,22 @@
 //! `strongroom backup restore`.
 
-use std::path::Path;
-
-use serde_json::json;
+use strongroom_daemon::plan_for_new_home;
+use strongroom_daemon_backups::open_file;
 use strongroom_daemon_control::{
-    BackupCommand as Ask, ControlError, ControlRequest, FromResponse, Part, Restored, RestoredParts, Status,
-    call,
+    BackupCommand as Ask, ControlError, ControlRequest, Part, PlanSummary, RestoreRequest, Restored,
+    Selection, Status, call,
 };
 use strongroom_daemon_home::Home;
-use strongroom_explore::report::count;
 use strongroom_model::is_service_cluster;
 
 use super::transfer::Given;
+use super::{disagreements, failed, key_ring, restore_text};
 use crate::args::Restore;
-use crate::commands::{machines, node, status};
+use crate::commands::machines;
 use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Text, say, time};
+use crate::output::Output;
+use crate::privileges::as_caller;
 use crate::secrets::{self, Secrets};
 use crate::{client_config, module_path};
 
@@ -27,37 +27,85 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     let home = &crate::commands::home(&options.home)?;
     let mut given = Given::open(&options.selection)?;
     let is_running = daemon::status(home)?.is_some();
+    if options.dry_run {
+        return restore_text::planned(&plan(home, is_running, &mut given, options)?);
+    }
     if !is_running {
         home.prepare().map_err(CliError::from)?;
     }
     let _alone = secrets::lock(home)?;
-    if options.name.is_some() {
-        return of_cluster(home, &module, &request(home, is_running, &mut given, options)?);
-    }
     let mut restored = request(home, is_running, &mut given, options)?;
     restore_files(home, &mut restored)?;
-    let status = restart(home, is_running, &mut restored)?;
-    machines::enter(home, &status)?;
-    of_parts(home, &module, &restored, &status)
+    let status = match options.name {
+        Some(_) => daemon::running_status(home)?,
+        None => restart(home, is_running, &mut restored)?,
+    };
+    check_served(&restored.plan, &status)?;
+    restored.warnings.extend(disagreements(home));
+    let Some(name) = &options.name else {
+        machines::enter(home, &status)?;
+        return restore_text::of_parts(home, &module, &restored, &status);
+    };
+    let cluster = status
+        .clusters
+        .iter()
+        .find(|cluster| cluster.name == *name)
+        .ok_or(ControlError::UnexpectedResponse)?;
+    let enter = || client_config::update(home, std::slice::from_ref(cluster), name);
+    let slot = (!is_service_cluster(name)).then(enter).transpose()?;
+    let slot = slot.map(|index| client_config::slot_id(cluster, index));
+    Ok(restore_text::of_cluster(home, &module, &restored, cluster, slot))
 }
 
-fn request<T: FromResponse>(
+/// Returns the plan. It leaves a daemon as it has found it, and creates no home directory.
+fn plan(
     home: &Home,
     is_running: bool,
     given: &mut Given,
     options: &Restore,
-) -> Result<T, CliError> {
+) -> Result<PlanSummary, CliError> {
+    let is_new = home.path().read_dir().map_or(true, |mut files| files.next().is_none());
+    if !is_running && is_new {
+        let not_running = || ControlError::NotRunning { home: home.path().to_owned() };
+        let path = options.selection.file.as_ref().ok_or_else(not_running)?;
+        let keys = key_ring(home, given.keys.as_ref())?;
+        return as_caller(path, || {
+            plan_for_new_home(&open_file(path, &keys).map_err(failed)?, &selection(options)).map_err(failed)
+        });
+    }
+    let _alone = secrets::lock(home)?;
+    let planned = request(home, is_running, given, options);
+    if !is_running && daemon::status(home)?.is_some() {
+        daemon::end_with_service(home)?;
+    }
+    Ok(planned?.plan)
+}
+
+fn selection(options: &Restore) -> Selection {
+    match (options.name.clone(), options.only) {
+        (Some(name), _) => Selection::Cluster { name, source: options.cluster.clone(), nodes: options.nodes },
+        (None, Some(part)) => Selection::Only(part.into()),
+        (None, None) => Selection::Everything,
+    }
+}
+
+fn request(
+    home: &Home,
+    is_running: bool,
+    given: &mut Given,
+    options: &Restore,
+) -> Result<Restored, CliError> {
     let mut send = || {
         let (source, _staged) = given.source(home)?;
-        let keys = given.keys.clone();
-        let replace = options.replace;
-        let only = options.only.map(Part::from);
-        let request = match options.name.clone() {
-            Some(name) => Ask::Restore { source, name, nodes: options.nodes, keys, replace },
-            None if options.all_settings => Ask::RestoreWithAllSettings { source, keys, only, replace },
-            None => Ask::RestoreParts { source, keys, only, replace },
+        let request = RestoreRequest {
+            source,
+            keys: given.keys.clone(),
+            selection: selection(options),
+            replace: options.replace,
+            all_settings: options.all_settings,
+            is_dry_run: options.dry_run,
         };
-        match (call(home, ControlRequest::Backup(request)), &options.name) {
+        match (call(home, ControlRequest::Backup(Ask::Restore(request))), &options.name) {
             (Err(ControlError::Exists), Some(name)) => Err(taken(home, name)?),
             (result, _) => result.map_err(refused(ErrorCode::Backup)),
         }
@@ -66,25 +114,28 @@ fn request<T: FromResponse>(
 }
 
 /// Restores the files that commands write.
-fn restore_files(home: &Home, restored: &mut RestoredParts) -> Result<(), CliError> {
-    let is_restored = |name: &str| restored.restored.contains(&Part::Cluster(name.to_owned()));
-    let config =
-        restored.client_config.as_ref().map(|backup| client_config::restore(home, backup, is_restored));
-    let secrets = restored.secrets.as_ref().map(|backup| Secrets::restore(home, backup, is_restored));
-    for (has_changed, path) in [(config, home.client_config()), (secrets, home.secrets())] {
-        restored.files.extend(has_changed.transpose()?.unwrap_or(false).then_some(path));
+fn restore_files(home: &Home, restored: &mut Restored) -> Result<(), CliError> {
+    let is_restored = |name: &str| restored.plan.restored.contains(&Part::Cluster(name.to_owned()));
+    if let Some(backup) = &restored.client_config
+        && client_config::restore(home, backup, is_restored)?
+    {
+        restored.files.push(home.client_config());
+    }
+    if let Some(content) = &restored.secrets {
+        Secrets::restore(home, content)?;
+        restored.files.push(home.secrets());
     }
     Ok(())
 }
 
 /// Restarts the daemon with the restored configuration, unless somebody else manages it or may be using it.
-fn restart(home: &Home, was_running: bool, restored: &mut RestoredParts) -> Result<Status, CliError> {
+fn restart(home: &Home, was_running: bool, restored: &mut Restored) -> Result<Status, CliError> {
     let status = daemon::running_status(home)?;
     let aws = status.aws.or(restored.aws);
     if !restored.needs_restart && aws == status.aws {
         return Ok(status);
     }
-    let is_used = restored.kept.iter().any(|part| matches!(part, Part::Cluster(_)));
+    let is_used = restored.plan.kept.iter().any(|part| matches!(part, Part::Cluster(_)));
     if was_running && (is_used || !Service::is_installed_for(home)) {
         let option = aws.map(|address| format!(" with --aws {address}")).unwrap_or_default();
         restored.warnings.push(format!("Restart the daemon{option}, so that it serves everything as before"));
@@ -110,87 +161,21 @@ fn restart(home: &Home, was_running: bool, restored: &mut RestoredParts) -> Resu
     })
 }
 
-fn of_parts(home: &Home, module: &Path, done: &RestoredParts, status: &Status) -> Result<Output, CliError> {
-    let names = |parts: &[Part]| parts.iter().map(Part::to_string).collect::<Vec<_>>();
-    let restored = names(&done.restored);
-    let kept = names(&done.kept);
-    if restored.is_empty() && done.files.is_empty() {
-        let message = "nothing was restored, because every part of the backup works here, and a restore never overwrites \
-                       data: restore a copy of a cluster with --name, or everything into a new directory with --home";
-        let warnings: String = done.warnings.iter().map(|warning| format!(". {warning}")).collect();
-        return Err(CliError::new(ErrorCode::ClusterExists, format!("{message}{warnings}")));
-    }
-    let message = format!(
-        "Restored the state of {} UTC. In the restored parts, later changes are undone, also revocations and deletions",
-        time(done.created)
-    );
-    let files =
-        done.files.iter().map(|path| path.strip_prefix(home.path()).unwrap_or(path).display().to_string());
-    let endpoint = status::aws_endpoint(status);
-    let text = say(format!("{message}."))
-        .wrapped_fields([
-            ("restored", restored.join(", ")),
-            ("files", files.collect::<Vec<_>>().join(", ")),
-            ("unchanged", kept.join(", ")),
-        ])
-        .gap()
-        .fields([
-            ("module", module.display().to_string()),
-            ("config", home.client_config().display().to_string()),
-            ("AWS APIs", endpoint.as_str().unwrap_or_default().to_owned()),
-            ("set_aside", done.set_aside.as_ref().map(|path| path.display().to_string()).unwrap_or_default()),
-        ]);
-    Ok(with_warnings(text, &done.warnings).with(json!({
-        "message": message,
-        "created": done.created,
-        "restored": restored,
-        "unchanged": kept,
-        "files": done.files,
-        "module": module,
-        "config": home.client_config(),
-        "aws_endpoint": endpoint,
-        "set_aside": done.set_aside,
-        "warnings": done.warnings,
-    })))
-}
-
-fn with_warnings(text: Text, warnings: &[String]) -> Text {
-    warnings.iter().fold(text, |text, warning| text.warn(format!("{warning}.")))
-}
-
-fn of_cluster(home: &Home, module: &Path, restored: &Restored) -> Result<Output, CliError> {
-    let cluster = &restored.cluster;
-    let enter = || client_config::update(home, std::slice::from_ref(cluster), &cluster.name);
-    let slot = (!is_service_cluster(&cluster.name)).then(enter).transpose()?;
-    let slot = slot.map(|index| client_config::slot_id(cluster, index));
-    let message = message(home, restored);
-    let nodes = count(cluster.nodes.len(), "node");
-    let objects = count(cluster.objects as usize, "object");
-    let text = say(format!("Restored cluster {} with {nodes} and {objects}. {message}.", cluster.name))
-        .fields([
-            ("token label", cluster.label.clone()),
-            ("slot", slot.map(|slot| slot.to_string()).unwrap_or_default()),
-            ("state of", format!("{} UTC", time(restored.created))),
-            ("module", module.display().to_string()),
-            ("config", home.client_config().display().to_string()),
-            (
-                "set_aside",
-                restored.set_aside.as_ref().map(|path| path.display().to_string()).unwrap_or_default(),
-            ),
-        ]);
-    Ok(with_warnings(text, &restored.warnings).with(json!({
-        "message": message,
-        "created": restored.created,
-        "warnings": restored.warnings,
-        "cluster": cluster.name,
-        "label": cluster.label,
-        "slot": slot,
-        "module": module,
-        "config": home.client_config(),
-        "objects": cluster.objects,
-        "nodes": cluster.nodes.iter().map(node::json).collect::<Vec<_>>(),
-        "set_aside": restored.set_aside,
-    })))
+/// Fails if a restored cluster isn't served, as when the restored configuration gives other root keys.
+fn check_served(plan: &PlanSummary, status: &Status) -> Result<(), CliError> {
+    let is_served = |name: &str| status.clusters.iter().any(|cluster| cluster.name == name);
+    let Some(name) = plan.restored.iter().find_map(|part| match part {
+        Part::Cluster(name) if !is_served(name) => Some(name),
+        _ => None,
+    }) else {
+        return Ok(());
+    };
+    let unserved = status.unserved.iter().find(|cluster| cluster.name == *name);
+    let problem =
+        unserved.map_or_else(|| format!("cluster {name} is gone"), |cluster| cluster.problem.clone());
+    let message =
+        format!("the backup was restored, but with its configuration {problem}. See `strongroom status`");
+    Err(CliError::new(ErrorCode::Config, message))
 }
 
 /// Returns the failure for the name of a cluster that works.
@@ -207,18 +192,4 @@ fn taken(home: &Home, name: &str) -> Result<CliError, CliError> {
         ),
     };
     Ok(CliError::new(ErrorCode::ClusterExists, message))
-}
-
-/// Tells what a user needs to know after a restore.
-fn message(home: &Home, restored: &Restored) -> String {
-    let mut message = "The cluster has the users and passwords of the backup".to_owned();
-    if restored.has_other_keys {
-        message += &format!(
-            ". This home directory has other root keys than the backup: store copies of {} and {} in a directory of their own, because \
-             new backups need them",
-            home.root_key().display(),
-            home.maker_key().display()
-        );
-    }
-    message
 }

@@ -56,7 +56,13 @@ pub(super) fn created(info: &BackupInfo) -> Text {
         say(format!("Created {} of cluster {}.", info.id, info.cluster))
     };
     fields.push(("AWS APIs", info.parts.apis.join(", ")));
-    with_missing(text.wrapped_fields(fields), &info.parts.missing)
+    let text = with_missing(text.wrapped_fields(fields), &info.parts.missing);
+    match info.parts.referenced_files.join(", ") {
+        files if files.is_empty() => text,
+        files => text.warn(format!(
+            "The configuration needs files that no backup contains, so store them, too: {files}."
+        )),
+    }
 }
 
 /// Describes the content of a backup.

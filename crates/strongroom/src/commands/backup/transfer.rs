@@ -59,7 +59,7 @@ fn open_image(path: &Path) -> Result<File, CliError> {
         }
     };
     let file = as_caller(path, open).map_err(|error| unusable(path, "read", &error))?;
-    check_file(&file, path).map_err(|error| CliError::new(ErrorCode::Backup, error.to_string()))?;
+    check_file(&file).map_err(super::failed)?;
     Ok(file)
 }
 

@@ -198,7 +198,7 @@ impl Target {
         }
         let (report, (_, serial)) = (self.report(source, &imported), self.session.token()?);
         // In this order, an interruption leaves the mark or the entry.
-        journal.add(source, serial, report.clone())?;
+        journal.add(source, strongroom_model::split_serial(&serial).0.to_owned(), report.clone())?;
         self.done(&Request::Destroy { handle: mark.handle })?;
         Ok(report)
     }

@@ -137,6 +137,7 @@ fn uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
         ));
     }
     let (token, serial) = session.token()?;
+    let (serial, _) = strongroom_model::split_serial(&serial);
     let mut uri = format!("pkcs11:token={};serial={}", escaped(token.as_bytes()), escaped(serial.as_bytes()));
     for (name, value) in [("id", &id), ("object", &label)] {
         if !value.is_empty() {

@@ -5,21 +5,21 @@ use serde_json::json;
 use strongroom_daemon_machines::{MachinesError, SharedStores};
 use strongroom_store::etcd::EtcdRecord;
 
-use super::machines::open_shared;
-use super::opening::Opened;
-use super::restore_cluster::RestoreError;
-use super::set_aside::SetAside;
-use super::{ClusterManager, StartError};
+use super::{Recovery, RecoveryError};
+use crate::manager::StartError;
+use crate::manager::machines::open_shared;
+use crate::manager::opening::Opened;
+use crate::manager::set_aside::SetAside;
 
-impl ClusterManager {
+impl Recovery<'_> {
     /// Moves the records of a cluster from etcd into a file, if the cluster is there and can't be served.
-    pub(super) fn take_from_etcd(&self, name: &str, files: &mut SetAside) -> Result<(), RestoreError> {
-        let Some(stores) = self.stores() else { return Ok(()) };
+    pub(super) fn take_from_etcd(&self, name: &str, files: &mut SetAside) -> Result<(), RecoveryError> {
+        let Some(stores) = self.manager.stores() else { return Ok(()) };
         if !stores.look()?.clusters.iter().any(|other| other == name) {
             return Ok(());
         }
         self.discard_if_damaged(&stores, name, files)
-            .map_err(|error| RestoreError::NotDiscarded { name: name.to_owned(), error: Box::new(error) })
+            .map_err(|error| RecoveryError::NotDiscarded(name.to_owned(), Box::new(error)))
     }
 
     fn discard_if_damaged(
@@ -31,7 +31,9 @@ impl ClusterManager {
         let store = stores.store_of(name).map_err(MachinesError::Store)?;
         let records = store.read_abandoned().map_err(MachinesError::Store)?;
         // Another machine may have repaired it. A repair after this look makes the deletion fail.
-        let opened = open_shared(&self.home, stores, name, &self.keys(), &self.clocks, self.hash_cost);
+        let manager = self.manager;
+        let opened =
+            open_shared(manager.home(), stores, name, &manager.keys(), manager.clocks(), manager.hash_cost);
         if !matches!(opened?, Opened::Unserved(_)) {
             return Ok(());
         }

@@ -5,50 +5,42 @@ use std::fs;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use strongroom_client::{ClusterConfig, Config, ConfigError};
+use strongroom_client::{Config, ConfigError};
 use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
-use strongroom_daemon_home::{AwsApi, Home};
+use strongroom_daemon_home::{AwsApi, Home, SavedPasswords};
 use strongroom_formats::v2::{Installation, NamedBytes};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
-use super::{ClusterManager, ManagerError};
+use super::{Recovery, RecoveryError};
 use crate::cluster::{BACKUP_CLAIM, ClusterService};
+use crate::manager::restore_marker::RestoreMarker;
 
 pub(super) const CONFIG: &str = "config.toml";
 pub(super) const CLIENT_CONFIG: &str = "client.toml";
-pub(super) const SECRETS: &str = "secrets.json";
 pub(super) const API_CHAIN: &str = "authorities/aws-apis-chain.crt";
 
-impl ClusterManager {
-    /// Returns the name of the cluster that commands use without `--cluster`.
-    pub(crate) fn first_cluster(&self) -> String {
-        self.configured_clusters().next().map_or_else(|| "default".to_owned(), |cluster| cluster.name)
-    }
-
-    /// Returns the clusters of `client.toml`; none if it can't be read.
-    pub(crate) fn configured_clusters(&self) -> impl Iterator<Item = ClusterConfig> {
-        Config::from_file(&self.home.client_config()).into_iter().flat_map(|config| config.clusters)
-    }
-
-    /// Makes a backup of the installation on request. The caller holds `maintenance`.
-    pub(super) fn back_up_whole(&self) -> Result<BackupInfo, ManagerError> {
-        self.make_whole(self.clusters.served(&self.first_cluster()).as_ref(), BackupReason::Requested)
+impl Recovery<'_> {
+    /// Makes a backup of the installation on request.
+    pub(super) fn back_up_whole(&self) -> Result<BackupInfo, RecoveryError> {
+        self.make_whole(self.manager.served(&self.manager.first_cluster()).as_ref(), BackupReason::Requested)
     }
 
     /// Makes a backup of the installation if one is due. It also counts as that of the first cluster.
-    pub(super) fn back_up_whole_if_due(&self, now: u64) -> Result<(), ManagerError> {
-        let mut used = self.clusters.all();
+    pub(super) fn back_up_whole_if_due(&self, now: u64) -> Result<(), RecoveryError> {
+        let mut used = self.manager.services();
         used.retain(|service| service.cluster().info().initialized);
         // A cluster of the CloudHSM API that has no HSMs exists only in its backups.
-        if used.is_empty() && !self.backups.list(None).iter().any(|info| is_managed_cluster(&info.cluster)) {
+        if used.is_empty()
+            && !self.manager.backups().list(None).iter().any(|info| is_managed_cluster(&info.cluster))
+        {
             return Ok(());
         }
-        let name = self.first_cluster();
+        let name = self.manager.first_cluster();
         // The CloudHSM API would show the backup as its own.
         let own = used.iter().filter(|service| AwsApi::of_cluster(service.cluster().name()).is_none());
         let first = own.min_by_key(|service| service.cluster().name() != name);
-        let of_first = first.and_then(|service| self.backups.due(service.cluster(), now));
-        let scheduled = || self.backups.is_installation_due(now).then_some(BackupReason::Scheduled);
+        let of_first = first.and_then(|service| self.manager.backups().due(service.cluster(), now));
+        let scheduled = || self.manager.backups().is_installation_due(now).then_some(BackupReason::Scheduled);
         let Some(reason) = of_first.or_else(scheduled) else { return Ok(()) };
         if first.map_or(Ok(true), |service| service.cluster().claim_backup(now, BACKUP_CLAIM))? {
             self.make_whole(first, reason)?;
@@ -60,10 +52,12 @@ impl ClusterManager {
         &self,
         first: Option<&Arc<ClusterService>>,
         reason: BackupReason,
-    ) -> Result<BackupInfo, ManagerError> {
-        self.check_restored(None)?;
+    ) -> Result<BackupInfo, RecoveryError> {
+        RestoreMarker::check(self.manager.home(), None)?;
+        let referenced = self.manager.configured.get().into_iter().flat_map(|configured| &configured.files);
+        let referenced: Vec<_> = referenced.map(|path| path.display().to_string()).collect();
         loop {
-            let services = self.clusters.all();
+            let services = self.manager.services();
             let is_included = |other: &Arc<_>| services.iter().any(|service| Arc::ptr_eq(service, other));
             let first = first.filter(|first| is_included(first));
             let clusters: Vec<_> = services.iter().map(|service| service.cluster()).collect();
@@ -73,8 +67,14 @@ impl ClusterManager {
                 Some(nodes.iter().find(|other| other.node == node)?.address?.to_string())
             };
             let cluster = first.map(|service| service.cluster());
-            let backup =
-                self.backups.make_whole(cluster, &clusters, address_of, self.installation(), reason)?;
+            let backup = self.manager.backups().make_whole(
+                cluster,
+                &clusters,
+                address_of,
+                self.installation(),
+                referenced.clone(),
+                reason,
+            )?;
             if let Some(service) = first {
                 service.mark_backup(&backup);
             }
@@ -82,43 +82,50 @@ impl ClusterManager {
             let is_late = |service: &Arc<ClusterService>| {
                 is_service_cluster(service.cluster().name()) && !is_included(service)
             };
-            if !self.clusters.all().iter().any(is_late) {
+            if !self.manager.services().iter().any(is_late) {
                 return Ok(backup);
             }
         }
     }
 
     fn installation(&self) -> Installation {
-        let unserved = self.clusters.problems().into_keys();
+        let home = self.manager.home();
+        let unserved = self.manager.clusters.problems().into_keys();
         let mut installation = Installation {
-            aws_address: self.apis().and_then(|apis| apis.address()).map(|address| address.to_string()),
+            aws_address: self
+                .manager
+                .apis()
+                .and_then(|apis| apis.address())
+                .map(|address| address.to_string()),
             missing: unserved.map(|name| Part::Cluster(name).to_string()).collect(),
             ..Installation::default()
         };
-        for (name, authority) in self.authorities.export() {
+        for (name, authority) in self.manager.authorities.export() {
             match authority {
                 Ok(content) => installation.authorities.push(NamedBytes { name: name.to_owned(), content }),
                 Err(_) => installation.missing.push(format!("the CA {name}")),
             }
         }
         let paths =
-            [self.config_file.clone(), self.home.client_config(), self.home.secrets(), self.home.api_chain()];
-        let twins: Vec<_> = match Config::from_file(&self.home.client_config()) {
+            [self.manager.config_file.clone(), home.client_config(), home.secrets(), home.api_chain()];
+        let twins: Vec<_> = match Config::from_file(&home.client_config()) {
             Ok(config) => config.clusters.into_iter().filter_map(|cluster| cluster.twin).collect(),
             Err(ConfigError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),
             Err(_) => {
                 // Only `client.toml` says which of the files are in use.
-                if self.home.has_twin_files() {
+                if home.has_twin_files() {
                     installation.missing.push(format!("the twins' files ({CLIENT_CONFIG} can't be read)"));
                 }
                 Vec::new()
             }
         };
         let twins = twins.iter().filter_map(|path| {
-            let name = path.strip_prefix(self.home.path()).ok()?.to_str()?;
+            let name = path.strip_prefix(home.path()).ok()?.to_str()?;
             Home::parse_twin_path(name).map(|_| (name, path.clone()))
         });
-        for (name, path) in [CONFIG, CLIENT_CONFIG, SECRETS, API_CHAIN].into_iter().zip(paths).chain(twins) {
+        for (name, path) in
+            [CONFIG, CLIENT_CONFIG, SavedPasswords::FILE, API_CHAIN].into_iter().zip(paths).chain(twins)
+        {
             match fs::read(&path) {
                 Ok(content) => {
                     installation.files.push(NamedBytes { name: name.to_owned(), content: content.into() })

@@ -6,13 +6,15 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_aws::{HostedService, KeyMaterial};
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_daemon_control::{Part, Severity, Trouble};
+use strongroom_daemon_home::AwsApi;
 use strongroom_model::{AttributeType, ObjectClass, Value};
 
-use super::counted;
+use super::disagreement;
 use crate::manager::ClusterManager;
+use crate::manager::unserved::restore_command;
 
-/// How long a result is reused, for each key: a minute with 100,000. The console asks each second.
+/// How long a result is reused, for each key: a minute with 100,000.
 const REUSE_PER_KEY: Duration = Duration::from_micros(600);
 /// The most keys that a trouble names.
 const MAX_NAMED: usize = 10;
@@ -21,7 +23,7 @@ const MAX_LABEL: usize = 256;
 
 /// The troubles of the last comparison, and until when they're reused.
 #[derive(Default)]
-pub(in crate::monitoring) struct Comparison(Mutex<Option<(Vec<Trouble>, Instant)>>);
+pub(super) struct Comparison(Mutex<Option<(Vec<Trouble>, Instant)>>);
 
 impl Comparison {
     pub(super) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {
@@ -62,25 +64,42 @@ fn without_material(
         by_cluster.entry(key.cluster).or_default().insert(key.arn);
     }
     let trouble = |(cluster, arns): (String, BTreeSet<String>)| {
-        let text =
-            format!("The cluster {cluster} lacks the key material of {}", counted(arns.len() as u64, "key"));
+        let keys = if arns.len() == 1 { "key" } else { "keys" };
+        let text = format!("The cluster {cluster} lacks the key material of {} {keys}", arns.len());
         let named = Vec::from_iter(arns.iter().take(MAX_NAMED).map(String::as_str)).join(", ");
         let more = if arns.len() > MAX_NAMED { " and more" } else { "" };
-        Trouble::new(Severity::Bad, text, About::Daemon).because(format!(
-            "That affects {named}{more}. Restore a backup that has it: see `strongroom backup list`. If none has, \
-             delete what is affected through the API"
-        ))
+        let remedy = remedy(manager, &cluster);
+        let cause = format!(
+            "That affects {named}{more}. {remedy}. If no backup has it, delete what is affected through the API"
+        );
+        disagreement(Severity::Bad, text, cause)
     };
     by_cluster.into_iter().map(trouble).collect()
 }
 
-fn without_records(manager: &ClusterManager, api: &dyn HostedService) -> Option<Trouble> {
-    let cluster = api.unused_cluster()?;
+fn remedy(manager: &ClusterManager, cluster: &str) -> String {
+    if manager.served(cluster).is_some() {
+        return format!(
+            "To go on from another backup of the cluster, stop the daemon, move {} and its .witness file away, and \
+             restore that backup with --name {cluster}; that loses the keys that only the present cluster has",
+            manager.home().cluster(cluster).display()
+        );
+    }
+    if manager.api_clusters().is_some_and(|known| known.get(cluster) == Some(&false)) {
+        return "It has no HSMs: call CreateHsm, or move the key store to a cluster from its backup"
+            .to_owned();
+    }
+    format!("{} brings it back", restore_command(&Part::Cluster(cluster.to_owned()), manager.backups()))
+}
+
+fn without_records(manager: &ClusterManager, service: &dyn HostedService) -> Option<Trouble> {
+    let cluster = service.unused_cluster()?;
+    let part = Part::Api(AwsApi::of_cluster(cluster)?);
     (manager.status_of(cluster)?.objects > 0).then(|| {
-        let text = format!("The API {} has no records of the keys in the cluster {cluster}", api.api().name);
-        Trouble::new(Severity::Warning, text, About::Daemon).because(
-            "They stay there, but nobody can use them. Restore a backup with the records: see `strongroom backup list`",
-        )
+        let text = format!("The API {} has no records of the keys in the cluster {cluster}", service.api().name);
+        let restore = restore_command(&part, manager.backups());
+        let remedy = format!("They stay there, but nobody can use them. {restore} brings back the records, if that backup has any");
+        disagreement(Severity::Warning, text, remedy)
     })
 }
 

@@ -4,75 +4,67 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use strongroom_daemon_control::RestoredParts;
+use strongroom_cluster::Image;
+use strongroom_daemon_control::Restored;
 use strongroom_daemon_home::{Home, HomeError, files};
-use strongroom_formats::v2::Installation;
 use strongroom_model::Blob;
 
-use super::restored_settings::{self, Filtered};
-use super::set_aside::SetAside;
-use super::whole_backup::{API_CHAIN, CLIENT_CONFIG, CONFIG, SECRETS};
-use super::{ClusterManager, ManagerError};
+use super::settings::{self, Filtered};
+use super::whole_backup::{API_CHAIN, CLIENT_CONFIG, CONFIG};
+use super::{Recovery, RecoveryError};
+use crate::manager::set_aside::SetAside;
 
-/// Which settings of a backup a restore activates.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Settings {
-    /// Those that `restored_settings` knows to be harmless.
-    Harmless,
-    /// All, because the user has asked for that.
-    All,
-}
-
-impl ClusterManager {
-    /// `clusters` are the names of those in the image.
+impl Recovery<'_> {
+    /// Without `all_settings`, activates only the settings that `settings.rs` knows to be harmless.
     pub(super) fn restore_files(
         &self,
-        installation: &Installation,
-        clusters: &[String],
-        settings: Settings,
+        image: &Image,
+        all_settings: bool,
         aside: &mut SetAside,
-        done: &mut RestoredParts,
-    ) -> Result<(), ManagerError> {
+        done: &mut Restored,
+    ) -> Result<(), RecoveryError> {
+        let installation = &image.installation;
+        let home = self.manager.home();
         // Without clusters, nothing relies on the CAs that this home directory has made.
-        let is_unused = self.clusters.all().is_empty();
-        let chain = self.home.api_chain();
+        let is_unused = self.manager.services().is_empty();
+        let chain = home.api_chain();
         if let Some(content) = installation.file(API_CHAIN).filter(|_| is_unused || !chain.exists()) {
             write(&chain, content, files::PUBLIC)?;
         }
-        done.files =
-            self.authorities.import(&installation.authorities, is_unused, |path| aside.take(path))?;
-        done.secrets = installation.file(SECRETS).cloned();
+        let authorities = &self.manager.authorities;
+        done.files.extend(authorities.import(&installation.authorities, is_unused, |path| aside.take(path))?);
         done.aws = installation.aws_address.as_ref().and_then(|address| address.parse::<SocketAddr>().ok());
-        if let Some(address) = done.aws.take_if(|at| settings == Settings::Harmless && !at.ip().is_loopback())
-        {
+        if let Some(address) = done.aws.take_if(|at| !all_settings && !at.ip().is_loopback()) {
             done.warnings
                 .push(format!("The AWS APIs aren't served at {address} as before, without --all-settings"));
         }
         for file in &installation.files {
-            let path = self.home.path().join(&file.name);
+            let path = home.path().join(&file.name);
             if let Some((cluster, name)) = Home::parse_twin_path(&file.name).filter(|_| !path.exists()) {
-                self.home.write_twin(cluster, name, &file.content)?;
+                home.write_twin(cluster, name, &file.content)?;
                 done.files.push(path);
             }
         }
         if let Some(file) = installation.file(CLIENT_CONFIG) {
-            let filtered = restored_settings::of_clients(file, clusters, &self.home.sockets());
-            done.client_config = Some(choose(file, filtered, settings, &self.home.client_config(), done)?);
+            let clusters: Vec<_> = image.clusters.iter().map(|cluster| cluster.layout.name.clone()).collect();
+            let filtered = settings::of_clients(file, &clusters, &home.sockets());
+            done.client_config = Some(choose(file, filtered, all_settings, &home.client_config(), done)?);
         }
-        installation.file(CONFIG).map_or(Ok(()), |file| self.restore_config(file, settings, done))
+        installation.file(CONFIG).map_or(Ok(()), |file| self.restore_config(file, all_settings, done))
     }
 
     fn restore_config(
         &self,
         file: &Blob,
-        settings: Settings,
-        done: &mut RestoredParts,
-    ) -> Result<(), ManagerError> {
-        let path = self.home.config();
-        let filtered = restored_settings::of_daemon(file);
-        let present = fs::read(&self.config_file).ok().map(Blob::from);
+        all_settings: bool,
+        done: &mut Restored,
+    ) -> Result<(), RecoveryError> {
+        let home = self.manager.home();
+        let path = home.config();
+        let filtered = settings::of_daemon(file);
+        let present = fs::read(&self.manager.config_file).ok().map(Blob::from);
         // An earlier restore has written that.
-        let is_filtered = self.config_file == path && present.as_ref() == Some(&filtered.content);
+        let is_filtered = self.manager.config_file == path && present.as_ref() == Some(&filtered.content);
         if present.as_ref() == Some(file) {
             return Ok(());
         }
@@ -80,7 +72,7 @@ impl ClusterManager {
             let copy = path.with_extension("restored.toml");
             done.warnings.push(format!(
                 "The backup's configuration differs from {}, and is in {}",
-                self.config_file.display(),
+                self.manager.config_file.display(),
                 copy.display()
             ));
             // The backup's address may have relied on credentials that the present configuration lacks.
@@ -88,14 +80,14 @@ impl ClusterManager {
             return Ok(write(&copy, file, files::PRIVATE)?);
         }
         let has_key_command = filtered.withheld.iter().any(|name| name == "root_keys");
-        if settings == Settings::All && has_key_command && self.home.root_key().exists() {
+        if all_settings && has_key_command && home.root_key().exists() {
             done.warnings.push(format!(
                 "The configuration gets the root keys from a command, but the restore has put them into {}: delete \
                  root.key and maker.key there",
-                self.home.path().display()
+                home.path().display()
             ));
         }
-        let content = choose(file, filtered, settings, &path, done)?;
+        let content = choose(file, filtered, all_settings, &path, done)?;
         if present.as_ref() != Some(&content) {
             write(&path, &content, files::PRIVATE)?;
             done.needs_restart = true;
@@ -110,11 +102,11 @@ impl ClusterManager {
 fn choose(
     whole: &Blob,
     filtered: Filtered,
-    settings: Settings,
+    all_settings: bool,
     path: &Path,
-    done: &mut RestoredParts,
+    done: &mut Restored,
 ) -> Result<Blob, HomeError> {
-    if settings == Settings::All || fs::read(path).is_ok_and(|present| present == **whole) {
+    if all_settings || fs::read(path).is_ok_and(|present| present == **whole) {
         return Ok(whole.clone());
     }
     if !filtered.withheld.is_empty() {

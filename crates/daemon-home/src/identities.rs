@@ -1,0 +1,103 @@
+//! `clusters.json`: which cluster has each name. A damaged store can't tell that any more, and without it the
+//! backup of a deleted cluster with the same name would pass for its own.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::{Home, files};
+
+/// The clusters that a home directory has served and not deleted, by name. Without the file, the daemon
+/// learns those that it can open again.
+pub struct Identities {
+    path: PathBuf,
+    state: Mutex<State>,
+}
+
+/// A cluster as it was last served.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    /// The token's serial number.
+    pub serial: String,
+    /// The numbers of its nodes on this machine.
+    pub nodes: Vec<u16>,
+}
+
+struct State {
+    all: BTreeMap<String, Identity>,
+    is_saved: bool,
+}
+
+impl Identities {
+    /// Reads the file, if it's intact.
+    pub fn open(home: &Home) -> Self {
+        let path = home.path().join("clusters.json");
+        let all = fs::read(&path).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        Self { path, state: Mutex::new(State { all: all.unwrap_or_default(), is_saved: true }) }
+    }
+
+    /// Returns all of them.
+    pub fn all(&self) -> BTreeMap<String, Identity> {
+        self.state.lock().all.clone()
+    }
+
+    /// Returns the serial number of the cluster with a name.
+    pub fn serial(&self, name: &str) -> Option<String> {
+        self.state.lock().all.get(name).map(|identity| identity.serial.clone())
+    }
+
+    /// Notes clusters that are served.
+    pub fn note(&self, served: impl IntoIterator<Item = (String, Identity)>) {
+        self.change(|all| all.extend(served));
+    }
+
+    /// Forgets a cluster that was deleted.
+    pub fn forget(&self, name: &str) {
+        self.change(|all| drop(all.remove(name)));
+    }
+
+    /// Writes the file if an earlier attempt has failed.
+    pub fn save(&self) {
+        if !self.state.lock().is_saved {
+            self.change(|_| ());
+        }
+    }
+
+    /// Makes a change. A full disk must not stop the clusters, so the file may follow later.
+    fn change(&self, change: impl FnOnce(&mut BTreeMap<String, Identity>)) {
+        let mut state = self.state.lock();
+        let before = state.all.clone();
+        change(&mut state.all);
+        if state.is_saved && state.all == before {
+            return;
+        }
+        let text = serde_json::to_vec_pretty(&state.all).expect("the keys of the map are text");
+        let saved = files::replace(&self.path, &text, files::PRIVATE);
+        if let (Err(error), true) = (&saved, state.is_saved) {
+            tracing::warn!("{} can't be written, and the daemon retries: {error}", self.path.display());
+        }
+        state.is_saved = saved.is_ok();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn change_is_written_once_the_directory_works() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::new(dir.path().join("home"));
+        let identities = Identities::open(&home);
+        let named =
+            |name: &str| (name.to_owned(), Identity { serial: name.to_uppercase(), nodes: vec![0, 2] });
+        identities.note([named("kept"), named("deleted")]);
+        identities.forget("deleted");
+        home.prepare().unwrap();
+        identities.save();
+        assert_eq!(Identities::open(&home).all(), [named("kept")].into());
+    }
+}

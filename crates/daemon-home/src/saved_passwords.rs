@@ -1,0 +1,157 @@
+//! The content of `secrets.json`. Commands write the file. The daemon reads it for backups, and to compare it
+//! with the clusters.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use strongroom_model::{Blob, Role, UserName};
+use strongroom_os::files::read_at_most;
+use zeroize::{ZeroizeOnDrop, Zeroizing};
+
+use crate::Home;
+
+/// The size of the largest file that the daemon reads.
+const MAX_FILE_MIB: u64 = 16;
+
+/// The secrets of all clusters in a home directory, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedPasswords(BTreeMap<String, ClusterSecrets>);
+
+/// The users of a cluster whose passwords are saved.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSecrets {
+    /// The officer.
+    #[serde(default)]
+    pub officer: Option<UserSecret>,
+    /// The crypto users.
+    #[serde(default)]
+    pub crypto_users: Vec<UserSecret>,
+}
+
+/// A user name and password.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ZeroizeOnDrop)]
+pub struct UserSecret {
+    /// The name.
+    #[zeroize(skip)]
+    pub username: UserName,
+    /// The password.
+    pub password: String,
+    /// Whether the password came from a prompt or from standard input. Then `up` never prints it.
+    #[serde(default, rename = "unseen", skip_serializing_if = "std::ops::Not::not")]
+    pub is_unseen: bool,
+}
+
+impl UserSecret {
+    /// Returns the PIN for `C_Login`: `user:password`.
+    pub fn pin(&self) -> Zeroizing<String> {
+        Zeroizing::new(format!("{}:{}", self.username, self.password))
+    }
+}
+
+impl std::fmt::Debug for UserSecret {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} with a password", self.username)
+    }
+}
+
+impl ClusterSecrets {
+    /// Returns each user with the role.
+    pub fn users(&self) -> impl Iterator<Item = (Role, &UserSecret)> {
+        let officer = self.officer.iter().map(|user| (Role::Admin, user));
+        officer.chain(self.crypto_users.iter().map(|user| (Role::CryptoUser, user)))
+    }
+}
+
+impl SavedPasswords {
+    /// The name of the file, also in images.
+    pub const FILE: &str = "secrets.json";
+
+    /// Reads the file of a home directory. One that is missing or damaged has no passwords.
+    pub fn read(home: &Home) -> Self {
+        read_at_most(&home.secrets(), MAX_FILE_MIB)
+            .map_or_else(|_| Self::default(), |file| Self::parse(&Blob::from(file)))
+    }
+
+    /// Parses the content of a file. One that is damaged has no passwords.
+    pub fn parse(content: &[u8]) -> Self {
+        let text = strongroom_text::decode(content).ok();
+        text.and_then(|text| strongroom_text::from_json(&text).ok()).unwrap_or_default()
+    }
+
+    /// Returns the content of the file.
+    pub fn to_file(&self) -> Blob {
+        let mut content = Blob::from(serde_json::to_vec_pretty(self).expect("the keys of the map are text"));
+        content.extend(b"\n");
+        content
+    }
+
+    /// Returns each cluster's name and passwords.
+    pub fn clusters(&self) -> impl Iterator<Item = (&str, &ClusterSecrets)> {
+        self.0.iter().map(|(name, secrets)| (name.as_str(), secrets))
+    }
+
+    /// Returns the passwords of a cluster.
+    pub fn of(&self, cluster: &str) -> Option<&ClusterSecrets> {
+        self.0.get(cluster)
+    }
+
+    /// Replaces the passwords of a cluster.
+    pub fn set(&mut self, cluster: &str, secrets: ClusterSecrets) {
+        self.0.insert(cluster.to_string(), secrets);
+    }
+
+    /// Removes the passwords of a cluster.
+    pub fn remove(&mut self, cluster: &str) {
+        self.0.remove(cluster);
+    }
+
+    /// Returns the name of the officer, or of the first crypto user.
+    pub fn first(&self, cluster: &str, role: Role) -> Option<UserName> {
+        let secrets = self.0.get(cluster)?;
+        let user = match role {
+            Role::Admin => secrets.officer.as_ref(),
+            Role::CryptoUser => secrets.crypto_users.first(),
+            Role::UnactivatedAdmin | Role::Appliance => None,
+        };
+        user.map(|user| user.username.clone())
+    }
+
+    /// Returns the entry of a user, or `None` if there is none.
+    pub fn user_mut(&mut self, cluster: &str, role: Role, name: &UserName) -> Option<&mut UserSecret> {
+        let secrets = self.0.get_mut(cluster)?;
+        match role {
+            Role::Admin => secrets.officer.as_mut().filter(|officer| officer.username == *name),
+            Role::CryptoUser => secrets.crypto_users.iter_mut().find(|user| user.username == *name),
+            Role::UnactivatedAdmin | Role::Appliance => None,
+        }
+    }
+
+    /// Saves the password of a user.
+    pub fn note(&mut self, cluster: &str, role: Role, user: UserSecret) {
+        if let Some(known) = self.user_mut(cluster, role, &user.username) {
+            *known = user;
+            return;
+        }
+        let secrets = self.0.entry(cluster.to_owned()).or_default();
+        match role {
+            Role::Admin => secrets.officer = Some(user),
+            Role::CryptoUser => secrets.crypto_users.push(user),
+            Role::UnactivatedAdmin | Role::Appliance => {}
+        }
+    }
+
+    /// Removes a user. Returns true if there was an entry.
+    pub fn forget(&mut self, cluster: &str, role: Role, name: &UserName) -> bool {
+        if self.user_mut(cluster, role, name).is_none() {
+            return false;
+        }
+        if let Some(secrets) = self.0.get_mut(cluster) {
+            match role {
+                Role::Admin => secrets.officer = None,
+                Role::CryptoUser => secrets.crypto_users.retain(|user| user.username != *name),
+                Role::UnactivatedAdmin | Role::Appliance => {}
+            }
+        }
+        true
+    }
+}

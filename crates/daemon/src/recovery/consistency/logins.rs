@@ -1,0 +1,130 @@
+//! Compares the passwords that the installation keeps with its clusters: the saved ones, those of key stores,
+//! and that of the XKS proxy. It checks hashes and doesn't log in, so it can't lock a user.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use strongroom_crypto::digest::digest;
+use strongroom_crypto::password;
+use strongroom_daemon_control::{Part, Severity, Trouble};
+use strongroom_daemon_home::SavedPasswords;
+use strongroom_model::{Hash, Role, UserName};
+
+use super::disagreement;
+use crate::manager::ClusterManager;
+
+/// How long one check goes on to further saved passwords. The next check continues with the rest.
+const HASHING_TIME: Duration = Duration::from_secs(2);
+
+/// Whether passwords have matched, by a digest of the password and its hash. Hashing is slow on purpose.
+#[derive(Default)]
+pub(super) struct Verifier(Mutex<HashMap<Vec<u8>, bool>>);
+
+/// One check of all passwords.
+struct Round<'a> {
+    manager: &'a ClusterManager,
+    earlier: HashMap<Vec<u8>, bool>,
+    results: &'a mut HashMap<Vec<u8>, bool>,
+    deadline: Instant,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Right,
+    Wrong,
+    NoUser,
+    /// The cluster isn't served, or the time is over.
+    Unknown,
+}
+
+impl Verifier {
+    pub(super) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {
+        let mut results = self.0.lock();
+        let earlier = std::mem::take(&mut *results);
+        let mut round =
+            Round { manager, earlier, results: &mut results, deadline: Instant::now() + HASHING_TIME };
+        let mut troubles = round.of_key_stores();
+        troubles.extend(round.of_xks_proxy());
+        troubles.extend(round.of_saved_passwords());
+        troubles
+    }
+}
+
+impl Round<'_> {
+    fn of_key_stores(&mut self) -> Vec<Trouble> {
+        let mut troubles = Vec::new();
+        for login in self.manager.hosted_services().iter().flat_map(|service| service.key_store_logins()) {
+            let Ok(user) = login.user.parse() else { continue };
+            let cluster = &login.cluster;
+            let (state, command) = match self.verify(cluster, Role::CryptoUser, &user, &login.password) {
+                Verdict::Wrong => ("has another password", "change-password"),
+                Verdict::NoUser => ("doesn't exist", "create"),
+                Verdict::Right | Verdict::Unknown => continue,
+            };
+            let remedy = format!(
+                "The user {user} of {cluster} {state}. Call DisconnectCustomKeyStore, and have an officer run `strongroom \
+                 user {command} --cluster {cluster} --username {user} --role crypto-user`. Then call UpdateCustomKeyStore \
+                 with that password, and ConnectCustomKeyStore"
+            );
+            troubles.push(disagreement(
+                Severity::Bad,
+                format!("The key store {} can't log in", login.store),
+                remedy,
+            ));
+        }
+        troubles
+    }
+
+    fn of_xks_proxy(&mut self) -> Option<Trouble> {
+        let manager = self.manager;
+        let (cluster, user, password) = manager.configured.get()?.xks_login.as_ref()?;
+        let exists = manager.served(cluster).is_some()
+            || manager.problem_of(&Part::Cluster(cluster.clone())).is_some();
+        let problem = match self.verify(cluster, Role::CryptoUser, user, password) {
+            Verdict::Unknown if !exists => format!("There is no cluster {cluster}. Create or restore it"),
+            Verdict::NoUser => format!("Cluster {cluster} has no crypto user {user}. Create that user"),
+            Verdict::Wrong => format!("The user {user} of cluster {cluster} has another password. Change it"),
+            Verdict::Right | Verdict::Unknown => return None,
+        };
+        let remedy = format!(
+            "{problem}, or correct [xks] in {} and restart the daemon",
+            manager.config_file.display()
+        );
+        Some(disagreement(Severity::Warning, "The XKS proxy can't log in", remedy))
+    }
+
+    fn of_saved_passwords(&mut self) -> Vec<Trouble> {
+        let home = self.manager.home();
+        let mut troubles = Vec::new();
+        for (cluster, secrets) in SavedPasswords::read(home).clusters() {
+            for (role, user) in secrets.users() {
+                if self.verify(cluster, role, &user.username, user.password.as_bytes()) == Verdict::Wrong {
+                    let text = format!(
+                        "The saved password of {role} {} in cluster {cluster} is outdated",
+                        user.username
+                    );
+                    let remedy = format!(
+                        "The next command that uses it fails, and removes it. Correct or delete it in {}",
+                        home.secrets().display()
+                    );
+                    troubles.push(disagreement(Severity::Warning, text, remedy));
+                }
+            }
+        }
+        troubles
+    }
+
+    fn verify(&mut self, cluster: &str, role: Role, user: &UserName, given: &[u8]) -> Verdict {
+        let Some(service) = self.manager.served(cluster) else { return Verdict::Unknown };
+        let Some(hash) = service.cluster().password_hash(role, user) else { return Verdict::NoUser };
+        let key = digest(Hash::Sha256, &[hash.as_bytes(), &[0], given]);
+        let is_right = match self.earlier.get(&key) {
+            Some(is_right) => *is_right,
+            None if Instant::now() < self.deadline => password::verify(given, &hash, self.manager.hash_cost),
+            None => return Verdict::Unknown,
+        };
+        self.results.insert(key, is_right);
+        if is_right { Verdict::Right } else { Verdict::Wrong }
+    }
+}

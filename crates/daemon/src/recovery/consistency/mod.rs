@@ -1,0 +1,35 @@
+//! Compares the parts of an installation that can come from different times: clusters, the records of the AWS
+//! APIs, key stores, saved passwords, backups and root keys. Each restore ends with this check, and `status`
+//! shows it. Every disagreement names its remedy.
+
+mod clusters;
+mod key_material;
+mod logins;
+mod root_keys;
+
+use strongroom_daemon_control::{About, Severity, Trouble};
+
+pub(super) use self::clusters::vanished;
+use crate::manager::ClusterManager;
+
+/// The check, with the results that are expensive to get again. The console asks each second.
+#[derive(Default)]
+pub(crate) struct Consistency {
+    key_material: key_material::Comparison,
+    logins: logins::Verifier,
+}
+
+impl Consistency {
+    /// Returns all disagreements.
+    pub(crate) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {
+        let mut troubles = root_keys::troubles(manager);
+        troubles.extend(clusters::troubles(manager));
+        troubles.extend(self.key_material.troubles(manager));
+        troubles.extend(self.logins.troubles(manager));
+        troubles
+    }
+}
+
+fn disagreement(severity: Severity, text: impl Into<String>, remedy: impl ToString) -> Trouble {
+    Trouble::new(severity, text.into(), About::Daemon).because(remedy.to_string())
+}

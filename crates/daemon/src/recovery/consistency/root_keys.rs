@@ -1,0 +1,85 @@
+//! Decides what is wrong with the root keys, and with the home directory's CAs, which they seal.
+
+use std::fs;
+
+use strongroom_daemon_backups::OutdatedKeysError;
+use strongroom_daemon_control::{Part, Severity, Trouble};
+use strongroom_daemon_home::{Home, KeyFile};
+
+use super::disagreement;
+use crate::manager::ClusterManager;
+use crate::manager::set_aside::are_linked;
+use crate::manager::unserved::restore_command;
+
+pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
+    let mut troubles = Vec::new();
+    match manager.changed_key() {
+        Some((KeyFile::Root, error)) => {
+            return vec![disagreement(Severity::Bad, "root.key is wrong", error)];
+        }
+        Some((KeyFile::Maker, error)) => {
+            let cause = format!(
+                "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which can't decrypt the \
+                 existing backups"
+            );
+            troubles.push(disagreement(
+                Severity::Bad,
+                "maker.key is wrong, so the daemon makes no backups",
+                cause,
+            ));
+        }
+        None => {}
+    }
+    if manager.has_outdated_keys() {
+        troubles.push(disagreement(
+            Severity::Bad,
+            "This machine's root keys are outdated",
+            OutdatedKeysError,
+        ));
+    } else {
+        troubles.extend(unreadable_backups(manager));
+    }
+    troubles.extend(copies_of_linked_keys(manager));
+    let source = manager.key_source();
+    if source.is_external() && (manager.home().root_key().exists() || manager.home().maker_key().exists()) {
+        let home = manager.home().path().display();
+        let cause = format!(
+            "The keys come from {source}. Delete root.key and maker.key in {home} and in its subdirectory `replaced`"
+        );
+        troubles.push(disagreement(Severity::Warning, "Root keys are still stored with the data", cause));
+    }
+    if let Some(error) = manager.authority_damage() {
+        let cause = format!("{error}. {} brings it back", restore_command(&Part::Files, manager.backups()));
+        troubles.push(disagreement(Severity::Warning, "A CA of the home directory can't be used", cause));
+    }
+    troubles
+}
+
+fn unreadable_backups(manager: &ClusterManager) -> Option<Trouble> {
+    let (count @ 1.., next) = manager.backups().under_other_keys() else { return None };
+    let text = match count {
+        1 => "A backup needs root keys that the daemon lacks".to_owned(),
+        count => format!("{count} backups need root keys that the daemon lacks"),
+    };
+    let source = next.map_or_else(|| "--file FILE".to_owned(), |id| format!("--id {id}"));
+    let remedy = format!(
+        "If keyring.json was lost, `strongroom backup restore {source} --only files` brings the former keys back from a \
+         later backup. If the keys are lost, delete the backups that `strongroom backup verify` refuses"
+    );
+    Some(disagreement(Severity::Warning, text, remedy))
+}
+
+/// Earlier versions copied linked keys when they set files aside.
+fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Trouble> {
+    let home = manager.home();
+    if !are_linked(home, &manager.keys()) {
+        return None;
+    }
+    let mut folders = fs::read_dir(home.replaced()).ok()?.flatten().map(|folder| Home::new(folder.path()));
+    let copy = folders.find(|folder| folder.root_key().is_file())?;
+    let remedy = format!(
+        "root.key is a link, but {} has copies of root.key and maker.key. Move them away",
+        copy.path().display()
+    );
+    Some(disagreement(Severity::Warning, "Root keys are still stored with the data", remedy))
+}

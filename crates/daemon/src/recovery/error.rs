@@ -1,0 +1,61 @@
+//! The errors of backups, restores, repairs and rotations.
+
+use std::io;
+
+use strongroom_daemon_control::{Part, RequestError};
+
+use super::plan::Refusal;
+use super::rotation::RotationError;
+use crate::manager::restore_marker::RestoreMarker;
+use crate::manager::{ManagerError, StartError};
+
+/// Why the daemon didn't carry out a request. Each message says what failed, why, and what to do.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RecoveryError {
+    /// No plan fits the request. Nothing was changed.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// An earlier restore is unfinished.
+    #[error(transparent)]
+    Interrupted(#[from] RestoreMarker),
+    /// A restore has changed some parts.
+    #[error("the restore has stopped halfway: {0}. Then run the same command again, which continues it")]
+    Halfway(Box<Self>),
+    /// The files of the cluster with this name stay in its place.
+    #[error("the files of the former cluster {0} can't be moved away: {1}")]
+    NotSetAside(String, io::Error),
+    /// The records of the cluster with this name stay in etcd.
+    #[error("cluster {0} in etcd wasn't replaced: {1}")]
+    NotDiscarded(String, Box<StartError>),
+    /// `store accept` names a part that has no problem.
+    #[error(
+        "the daemon hasn't refused the store of {0}, so there is nothing to accept: see `strongroom status`"
+    )]
+    NothingToAccept(Part),
+    /// The AWS APIs can't be stopped for a change of their records, or don't start after it.
+    #[error("the AWS APIs can't be restarted: {0}; run `strongroom down`, then this command again")]
+    Apis(Box<dyn std::error::Error + Send + Sync>),
+    /// The root keys can't be replaced.
+    #[error(transparent)]
+    Rotation(#[from] RotationError),
+    /// A cluster, a backup or a file can't be used.
+    #[error(transparent)]
+    Manager(ManagerError),
+}
+
+impl<E: Into<ManagerError>> From<E> for RecoveryError {
+    fn from(error: E) -> Self {
+        Self::Manager(error.into())
+    }
+}
+
+impl From<RecoveryError> for RequestError {
+    fn from(error: RecoveryError) -> Self {
+        match error {
+            RecoveryError::Refused(Refusal::Exists) => Self::Exists,
+            RecoveryError::Manager(error) => error.into(),
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}

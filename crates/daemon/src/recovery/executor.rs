@@ -1,0 +1,298 @@
+//! Carries out a restore's plan. What it replaces is moved away, never deleted.
+
+use std::sync::Arc;
+
+use strongroom_cluster::{Image, RestoreOptions, SystemClock};
+use strongroom_daemon_audit::OwnerAction;
+use strongroom_daemon_backups::OpenedImage;
+use strongroom_daemon_control::{Part, RestoreRequest, Restored, Selection};
+use strongroom_daemon_home::{AwsApi, HomeError};
+use strongroom_model::{NodeId, is_managed_cluster};
+
+use super::api_records::is_of_cloudhsm_api;
+use super::facts::{HomeFacts, ImageFacts};
+use super::plan::{ClusterStep, Former, KeyStep, Plan, Refusal, plan};
+use super::{Recovery, RecoveryError};
+use crate::manager::ending;
+use crate::manager::registry::NameReservation;
+use crate::manager::restore_marker::RestoreMarker;
+use crate::manager::root_keys::given_keys;
+use crate::manager::set_aside::{SetAside, are_linked};
+use crate::manager::unserved::{Remedy, Unserved};
+
+/// A restore that is under way.
+struct Run<'a> {
+    request: &'a RestoreRequest,
+    plan: &'a Plan,
+    opened: &'a mut OpenedImage,
+    aside: SetAside,
+    done: Restored,
+}
+
+impl Recovery<'_> {
+    /// Plans a restore, and carries it out unless it's a dry run.
+    pub(super) fn restore(&self, request: &RestoreRequest) -> Result<Restored, RecoveryError> {
+        let manager = self.manager;
+        if let Selection::Cluster { name, nodes, .. } = &request.selection {
+            RestoreOptions::new(name, 0..*nodes).check()?;
+        }
+        let given = request.keys.as_ref().map(given_keys).transpose()?.map(Arc::new);
+        let copied = manager.follow_key_files(true)?;
+        // The whole image is checked before anything is created or moved.
+        let mut opened = manager.backups().read_with(&request.source, given.or(copied).as_ref())?;
+        let image = ImageFacts::of(&opened, manager.is_own(&opened.keys))?;
+        // Records that another machine has just restored must count as intact.
+        if let Some(apis) = manager.apis() {
+            apis.retry();
+        }
+        let with_apis = !image.has_own_keys
+            || !matches!(&request.selection, Selection::Cluster { name, .. } if AwsApi::of_cluster(name).is_none());
+        let home = self.survey(&opened.keys, with_apis);
+        let first = plan(&image, &home, &request.selection, request.replace)?;
+        if first.keys != KeyStep::Adopt {
+            manager.check_sealing()?;
+        }
+        if request.is_dry_run {
+            return Ok(Restored { plan: first.summary(&image, &home), ..Restored::default() });
+        }
+        if !first.pauses_apis() {
+            return self.execute(request, &first, &mut opened, &image, &home);
+        }
+        let (mut done, plan) = self.without_apis(|| {
+            // A client may have created something before the APIs stopped.
+            let home = HomeFacts { api_clusters: home.api_clusters, ..self.survey(&opened.keys, true) };
+            let plan = plan(&image, &home, &request.selection, request.replace)?;
+            Ok((self.execute(request, &plan, &mut opened, &image, &home)?, plan))
+        })?;
+        if plan.restored().iter().any(is_of_cloudhsm_api) {
+            let skipped = plan.skipped.into_iter().map(|(name, _)| name);
+            done.warnings.extend(self.match_hsms(skipped.collect()));
+        }
+        Ok(done)
+    }
+
+    fn execute(
+        &self,
+        request: &RestoreRequest,
+        plan: &Plan,
+        opened: &mut OpenedImage,
+        image: &ImageFacts,
+        home: &HomeFacts,
+    ) -> Result<Restored, RecoveryError> {
+        plan.clusters.iter().try_for_each(|step| step.options.check())?;
+        let done = Restored {
+            plan: plan.summary(image, home),
+            has_other_keys: !image.has_own_keys && plan.keys != KeyStep::Adopt,
+            ..Restored::default()
+        };
+        let run = Run { request, plan, opened, aside: self.begin_set_aside()?, done };
+        if plan.is_single { self.run_or_undo(run) } else { self.run_with_marker(run) }
+    }
+
+    /// Restores one cluster. After a failure, the former one has its files back.
+    fn run_or_undo(&self, mut run: Run<'_>) -> Result<Restored, RecoveryError> {
+        let plan = run.plan;
+        let reservations = match self.clear_places(plan, &mut run.aside) {
+            Ok(reservations) => reservations,
+            Err(error) => {
+                run.aside.undo();
+                return Err(error);
+            }
+        };
+        if let Err(error) = self.write_parts(&mut run, reservations) {
+            // The former files need the former root keys.
+            if plan.keys != KeyStep::Adopt || !self.manager.is_own(&run.opened.keys) {
+                self.put_back(&plan.clusters[0].options.name, run.aside);
+            }
+            return Err(error);
+        }
+        let is_first = plan.clusters[0].former == Former::Nothing && self.manager.services().len() == 1;
+        if run.opened.image.installation.is_whole && (plan.keys == KeyStep::Adopt || is_first) {
+            let warning = "The backup has the rest of the installation, too: restore that without --name";
+            run.done.warnings.push(warning.to_owned());
+        }
+        Ok(Restored { set_aside: run.aside.finish(), ..run.done })
+    }
+
+    /// Restores several parts. Until all are complete, a marker keeps the daemon from relying on them.
+    fn run_with_marker(&self, mut run: Run<'_>) -> Result<Restored, RecoveryError> {
+        let home = self.manager.home();
+        let earlier = RestoreMarker::read(home);
+        // The interrupted restore may have written the configuration.
+        run.done.needs_restart = earlier.is_some();
+        let mut marker =
+            earlier.unwrap_or_else(|| RestoreMarker { id: run.done.plan.backup.clone(), parts: Vec::new() });
+        marker.parts.extend(run.plan.restored());
+        marker.save(home)?;
+        let written =
+            self.clear_places(run.plan, &mut run.aside).and_then(|places| self.write_parts(&mut run, places));
+        let Run { request, opened, aside, mut done, .. } = run;
+        done.set_aside = aside.finish();
+        written.map_err(|error| RecoveryError::Halfway(Box::new(error)))?;
+
+        let installation = &opened.image.installation;
+        let lacks = |part| format!("The backup lacks {part}, which the daemon couldn't read at that time");
+        done.warnings.extend(installation.missing.iter().map(lacks));
+        let summary = &mut done.plan;
+        let parts =
+            std::mem::take(&mut summary.restored).into_iter().chain(std::mem::take(&mut summary.kept));
+        (summary.restored, summary.kept) = parts.partition(|part| marker.parts.contains(part));
+        // Another backup may lack a cluster of the interrupted one. Incomplete records stay unserved.
+        let is_everything = request.selection == Selection::Everything && installation.is_whole;
+        let is_given_up = |part: &Part| is_everything && matches!(part, Part::Cluster(_));
+        marker.parts.retain(|part| !summary.restored.contains(part) && !is_given_up(part));
+        marker.save(home)?;
+        Ok(done)
+    }
+
+    /// Reserves the names of the plan's clusters, and moves away what has them.
+    fn clear_places<'a>(
+        &'a self,
+        plan: &'a Plan,
+        aside: &mut SetAside,
+    ) -> Result<Vec<NameReservation<'a>>, RecoveryError> {
+        let restored = plan.clusters.iter().map(|step| (&step.options.name, step.former == Former::Empty));
+        let mut reservations = Vec::new();
+        for (name, may_end) in restored.chain(plan.displaced.iter().map(|name| (name, true))) {
+            let mut reservation = self.reserve(name, may_end)?;
+            self.move_cluster(name, aside)?;
+            if !plan.is_single {
+                reservation.forget_unserved();
+            }
+            reservations.push(reservation);
+        }
+        for name in &plan.displaced {
+            self.manager.backups().identities().forget(name);
+        }
+        Ok(reservations)
+    }
+
+    fn write_parts(
+        &self,
+        run: &mut Run<'_>,
+        mut reservations: Vec<NameReservation<'_>>,
+    ) -> Result<(), RecoveryError> {
+        let Run { request, plan, opened: OpenedImage { image, keys, .. }, aside, done } = run;
+        let manager = self.manager;
+        let home = manager.home();
+        match plan.keys {
+            KeyStep::Keep => {}
+            KeyStep::Merge => self.merge_keys(keys, done)?,
+            KeyStep::Adopt => {
+                if are_linked(home, &manager.keys()) {
+                    let warning = "root.key and maker.key were symbolic links, and are files with the backup's keys now";
+                    done.warnings.push(warning.to_owned());
+                }
+                // Both describe the clusters that were just moved away.
+                for file in [home.client_config(), home.secrets()].into_iter().filter(|_| !plan.is_single) {
+                    aside
+                        .take(file)
+                        .map_err(|error| HomeError::io("move files to", &home.replaced(), error))?;
+                }
+                manager.adopt(keys, aside)?;
+                for reservation in &mut reservations {
+                    reservation.forget_unserved();
+                }
+            }
+        }
+        if plan.has_files {
+            self.restore_files(image, request.all_settings, aside, done)?;
+        }
+        for (step, reservation) in plan.clusters.iter().zip(reservations) {
+            self.restore_cluster(image, step, reservation, &mut done.warnings)?;
+        }
+        for api in &plan.apis {
+            self.restore_records(*api, image, aside)?;
+        }
+        if !plan.apis.is_empty() && manager.confirmed_time().lag() > 0 {
+            let warning = "For 24 hours, deletions go by the backup's time. Cancel those that you no longer want, then run \
+                           `strongroom clock confirm`";
+            done.warnings.push(warning.to_owned());
+        }
+        done.secrets = self.restored_passwords(image, plan);
+        Ok(())
+    }
+
+    fn restore_cluster(
+        &self,
+        image: &mut Image,
+        ClusterStep { index, options, .. }: &ClusterStep,
+        reservation: NameReservation<'_>,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), RecoveryError> {
+        let manager = self.manager;
+        let name = &options.name;
+        let cluster = &image.clusters[*index];
+        for node in options.nodes.iter().copied().filter(|_| options.is_in_place) {
+            let former = cluster.layout.nodes.iter().find(|(other, _)| *other == node);
+            if let Some(former) = former.and_then(|(_, address)| address.as_ref()?.parse().ok()) {
+                let address = manager.addresses.reclaim(name, NodeId(node), former)?;
+                if address != former {
+                    warnings.push(format!(
+                        "Node {node} of cluster {name} listens on {address}, not on {former} as before"
+                    ));
+                }
+            } else if is_managed_cluster(name) {
+                // Each HSM has an address.
+                manager.addresses.allot(name, NodeId(node), None)?;
+            }
+        }
+        let fast_hashes = cluster.cheaper_hashes(manager.hash_cost);
+        let options =
+            RestoreOptions { skips_handles_until: Some(SystemClock::since_epoch()), ..options.clone() };
+        manager.restore_and_serve(reservation, image, *index, &options)?;
+        manager.audit(name, &OwnerAction::RestoreBackup { id: image.header.id.clone() });
+        if fast_hashes > 0 {
+            warnings.push(format!(
+                "The backup of {name} is of a temporary cluster, and {fast_hashes} of its users have insecure fast password \
+                 hashes until their next login"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Reserves the name of a cluster. With `may_end`, ends the one that has it, unless it has objects.
+    fn reserve<'a>(&'a self, name: &'a str, may_end: bool) -> Result<NameReservation<'a>, RecoveryError> {
+        let clusters = &self.manager.clusters;
+        let Some(service) = clusters.find(name).filter(|_| may_end) else {
+            return Ok(clusters.reserve_again(name)?);
+        };
+        // An application may create a key until the last call has ended.
+        service.end(|| match service.cluster().info().objects as u64 {
+            0 => Ok(()),
+            objects => Err(RecoveryError::Refused(Refusal::HasObjects { name: name.to_owned(), objects })),
+        })?;
+        drop(service);
+        let cause = "it was to be replaced by a backup, which failed: restart the daemon".to_owned();
+        let part = Part::Cluster(name.to_owned());
+        Ok(clusters.replace(name, Unserved::new(part, cause, Remedy::InCause, self.manager.backups())))
+    }
+
+    pub(super) fn begin_set_aside(&self) -> Result<SetAside, HomeError> {
+        let home = self.manager.home();
+        SetAside::begin(home, &self.manager.keys())
+            .map_err(|error| HomeError::io("write", &home.replaced(), error))
+    }
+
+    /// Moves the files of a former cluster away, and its records in etcd.
+    pub(super) fn move_cluster(&self, name: &str, aside: &mut SetAside) -> Result<(), RecoveryError> {
+        // A cluster here and one in etcd can have the same name. Then the one here is meant.
+        if !self.manager.home().cluster(name).exists() {
+            self.take_from_etcd(name, aside)?;
+        }
+        aside.take_cluster(name).map_err(|error| RecoveryError::NotSetAside(name.to_owned(), error))
+    }
+
+    /// Deletes what a failed restore has left, and moves the files of the former cluster back.
+    fn put_back(&self, name: &str, aside: SetAside) {
+        let home = self.manager.home();
+        let marked = if home.cluster(name).exists() { ending::mark(home, name) } else { Ok(()) };
+        match marked.and_then(|()| ending::finish_removal(home, name)) {
+            Ok(()) => aside.undo(),
+            Err(error) => tracing::error!(
+                "a restore of cluster {name} failed, and what is left of it can't be deleted: {error}. The former cluster is in {}",
+                aside.path().display()
+            ),
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Plans for images and installations that exist only as values.
+
+use strongroom_cluster::Lineage;
+use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
+use strongroom_daemon_home::Identity;
+
+use super::*;
+
+const MANAGED: &str = "cluster-aaaaaaaaaaa";
+
+fn lineage(serial: &str) -> Lineage {
+    Lineage { serial: serial.to_owned(), family: serial.into() }
+}
+
+/// Returns a backup of an installation. Each cluster's serial number is its name.
+fn image(clusters: &[&str]) -> ImageFacts {
+    let cluster = |name: &&str| BackedUpCluster {
+        name: (*name).to_owned(),
+        lineage: lineage(name),
+        nodes: vec![0, 2],
+        next_node: 3,
+        objects: 1,
+    };
+    ImageFacts {
+        id: "backup-image".to_owned(),
+        created: 10,
+        is_whole: true,
+        has_own_keys: true,
+        clusters: clusters.iter().map(cluster).collect(),
+        ..ImageFacts::default()
+    }
+}
+
+fn served(serial: &str, objects: u64) -> PresentCluster {
+    PresentCluster::Served { lineage: lineage(serial), objects, is_shared: false }
+}
+
+const fn damaged() -> PresentCluster {
+    PresentCluster::Unserved(Problem::Damaged)
+}
+
+/// Returns an installation with clusters: the name, the serial number and the state of each.
+fn home(clusters: &[(&str, &str, PresentCluster)]) -> HomeFacts {
+    let mut home = HomeFacts::default();
+    for (name, serial, state) in clusters {
+        home.clusters.insert((*name).to_owned(), state.clone());
+        home.identities
+            .insert((*name).to_owned(), Identity { serial: (*serial).to_owned(), nodes: vec![4, 5] });
+    }
+    home
+}
+
+fn later_backup(cluster: &str) -> BackupInfo {
+    BackupInfo {
+        id: "backup-later".to_owned(),
+        state: BackupState::Ready,
+        cluster: cluster.to_owned(),
+        serial: cluster.to_owned(),
+        created: 20,
+        millis: 0,
+        reason: BackupReason::NodeRemoved,
+        never_expires: false,
+        delete_at: None,
+        source: None,
+        bytes: 1,
+        users: 1,
+        objects: 1,
+        number: 2,
+        cloudhsm_options: None,
+        origin: None,
+        parts: Default::default(),
+    }
+}
+
+fn named(name: &str, source: Option<&str>) -> Selection {
+    Selection::Cluster { name: name.to_owned(), source: source.map(str::to_owned), nodes: 2 }
+}
+
+/// Describes the clusters of a plan in few words, or names the kind of refusal.
+fn outcome(image: &ImageFacts, home: &HomeFacts, selection: &Selection, replace: bool) -> String {
+    let step = |ClusterStep { index, options, former }: &ClusterStep| {
+        let place = if options.is_in_place { "in place" } else { "cloned" };
+        format!("{} {place} over {former:?} {:?}", image.clusters[*index].name, options.nodes)
+    };
+    match plan(image, home, selection, replace) {
+        Ok(plan) => plan.clusters.iter().map(step).collect::<Vec<_>>().join("; "),
+        Err(refusal) => format!("{refusal:?}").chars().take_while(char::is_ascii_alphabetic).collect(),
+    }
+}
+
+#[test]
+fn named_restore_takes_no_source_silently() {
+    let two = image(&["default", "pay", "aws-kms"]);
+    let one = image(&["default", "aws-kms"]);
+    let new = HomeFacts::default();
+    let hurt = home(&[("pay", "pay", damaged())]);
+    let vanished = HomeFacts { clusters: Default::default(), ..hurt.clone() };
+    let lacking = ImageFacts { missing: vec!["cluster pay".to_owned()], ..one.clone() };
+    for (image, home, selection, expected) in [
+        (&two, &new, named("pay", None), "pay in place over Nothing [0, 2]"),
+        (&two, &new, named("pay-old", None), "NoSource"),
+        (&two, &new, named("pay-old", Some("pay")), "pay cloned over Nothing [0, 1]"),
+        (&two, &new, named("pay-old", Some("other")), "NotInImage"),
+        (&two, &hurt, named("pay", None), "pay in place over Damaged [4, 5]"),
+        (&one, &new, named("clone", None), "default cloned over Nothing [0, 1]"),
+        (&one, &hurt, named("pay", None), "NoSource"),
+        (&one, &vanished, named("pay", None), "NoSource"),
+        (&lacking, &new, named("pay", None), "NoSource"),
+        (&one, &hurt, named("pay", Some("default")), "default cloned over Namesake [0, 1]"),
+        (&one, &new, named("aws-private-ca", None), "NotInImage"),
+        (&one, &new, named("aws-kms", Some("default")), "NotInImage"),
+    ] {
+        assert_eq!(outcome(image, home, &selection, false), expected, "{selection:?}");
+    }
+    let refusal = plan(&two, &new, &named("pay-old", None), false).unwrap_err().to_string();
+    assert!(refusal.contains("--cluster default or --cluster pay."), "{refusal}");
+}
+
+#[test]
+fn restore_replaces_only_what_has_nothing_to_lose() {
+    let image = image(&["pay"]);
+    let intact = PresentCluster::Unserved(Problem::Intact("advice".to_owned()));
+    let shared = PresentCluster::Served { lineage: lineage("other"), objects: 0, is_shared: true };
+    let over = |former| format!("pay in place over {former}");
+    // The results are for everything and for the named cluster, each without and with --replace.
+    for (serial, state, expected) in [
+        ("pay", served("pay", 1), ["", "", "Exists", "HasObjects"]),
+        ("other", served("other", 1), ["OtherData", "OtherData", "Exists", "HasObjects"]),
+        (
+            "other",
+            served("other", 0),
+            ["NeedsReplace", &over("Empty [0, 2]"), "Exists", &over("Empty [0, 2]")],
+        ),
+        ("other", shared, ["NeedsReplace", "InEtcd", "Exists", "InEtcd"]),
+        ("pay", intact, ["Intact", &over("Damaged [4, 5]"), "Intact", &over("Damaged [4, 5]")]),
+        ("other", damaged(), ["Namesake", &over("Namesake [0, 2]"), "Namesake", &over("Namesake [0, 2]")]),
+    ] {
+        let home = home(&[("pay", serial, state)]);
+        let results = [Selection::Everything, named("pay", None)]
+            .map(|selection| [false, true].map(|replace| outcome(&image, &home, &selection, replace)));
+        assert_eq!(results.as_flattened(), expected, "{:?}", home.clusters);
+    }
+}
+
+#[test]
+fn image_without_names_keeps_the_serial_number_only_once() {
+    let mut image = image(&["old"]);
+    image.clusters[0] = BackedUpCluster { lineage: lineage("old"), ..BackedUpCluster::default() };
+    let original = home(&[("default", "old", served("old", 1))]);
+    assert_eq!(outcome(&image, &original, &Selection::Everything, false), "NoName");
+    assert_eq!(outcome(&image, &original, &named("clone", None), false), " cloned over Nothing [0, 1]");
+    assert_eq!(outcome(&image, &home(&[]), &named("default", None), false), " in place over Nothing [0, 1]");
+}
+
+#[test]
+fn api_cluster_never_comes_back_over_its_newest_backup() {
+    let image = ImageFacts { apis: [(AwsApi::CloudHsm, true)].into(), ..image(&[MANAGED]) };
+    let mut home = HomeFacts { backups: vec![later_backup(MANAGED)], ..HomeFacts::default() };
+    home.apis.insert(AwsApi::CloudHsm, PresentRecords::Unserved(Problem::Damaged));
+    for selection in [Selection::Everything, Selection::Only(Part::Api(AwsApi::CloudHsm))] {
+        let plan = plan(&image, &home, &selection, false).unwrap();
+        assert_eq!(plan.restored(), [Part::Api(AwsApi::CloudHsm)]);
+        assert_eq!(plan.skipped, [(MANAGED.to_owned(), Skip::NewerBackup("backup-later".to_owned()))]);
+    }
+
+    home.apis.insert(AwsApi::CloudHsm, PresentRecords::WithData);
+    home.api_clusters.insert(MANAGED.to_owned(), false);
+    assert_eq!(plan(&image, &home, &Selection::Everything, false).unwrap().skipped[0].1, Skip::Deleted);
+    // With HSMs in its record it's missing, and the user has chosen this point in time.
+    home.api_clusters.insert(MANAGED.to_owned(), true);
+    let summary = plan(&image, &home, &Selection::Everything, false).unwrap().summary(&image, &home);
+    assert_eq!(summary.restored, [Part::Cluster(MANAGED.to_owned())]);
+    assert!(summary.lost.iter().any(|lost| lost.contains("backup-later")), "{summary:?}");
+}
+
+#[test]
+fn root_keys_are_adopted_only_if_nothing_needs_the_present_ones() {
+    let image = ImageFacts { has_own_keys: false, ..image(&["default"]) };
+    let with_records =
+        HomeFacts { apis: [(AwsApi::Kms, PresentRecords::WithData)].into(), ..HomeFacts::default() };
+    // The results are whether everything, and whether the named cluster, adopts them.
+    for (home, of_everything, of_named) in [
+        (home(&[]), true, true),
+        (home(&[("default", "new", served("new", 0))]), true, true),
+        (home(&[("unused", "new", served("new", 0))]), true, false),
+        (home(&[("used", "new", served("new", 1))]), false, false),
+        (home(&[("hurt", "new", damaged())]), false, false),
+        (with_records, false, false),
+        (HomeFacts { backups: vec![later_backup("gone")], ..HomeFacts::default() }, false, false),
+        (HomeFacts { uses_etcd: true, ..HomeFacts::default() }, false, false),
+        (HomeFacts { fixed_key_source: Some("a command".to_owned()), ..HomeFacts::default() }, false, false),
+    ] {
+        let everything = plan(&image, &home, &Selection::Everything, true).ok().map(|plan| plan.keys);
+        assert_eq!(everything, of_everything.then_some(KeyStep::Adopt), "{home:?}");
+        let keys = plan(&image, &home, &named("default", None), true).unwrap().keys;
+        assert_eq!(keys, if of_named { KeyStep::Adopt } else { KeyStep::Keep }, "{home:?}");
+    }
+}
+
+#[test]
+fn service_cluster_comes_with_its_records_unless_they_work() {
+    let image = ImageFacts { apis: [(AwsApi::Kms, true)].into(), ..image(&["default", "aws-kms"]) };
+    let cluster = Part::Cluster("aws-kms".to_owned());
+    let mut home = HomeFacts::default();
+    let restored =
+        |home: &HomeFacts| plan(&image, home, &named("aws-kms", None), false).map(|plan| plan.restored());
+    assert_eq!(restored(&home), Ok(vec![cluster.clone(), Part::Api(AwsApi::Kms)]));
+    home.apis.insert(AwsApi::Kms, PresentRecords::WithData);
+    assert_eq!(restored(&home), Ok(vec![cluster]));
+    home.free_bytes = Some(MIB);
+    assert!(matches!(restored(&home), Err(Refusal::NoSpace { .. })));
+    home.clusters.insert("aws-kms".to_owned(), served("aws-kms", 3));
+    assert_eq!(restored(&home), Err(Refusal::Exists));
+    assert_eq!(outcome(&image, &home, &Selection::Only(Part::Api(AwsApi::PrivateCa)), false), "NotInImage");
+}

@@ -1,0 +1,105 @@
+//! Brings back clusters and AWS APIs that couldn't be served, without a backup, or gives them up.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use strongroom_daemon_control::Part;
+use strongroom_daemon_home::{AwsApi, HomeError, files};
+use strongroom_store::SledStore;
+
+use super::api_records::is_of_cloudhsm_api;
+use super::{Recovery, RecoveryError};
+use crate::manager::opening::accepted_marker;
+use crate::manager::unserved::{Remedy, Unserved};
+use crate::manager::{ClusterManager, ManagerError};
+
+/// Opens again what has failed for a reason that can pass, such as a full disk.
+pub(crate) fn retry_unserved(manager: &ClusterManager) {
+    let is_waiting = |problem: Arc<Unserved>| problem.remedy() == Remedy::Retry;
+    let has_waiting_api = AwsApi::ALL.into_iter().any(|api| manager.may_recover(api));
+    if !has_waiting_api && !manager.clusters.problems().into_values().any(is_waiting) {
+        return;
+    }
+    let _recovery = Recovery::begin(manager);
+    for (name, problem) in manager.clusters.problems() {
+        if is_waiting(problem) && manager.home().cluster(&name).exists() {
+            // `status` has the error.
+            let _ = manager.reopen(&name);
+        }
+    }
+    if let Some(apis) = manager.apis() {
+        apis.retry();
+    }
+}
+
+impl Recovery<'_> {
+    /// Serves a store in the home directory as it is, although it doesn't match its commit marker.
+    pub(crate) fn accept_store(&self, part: &Part) -> Result<(), RecoveryError> {
+        let manager = self.manager;
+        let home = manager.home();
+        let unserved = |problem| Err(ManagerError::Unserved(problem).into());
+        let problem = manager.problem_of(part).ok_or_else(|| RecoveryError::NothingToAccept(part.clone()))?;
+        match (part, problem.remedy()) {
+            (_, Remedy::Retry | Remedy::InCause) => return unserved(problem),
+            (Part::Cluster(name), _) => {
+                let marker = accepted_marker(home, name);
+                files::replace(&marker, b"", files::PRIVATE)
+                    .map_err(|error| HomeError::io("write", &marker, error))?;
+                SledStore::accept(&home.cluster(name))?;
+                manager.reopen(name)?;
+            }
+            (Part::Api(api), _) if manager.may_recover(*api) => return unserved(problem),
+            (Part::Api(api), Remedy::RestoreOrAccept) => {
+                // This creates an empty store.
+                self.without_apis(|| Ok(SledStore::open(&home.records_of(*api)).map(drop)?))?;
+            }
+            (Part::Api(api), _) => {
+                SledStore::accept(&home.records_of(*api))?;
+                self.without_apis(|| Ok(()))?;
+            }
+            (Part::Files, _) => {}
+        }
+        tracing::warn!("somebody has accepted the store of {part} as it is");
+        if let Some(warning) = is_of_cloudhsm_api(part).then(|| self.match_hsms(Vec::new())).flatten() {
+            tracing::warn!("{warning}");
+        }
+        manager.problem_of(part).map_or(Ok(()), unserved)
+    }
+
+    /// Deletes a cluster of the home directory that can't be served. It can't get a last backup, so this
+    /// moves its files away, and returns their folder.
+    pub(crate) fn delete_unserved(&self, name: &str) -> Result<PathBuf, RecoveryError> {
+        let manager = self.manager;
+        manager.check_root_key()?;
+        let problem = match manager.cluster_of(name) {
+            Err(ManagerError::Unserved(problem)) => problem,
+            Err(error) => return Err(error.into()),
+            Ok(_) => return Err(ManagerError::Exists.into()),
+        };
+        let may_be_in_etcd = manager.stores().is_some() && !manager.home().cluster(name).exists();
+        if may_be_in_etcd || AwsApi::of_cluster(name).is_some() {
+            return Err(ManagerError::Unserved(problem).into());
+        }
+        let mut reservation = manager.clusters.reserve_again(name)?;
+        let mut aside = self.begin_set_aside()?;
+        if let Err(error) = self.move_cluster(name, &mut aside) {
+            aside.undo();
+            return Err(error);
+        }
+        manager.addresses.free_all(name);
+        let backups = manager.backups();
+        backups.note_deletion(name, backups.identities().serial(name).as_deref());
+        reservation.forget_unserved();
+        drop(reservation);
+        let folder = aside.path().to_owned();
+        tracing::warn!(
+            "deleted cluster {name}, which couldn't be served: its files are in {}",
+            folder.display()
+        );
+        // `status` misses the cluster as long as the newest backup names it.
+        if let Err(error) = self.back_up_whole() {
+            tracing::warn!("the backup after that has failed: {error}");
+        }
+        Ok(folder)
+    }
+}

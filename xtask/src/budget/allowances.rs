@@ -20,14 +20,14 @@ pub(super) const PORTABLE: &str = "portable";
 /// The last one has all tests that no other has.
 pub(super) const ALLOWANCES: &[Allowance] = &[
     Allowance { name: "aws", seconds: 150, tests: &["aws"] },
-    Allowance { name: "clients", seconds: 150, tests: &["clients", "jce", "openssl"] },
+    Allowance { name: "clients", seconds: 145, tests: &["clients", "jce", "openssl"] },
     Allowance { name: "cloudhsm", seconds: 24, tests: &["cloudhsm"] },
-    Allowance { name: "cluster", seconds: 295, tests: &["cluster"] },
+    Allowance { name: "cluster", seconds: 285, tests: &["cluster"] },
     Allowance { name: "command", seconds: 120, tests: &["command", "manual", "workspace"] },
-    Allowance { name: "faults", seconds: 85, tests: &["explore", "harness"] },
+    Allowance { name: "faults", seconds: 80, tests: &["explore", "harness"] },
     Allowance { name: "module", seconds: 100, tests: &["pkcs11"] },
     Allowance { name: PORTABLE, seconds: 50, tests: &[] },
-    Allowance { name: "recovery", seconds: 140, tests: &["recovery", "released"] },
+    Allowance { name: "recovery", seconds: 160, tests: &["recovery", "released"] },
     Allowance { name: "twin", seconds: 46, tests: &["twin"] },
     Allowance { name: "crates", seconds: 290, tests: &[] },
 ];
@@ -52,6 +52,7 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("pkcs11::functions::client::a_client_in_c_calls_every_function_well_and_badly", 6),
     ("recovery::crashes::Crashes", 12),
     ("recovery::damage::Damage", 12),
+    ("recovery::histories::Histories", 6),
     ("recovery::lost_disk::LostDisk", 10),
     ("recovery::root_keys::RootKeys", 5),
     ("recovery::with_etcd::WithEtcd", 13),

@@ -21,10 +21,10 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        subject: "daemon", level: Level::Larger("the home directory of the newest format"),
+        subject: "daemon", level: Level::Larger("the home directories after format 3"),
         tests: &["released::contents", "released::interrupted"],
         needs: &[],
-        paths: &["crates/formats/"],
+        paths: &["crates/cluster/src/backup/", "crates/formats/"],
     },
     Group {
         subject: "security", level: Level::Default,
@@ -67,9 +67,7 @@ pub(super) const GROUPS: &[Group] = &[
         needs: &[BASICS, Python],
         paths: &[
             "crates/daemon-backups/", "crates/strongroom/src/commands/backup", "tests/released/",
-            "crates/daemon/src/manager/backup_schedule.rs", "crates/daemon/src/manager/restore_",
-            "crates/daemon/src/manager/root_keys.rs", "crates/daemon/src/manager/rotation.rs",
-            "crates/daemon/src/manager/whole_backup.rs",
+            "crates/daemon/src/manager/root_keys.rs", "crates/daemon/src/recovery/",
         ],
     },
     Group {
@@ -79,10 +77,24 @@ pub(super) const GROUPS: &[Group] = &[
         paths: &[
             "crates/daemon-backups/", "crates/strongroom/src/commands/backup",
             "crates/strongroom/src/commands/root_keys.rs", "docs/guides/backups.md",
-            "docs/internals/storage.md", "crates/daemon/src/manager/backup_schedule.rs",
-            "crates/daemon/src/manager/restore_", "crates/daemon/src/manager/root_keys.rs",
-            "crates/daemon/src/manager/rotation.rs", "crates/daemon/src/manager/whole_backup.rs",
+            "docs/internals/storage.md", "crates/daemon/src/manager/root_keys.rs",
+            "crates/daemon/src/recovery/",
         ],
+    },
+    Group {
+        subject: "recovery", level: Level::Slow("every advice about recovery, typed as it's printed"),
+        tests: &["recovery::advice", "recovery::with_etcd::Machines"],
+        needs: &[],
+        paths: &[
+            "crates/daemon-machines/src/", "crates/daemon/src/manager/", "crates/daemon/src/recovery/",
+            "tests/recovery/advice.py", "tests/recovery/with_etcd.py",
+        ],
+    },
+    Group {
+        subject: "recovery", level: Level::Larger("12 random histories of an installation, instead of one"),
+        tests: &["recovery::histories"],
+        needs: &[],
+        paths: &["crates/daemon/src/recovery/", "tests/recovery/histories.py"],
     },
     Group {
         subject: "recovery", level: Level::Larger("every kind of damage to every kind of file, and a crash at every step"),

@@ -3,6 +3,7 @@
 cargo build --release && target/python/bin/python3 benches/backups.py target/release 10000 100000
 
 For each count, the installation gets that many AES keys in a cluster, and as many certificates in Private CA.
+With `--rounds 2000`, it prints the daemon's memory while a cluster is created and deleted that often.
 """
 
 from __future__ import annotations
@@ -60,14 +61,13 @@ class Installation:
         _, key = self.session().generate_keypair(pkcs11.KeyType.EC, public_template=curve, store=True)
         return lambda: key.sign(bytes(32), mechanism=pkcs11.Mechanism.ECDSA)
 
+    def process(self) -> Path:
+        return Path("/proc", str(self.run("status")["pid"]))
+
     @contextlib.contextmanager
     def measure(self, what: str, loads: Sequence[Connect] = ()) -> Iterator[None]:
         """Prints the time of a block, the daemon's memory before it and at its peak, and each load's longest call."""
-        process = Path("/proc", str(self.run("status")["pid"]))
-
-        def memory(name: str) -> int:
-            return int(re.findall(rf"{name}:\s*(\d+)", (process / "status").read_text())[0]) // 1024
-
+        process = self.process()
         pipes = []
         for connect in loads:
             own, other = multiprocessing.Pipe()
@@ -76,14 +76,19 @@ class Installation:
             pipes.append(own)
         # This resets the peak (proc_pid_clear_refs(5)).
         (process / "clear_refs").write_text("5")
-        before, began = memory("VmRSS"), time.perf_counter()
+        before, began = memory(process, "VmRSS"), time.perf_counter()
         yield
         seconds = time.perf_counter() - began
         for own in pipes:
             own.send(None)
             assert own.poll(60), "a call has failed"
         longest = " | ".join(f"{own.recv() * 1000:.0f} ms" for own in pipes) or "– | –"
-        print(f"| {what} | {seconds:.1f} s | {before} → {memory('VmHWM')} MiB | {longest} |", flush=True)
+        print(f"| {what} | {seconds:.1f} s | {before} → {memory(process, 'VmHWM')} MiB | {longest} |", flush=True)
+
+
+def memory(process: Path, name: str) -> int:
+    """Returns a line of proc_pid_status(5), in MiB."""
+    return int(re.findall(rf"{name}:\s*(\d+)", (process / "status").read_text())[0]) // 1024
 
 
 def repeat(connect: Connect, parent: Connection) -> None:
@@ -137,21 +142,46 @@ def measure(site: Installation, count: int) -> None:
     print(f"| {count:,} | `down` and `up` | {time.perf_counter() - began:.1f} s | – | – | – |", flush=True)
 
 
+def create_and_delete(site: Installation, rounds: int) -> None:
+    site.home.mkdir(0o711)
+    (site.home / "config.toml").touch(0o600)
+    (site.home / "config.toml").write_text("insecure_fast_password_hashes = true\n")
+    site.run("up")
+    process = site.process()
+    for done in range(1, rounds + 1):
+        site.run("up --cluster staging")
+        site.run("cluster delete --cluster staging --yes")
+        if done == 1 or done % max(rounds // 10, 1) == 0:
+            print(f"| {done:,} | {memory(process, 'VmRSS')} MiB |", flush=True)
+
+
+@contextlib.contextmanager
+def installation(binaries: Path) -> Iterator[Installation]:
+    with tempfile.TemporaryDirectory() as folder:
+        site = Installation(binaries.resolve(), Path(folder))
+        try:
+            yield site
+        finally:
+            site.run("down")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description="Measures a backup and a restore of an installation.")
     parser.add_argument("binaries", type=Path, help="the folder with the command and the module")
-    parser.add_argument("counts", type=int, nargs="+", help="numbers of keys and of certificates")
+    parser.add_argument("counts", type=int, nargs="*", help="numbers of keys and of certificates")
+    parser.add_argument("--rounds", type=int, help="how often to create and delete a cluster")
     options = parser.parse_args()
     multiprocessing.set_start_method("fork")
-    print("| count | command | time | daemon's memory | longest `C_Sign` | longest `IssueCertificate` |")
-    print("|---|---|---|---|---|---|")
+    if options.counts:
+        print("| count | command | time | daemon's memory | longest `C_Sign` | longest `IssueCertificate` |")
+        print("|---|---|---|---|---|---|")
     for count in options.counts:
-        with tempfile.TemporaryDirectory() as folder:
-            site = Installation(options.binaries.resolve(), Path(folder))
-            try:
-                measure(site, count)
-            finally:
-                site.run("down")
+        with installation(options.binaries) as site:
+            measure(site, count)
+    if options.rounds:
+        print("| rounds | daemon's memory |\n|---|---|")
+        with installation(options.binaries) as site:
+            create_and_delete(site, options.rounds)
 
 
 if __name__ == "__main__":

@@ -51,6 +51,8 @@ class Backups(Reader):
         self.type("strongroom backup create && strongroom down && truncate --size 0 h/clusters/default/db")
         self.type("strongroom up", ok=False)
         self.placeholders[example] = copy(rf"restore\s+--id\s+({BACKUP_ID})", self.through("strongroom status"))
+        self.through("--dry-run", r"Nothing\s+was\s+changed")
+        self.type("strongroom key list", ok=False)
         self.through("restore --id", "set_aside")
         self.type("strongroom key list", "payments")
 

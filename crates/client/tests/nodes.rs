@@ -161,8 +161,8 @@ fn requests_wait_for_a_node_that_is_disconnected_from_its_cluster() {
     let client = Client::new(config);
     client.call(Route::Node(NodeId(2)), 0, &random()).unwrap();
     nodes[2].be_deaf(true);
-    // It has begun to listen for this one.
-    client.call(Route::Node(NodeId(2)), 0, &random()).unwrap();
+    // The open connection may be waiting for a request already, and would answer it.
+    nodes[2].close_connections();
     let begun = Instant::now();
     let handle = Handle::session(NodeId(2), 1, 1);
     let error = client.call(Route::Of(handle), 0, &Request::Object { handle }).unwrap_err();

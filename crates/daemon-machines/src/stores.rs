@@ -6,11 +6,11 @@
 //! |---|---|
 //! | `/g` | identifies the installation |
 //! | `/e` | the key ring ([`root_keys`](super::root_keys)) |
-//! | `/n/` + name | a cluster exists, or is being created. It's written once, so its revision tells clusters
-//! with one name apart | | `/c/` + tag + `/` | the beginning of a cluster's keys | | `/r/` + name + `/` | the
-//! beginning of the keys of other records ([`records`](super::records)) | | `/i/`, `/j/`, `/k/` + id |
-//! invitations, and the messages between the machines | | `/w/`, `/p/` + daemon | requests for images of
-//! backups, and their parts |
+//! | `/n/` + name | a cluster exists, or is being created. Its revision tells namesakes apart |
+//! | `/c/` + tag + `/` | the beginning of a cluster's keys |
+//! | `/r/` + name + `/` | the beginning of the keys of other records ([`records`](super::records)) |
+//! | `/i/`, `/j/`, `/k/` + id | invitations, and the messages between the machines |
+//! | `/w/`, `/p/` + daemon | requests for images of backups, and their parts |
 //!
 //! Names of clusters are encrypted. A tag is the beginning of an encrypted name.
 

@@ -89,9 +89,10 @@ pub trait Store: Send + Sync {
         None
     }
 
-    /// Returns the size of the commits that the store carries out fastest. Larger ones are allowed.
+    /// Returns the size of the commits into which bulk writes are split. Larger ones are allowed.
     fn batch_limit(&self) -> BatchLimit {
-        BatchLimit { records: usize::MAX, bytes: 8 * 1024 * 1024 }
+        // sled applies a batch under a lock of the whole process, so the commits of all other stores wait.
+        BatchLimit { records: 1024, bytes: 256 * 1024 }
     }
 }
 

@@ -149,6 +149,8 @@ class Clusters(Filled):
         line = "user create --cluster another --username bob --role crypto-user --password bobs-secret"
         for _ in range(11):
             refusal = home.refusal(line, STRONGROOM_ROLE="admin", STRONGROOM_PIN="admin:a-wrong-password")
+        reset = "user reset-password --cluster another --username admin --role admin --password a-new-password"
+        self.assertEqual(advised(home.refusal(reset)), advised(refusal))
         self.follow(refusal, 0, 1)
         home.run(line)
 

@@ -59,7 +59,8 @@ impl Cluster {
         deregister_mfa: bool,
     ) -> Result<(), ClusterError> {
         self.coordinator.change(|| {
-            self.read(|state| state.password_reset(role, name, fresh, deregister_mfa)).map_err(refused)
+            self.read(|state| state.password_reset(self.name(), role, name, fresh, deregister_mfa))
+                .map_err(refused)
         })
     }
 }

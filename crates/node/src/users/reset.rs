@@ -45,6 +45,7 @@ impl Replica {
     /// `CKR_ACTION_PROHIBITED` if the cluster forbids it; `CKR_ARGUMENTS_BAD` if there's no such user.
     pub fn password_reset(
         &self,
+        cluster: &str,
         role: Role,
         name: &UserName,
         fresh: &User,
@@ -55,7 +56,7 @@ impl Replica {
             Error::new(ReturnCode::ARGUMENTS_BAD, message)
         })?;
         if let Some(why) = self.reset_obstacle() {
-            let advice = self.unlock_commands("NAME", role, "");
+            let advice = self.unlock_commands(cluster, role, "");
             let message = format!("the password of {role} {name} can't be reset, because {why}: {advice}");
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }

@@ -85,6 +85,11 @@ impl Trouble {
         Self { severity, text, cause: None, since_ms: None, about }
     }
 
+    /// Creates a trouble of the daemon as a whole. The cause includes the remedy.
+    pub fn of_daemon(severity: Severity, text: impl Into<String>, cause: impl ToString) -> Self {
+        Self::new(severity, text.into(), About::Daemon).because(cause.to_string())
+    }
+
     /// Returns the trouble with a cause.
     #[must_use]
     pub fn because(self, cause: impl Into<String>) -> Self {

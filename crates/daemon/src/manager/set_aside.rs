@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_cluster::SystemClock;
 use strongroom_daemon_home::files::FileError;
-use strongroom_daemon_home::{AwsApi, Home, KeyRing, RootKeys, files};
+use strongroom_daemon_home::{AwsApi, Home, HomeError, KeyRing, RootKeys, files};
 use strongroom_node::Clock;
 use strongroom_os::files::{PRIVATE_FOLDER, create_folder, create_folders, remove_tree, rename};
 
@@ -98,6 +98,11 @@ impl SetAside {
         if !self.is_kept {
             let _ = remove_tree(self.folder.path());
         }
+    }
+
+    /// Describes an error of moving files here.
+    pub(crate) fn move_error(&self, error: io::Error) -> HomeError {
+        HomeError::io("move files to", &self.home.replaced(), error)
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -4,7 +4,7 @@ use strongroom_aws_private_ca::Restoration;
 use strongroom_cluster::{ClusterError, Image, SystemClock};
 use strongroom_daemon_backups::wiping_stack;
 use strongroom_daemon_control::Part;
-use strongroom_daemon_home::{AwsApi, HomeError};
+use strongroom_daemon_home::AwsApi;
 use strongroom_model::is_managed_cluster;
 use strongroom_store::{Revision, SledStore, Snapshot, Store, Write};
 
@@ -31,7 +31,7 @@ impl Recovery<'_> {
         let confirmed = manager.confirmed_time();
         confirmed.set(image.header.created.min(confirmed.now()));
         let home = manager.home();
-        aside.take_records(api).map_err(|error| HomeError::io("move files to", &home.replaced(), error))?;
+        aside.take_records(api).map_err(|error| aside.move_error(error))?;
 
         let revision = image.installation.api(api.name()).map_or(0, |records| records.revision);
         let restoration = Restoration {

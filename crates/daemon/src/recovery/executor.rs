@@ -185,9 +185,7 @@ impl Recovery<'_> {
                 }
                 // Both describe the clusters that were just moved away.
                 for file in [home.client_config(), home.secrets()].into_iter().filter(|_| !plan.is_single) {
-                    aside
-                        .take(file)
-                        .map_err(|error| HomeError::io("move files to", &home.replaced(), error))?;
+                    aside.take(file).map_err(|error| aside.move_error(error))?;
                 }
                 manager.adopt(keys, aside)?;
                 for reservation in &mut reservations {

@@ -9,7 +9,7 @@ use strongroom_daemon_control::{About, Part, Severity, Trouble};
 use strongroom_daemon_home::AwsApi;
 use strongroom_monitor::Moment;
 
-use super::{MAX_OF_KIND, STILL_FAILS, begun, counted, daemon_trouble, plain};
+use super::{MAX_OF_KIND, STILL_FAILS, begun, counted, plain};
 use crate::manager::ClusterManager;
 
 /// Returns a trouble for each API whose records can't be used.
@@ -18,7 +18,7 @@ pub(super) fn unserved(manager: &ClusterManager) -> Vec<Trouble> {
     for api in AwsApi::ALL {
         if let Some(problem) = manager.problem_of(&Part::Api(api)) {
             let text = format!("The daemon can't serve {}", api.title());
-            troubles.push(daemon_trouble(Severity::Bad, text, problem));
+            troubles.push(Trouble::of_daemon(Severity::Bad, text, problem));
         }
     }
     troubles

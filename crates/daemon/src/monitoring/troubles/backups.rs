@@ -2,13 +2,14 @@
 
 use strongroom_daemon_control::{About, BackupState, Severity, Trouble};
 
-use super::{begun, daemon_trouble};
+use super::begun;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::{ClusterManager, ScheduleError};
 
 pub(super) fn unfinished_restore(manager: &ClusterManager) -> Option<Trouble> {
     let error = RestoreMarker::read(manager.home())?;
-    (!manager.is_in_maintenance()).then(|| daemon_trouble(Severity::Bad, "A restore is unfinished", error))
+    (!manager.is_in_maintenance())
+        .then(|| Trouble::of_daemon(Severity::Bad, "A restore is unfinished", error))
 }
 
 pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Trouble> {
@@ -27,7 +28,7 @@ pub(super) fn damaged_images(manager: &ClusterManager) -> Option<Trouble> {
     let cause = format!(
         "{damage}. Check the disk, then run `strongroom backup create` and `strongroom backup delete --id {id}`"
     );
-    Some(daemon_trouble(Severity::Warning, text, cause))
+    Some(Trouble::of_daemon(Severity::Warning, text, cause))
 }
 
 pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Trouble> {
@@ -35,5 +36,5 @@ pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Trouble> {
     let newest = all.rfind(|info| info.parts.is_installation && info.state == BackupState::Ready)?;
     let text = format!("The newest backup of the installation lacks {}", newest.parts.missing.join(" and "));
     let cause = "When that works again, run `strongroom backup create`";
-    (!newest.parts.missing.is_empty()).then(|| daemon_trouble(Severity::Warning, text, cause))
+    (!newest.parts.missing.is_empty()).then(|| Trouble::of_daemon(Severity::Warning, text, cause))
 }

@@ -3,7 +3,6 @@
 use strongroom_daemon_control::{Severity, Trouble};
 use strongroom_model::SECONDS_PER_DAY;
 
-use super::daemon_trouble;
 use crate::manager::ClusterManager;
 
 /// A shorter jump of the clock, in days, is usually a machine that was off. Deletions wait in any case.
@@ -17,5 +16,5 @@ pub(super) fn trouble(manager: &ClusterManager) -> Option<Trouble> {
     let text = format!("The clock is {days} days ahead of the last time that the daemon knows");
     let cause = "Keys and backups whose deletion is due stay until the daemon has run for 24 hours. Correct the \
                  clock, or run `strongroom clock confirm` if it's right";
-    Some(daemon_trouble(Severity::Warning, text, cause))
+    Some(Trouble::of_daemon(Severity::Warning, text, cause))
 }

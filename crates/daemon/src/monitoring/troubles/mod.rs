@@ -78,10 +78,6 @@ fn of_daemon(
     troubles
 }
 
-fn daemon_trouble(severity: Severity, text: impl Into<String>, cause: impl ToString) -> Trouble {
-    Trouble { cause: Some(cause.to_string()), ..Trouble::new(severity, text.into(), About::Daemon) }
-}
-
 /// Returns a trouble with the time at which it began.
 fn begun(manager: &ClusterManager, trouble: Trouble, moment: Option<Moment>) -> Trouble {
     Trouble { since_ms: moment.map(|moment| manager.common().clock.epoch().time(moment) as u64), ..trouble }

@@ -7,7 +7,6 @@ use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState, Part, Sev
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::is_managed_cluster;
 
-use super::disagreement;
 use crate::manager::ClusterManager;
 use crate::manager::unserved::restore_command;
 
@@ -30,7 +29,11 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
             manager.home().cluster(name).display(),
             restore_command(&Part::Cluster(name.to_owned()), backups)
         );
-        troubles.push(disagreement(Severity::Warning, format!("Cluster {name} has disappeared"), remedy));
+        troubles.push(Trouble::of_daemon(
+            Severity::Warning,
+            format!("Cluster {name} has disappeared"),
+            remedy,
+        ));
     }
     troubles
 }
@@ -73,7 +76,7 @@ fn of_api(manager: &ClusterManager) -> Vec<Trouble> {
     };
     let backups = manager.backups();
     let describe = |(name, mismatch): (&str, Mismatch)| match mismatch {
-        Mismatch::Missing => disagreement(
+        Mismatch::Missing => Trouble::of_daemon(
             Severity::Warning,
             format!("The cluster {name} of the CloudHSM API is missing"),
             format!(
@@ -92,7 +95,7 @@ fn of_api(manager: &ClusterManager) -> Vec<Trouble> {
                      delete --cluster {name}` deletes it after a last backup"
                 )
             };
-            disagreement(
+            Trouble::of_daemon(
                 Severity::Warning,
                 format!("The CloudHSM API has no record of the HSMs of {name}"),
                 remedy,

@@ -10,7 +10,6 @@ use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::{AttributeType, ObjectClass, Value};
 
-use super::disagreement;
 use crate::manager::ClusterManager;
 use crate::manager::unserved::restore_command;
 
@@ -72,7 +71,7 @@ fn without_material(
         let cause = format!(
             "That affects {named}{more}. {remedy}. If no backup has it, delete what is affected through the API"
         );
-        disagreement(Severity::Bad, text, cause)
+        Trouble::of_daemon(Severity::Bad, text, cause)
     };
     by_cluster.into_iter().map(trouble).collect()
 }
@@ -99,7 +98,7 @@ fn without_records(manager: &ClusterManager, service: &dyn HostedService) -> Opt
         let text = format!("The API {} has no records of the keys in the cluster {cluster}", service.api().name);
         let restore = restore_command(&part, manager.backups());
         let remedy = format!("They stay there, but nobody can use them. {restore} brings back the records, if that backup has any");
-        disagreement(Severity::Warning, text, remedy)
+        Trouble::of_daemon(Severity::Warning, text, remedy)
     })
 }
 

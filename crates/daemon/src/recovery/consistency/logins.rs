@@ -11,7 +11,6 @@ use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::SavedPasswords;
 use strongroom_model::{Hash, Role, UserName};
 
-use super::disagreement;
 use crate::manager::ClusterManager;
 
 /// How long one check goes on to further saved passwords. The next check continues with the rest.
@@ -67,7 +66,7 @@ impl Round<'_> {
                  user {command} --cluster {cluster} --username {user} --role crypto-user`. Then call UpdateCustomKeyStore \
                  with that password, and ConnectCustomKeyStore"
             );
-            troubles.push(disagreement(
+            troubles.push(Trouble::of_daemon(
                 Severity::Bad,
                 format!("The key store {} can't log in", login.store),
                 remedy,
@@ -91,7 +90,7 @@ impl Round<'_> {
             "{problem}, or correct [xks] in {} and restart the daemon",
             manager.config_file.display()
         );
-        Some(disagreement(Severity::Warning, "The XKS proxy can't log in", remedy))
+        Some(Trouble::of_daemon(Severity::Warning, "The XKS proxy can't log in", remedy))
     }
 
     fn of_saved_passwords(&mut self) -> Vec<Trouble> {
@@ -108,7 +107,7 @@ impl Round<'_> {
                         "The next command that uses it fails, and removes it. Correct or delete it in {}",
                         home.secrets().display()
                     );
-                    troubles.push(disagreement(Severity::Warning, text, remedy));
+                    troubles.push(Trouble::of_daemon(Severity::Warning, text, remedy));
                 }
             }
         }

@@ -7,7 +7,7 @@ mod key_material;
 mod logins;
 mod root_keys;
 
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_daemon_control::Trouble;
 
 pub(super) use self::clusters::vanished;
 use crate::manager::ClusterManager;
@@ -28,8 +28,4 @@ impl Consistency {
         troubles.extend(self.logins.troubles(manager));
         troubles
     }
-}
-
-fn disagreement(severity: Severity, text: impl Into<String>, remedy: impl ToString) -> Trouble {
-    Trouble::new(severity, text.into(), About::Daemon).because(remedy.to_string())
 }

@@ -6,7 +6,6 @@ use strongroom_daemon_backups::OutdatedKeysError;
 use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::{Home, KeyFile};
 
-use super::disagreement;
 use crate::manager::ClusterManager;
 use crate::manager::set_aside::are_linked;
 use crate::manager::unserved::restore_command;
@@ -15,14 +14,14 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     let mut troubles = Vec::new();
     match manager.changed_key() {
         Some((KeyFile::Root, error)) => {
-            return vec![disagreement(Severity::Bad, "root.key is wrong", error)];
+            return vec![Trouble::of_daemon(Severity::Bad, "root.key is wrong", error)];
         }
         Some((KeyFile::Maker, error)) => {
             let cause = format!(
                 "{error}. If no copy is left, `strongroom root-keys rotate` makes new keys, which can't decrypt the \
                  existing backups"
             );
-            troubles.push(disagreement(
+            troubles.push(Trouble::of_daemon(
                 Severity::Bad,
                 "maker.key is wrong, so the daemon makes no backups",
                 cause,
@@ -31,7 +30,7 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
         None => {}
     }
     if manager.has_outdated_keys() {
-        troubles.push(disagreement(
+        troubles.push(Trouble::of_daemon(
             Severity::Bad,
             "This machine's root keys are outdated",
             OutdatedKeysError,
@@ -46,11 +45,19 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
         let cause = format!(
             "The keys come from {source}. Delete root.key and maker.key in {home} and in its subdirectory `replaced`"
         );
-        troubles.push(disagreement(Severity::Warning, "Root keys are still stored with the data", cause));
+        troubles.push(Trouble::of_daemon(
+            Severity::Warning,
+            "Root keys are still stored with the data",
+            cause,
+        ));
     }
     if let Some(error) = manager.authority_damage() {
         let cause = format!("{error}. {} brings it back", restore_command(&Part::Files, manager.backups()));
-        troubles.push(disagreement(Severity::Warning, "A CA of the home directory can't be used", cause));
+        troubles.push(Trouble::of_daemon(
+            Severity::Warning,
+            "A CA of the home directory can't be used",
+            cause,
+        ));
     }
     troubles
 }
@@ -66,7 +73,7 @@ fn unreadable_backups(manager: &ClusterManager) -> Option<Trouble> {
         "If keyring.json was lost, `strongroom backup restore {source} --only files` brings the former keys back from a \
          later backup. If the keys are lost, delete the backups that `strongroom backup verify` refuses"
     );
-    Some(disagreement(Severity::Warning, text, remedy))
+    Some(Trouble::of_daemon(Severity::Warning, text, remedy))
 }
 
 /// Earlier versions copied linked keys when they set files aside.
@@ -81,5 +88,5 @@ fn copies_of_linked_keys(manager: &ClusterManager) -> Option<Trouble> {
         "root.key is a link, but {} has copies of root.key and maker.key. Move them away",
         copy.path().display()
     );
-    Some(disagreement(Severity::Warning, "Root keys are still stored with the data", remedy))
+    Some(Trouble::of_daemon(Severity::Warning, "Root keys are still stored with the data", remedy))
 }

@@ -105,7 +105,7 @@ impl Catalogue {
     }
 
     /// Returns all backups, the oldest first.
-    pub(super) fn list(&self) -> Vec<BackupInfo> {
+    pub(super) fn list(&self) -> Vec<Arc<BackupInfo>> {
         self.local.list()
     }
 
@@ -141,7 +141,7 @@ impl Catalogue {
     }
 
     /// Returns the backups whose images aren't here, although they could be.
-    pub(super) fn without_image(&self) -> Vec<BackupInfo> {
+    pub(super) fn without_image(&self) -> Vec<Arc<BackupInfo>> {
         let mut all = self.list();
         all.retain(|info| info.bytes <= MAX_COPIED && self.images().is_missing(&info.id));
         all

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use strongroom_aws::stored::Inventory;
 use strongroom_cluster::{Backup, BackupHeader, Cluster, Image, ImageWriter, SealedImage, SystemClock};
@@ -39,7 +39,7 @@ pub struct ApiExport {
 struct Content {
     clusters: Vec<Backup>,
     apis: Vec<(AwsApi, ApiExport)>,
-    nested: Vec<BackupInfo>,
+    nested: Vec<Arc<BackupInfo>>,
     installation: Installation,
 }
 
@@ -153,7 +153,7 @@ impl Backups {
 
     /// Returns the backups that are resources of the CloudHSM API rather than history: the newest of each
     /// cluster, copies, and those that never expire.
-    fn of_cloudhsm_api(&self) -> Vec<BackupInfo> {
+    fn of_cloudhsm_api(&self) -> Vec<Arc<BackupInfo>> {
         let mut seen = BTreeSet::new();
         let all = self.list(None).into_iter().rev();
         all.filter(|info| info.state == BackupState::Ready && is_managed_cluster(&info.cluster))
@@ -265,7 +265,7 @@ impl Backups {
                 Ok((entry, image)) => writer.add_nested(entry, image.rewound()?)?,
                 Err(error) => {
                     tracing::warn!("the backup of the installation lacks {}: {error}", info.id);
-                    installation.missing.push(info.id);
+                    installation.missing.push(info.id.clone());
                 }
             }
         }

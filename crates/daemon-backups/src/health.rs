@@ -1,6 +1,7 @@
 //! Finds damaged images before somebody needs them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use strongroom_cluster::ClusterError;
@@ -83,8 +84,8 @@ impl Backups {
     pub fn damaged(&self) -> Vec<(String, String)> {
         let all = self.list(None).into_iter().filter(|info| info.state == BackupState::Damaged);
         let checks = self.checks.lock();
-        let damage = |info: BackupInfo| match &checks.get(&info.id)?.verdict {
-            Verdict::Damaged(damage) => Some((info.id, damage.clone())),
+        let damage = |info: Arc<BackupInfo>| match &checks.get(&info.id)?.verdict {
+            Verdict::Damaged(damage) => Some((info.id.clone(), damage.clone())),
             Verdict::Intact | Verdict::OtherKeys => None,
         };
         all.filter_map(damage).collect()
@@ -96,8 +97,9 @@ impl Backups {
         let mut all = self.list(None);
         all.retain(|info| info.state == BackupState::Ready);
         let checks = self.checks.lock();
-        let needs_keys =
-            |info: &BackupInfo| checks.get(&info.id).is_some_and(|check| check.verdict == Verdict::OtherKeys);
+        let needs_keys = |info: &Arc<BackupInfo>| {
+            checks.get(&info.id).is_some_and(|check| check.verdict == Verdict::OtherKeys)
+        };
         let mut later = all.rsplit(needs_keys).next().into_iter().flatten();
         let next = later.find(|info| info.parts.is_installation && info.source.is_none());
         (all.iter().filter(|info| needs_keys(info)).count(), next.map(|info| info.id.clone()))
@@ -105,7 +107,7 @@ impl Backups {
 
     /// Returns the newest backup that contains a part. It checks an image that is here, unless it has
     /// already.
-    pub fn newest_with(&self, part: &Part) -> Option<BackupInfo> {
+    pub fn newest_with(&self, part: &Part) -> Option<Arc<BackupInfo>> {
         let all = self.list(None);
         match part {
             Part::Cluster(name) => {
@@ -121,7 +123,10 @@ impl Backups {
         }
     }
 
-    fn first_usable<'a>(&self, mut backups: impl Iterator<Item = &'a BackupInfo>) -> Option<BackupInfo> {
+    fn first_usable<'a>(
+        &self,
+        mut backups: impl Iterator<Item = &'a Arc<BackupInfo>>,
+    ) -> Option<Arc<BackupInfo>> {
         let is_usable = |id: &str| {
             let file = self.stamp(id);
             let known = self

@@ -90,8 +90,9 @@ impl Backups {
 
     /// Notes that a cluster was deleted. Its last backup then expires as others do.
     pub fn note_deletion(&self, cluster: &str, serial: Option<&str>) {
-        let is_own =
-            |info: &BackupInfo| info.source.is_none() && serial.is_none_or(|serial| info.serial == serial);
+        let is_own = |info: &Arc<BackupInfo>| {
+            info.source.is_none() && serial.is_none_or(|serial| info.serial == serial)
+        };
         let last = self.list(Some(cluster)).into_iter().rfind(is_own);
         if let Some(Err(error)) = last.map(|info| self.catalogue.mark_final(&info.id)) {
             tracing::warn!("the last backup of cluster {cluster} stays until somebody deletes it: {error}");
@@ -134,7 +135,7 @@ impl Backups {
     pub fn copy_from_others(&self) {
         let now = Instant::now();
         let is_due =
-            |info: &BackupInfo| self.next_request.lock().get(&info.id).is_none_or(|next| now >= *next);
+            |info: &Arc<BackupInfo>| self.next_request.lock().get(&info.id).is_none_or(|next| now >= *next);
         let Some(info) = self.catalogue.without_image().into_iter().find(is_due) else { return };
         let copied = self.catalogue.image(&info.id).and_then(|mut image| {
             self.authenticate(&mut image)?;
@@ -153,12 +154,12 @@ impl Backups {
     }
 
     /// Returns the backups of all clusters or of one, the oldest first.
-    pub fn list(&self, cluster: Option<&str>) -> Vec<BackupInfo> {
+    pub fn list(&self, cluster: Option<&str>) -> Vec<Arc<BackupInfo>> {
         let mut all = self.catalogue.list();
         all.retain(|info| cluster.is_none_or(|name| info.cluster == name));
         for info in all.iter_mut().filter(|info| info.state == BackupState::Ready) {
             if self.is_damaged(&info.id) {
-                info.state = BackupState::Damaged;
+                Arc::make_mut(info).state = BackupState::Damaged;
             }
         }
         all
@@ -262,7 +263,9 @@ impl Backups {
             let own: Vec<_> = all
                 .into_iter()
                 .filter(|backup| backup.cluster == info.name)
-                .map(|backup| BackupInfo { serial: info.serial.clone(), ..backup })
+                .map(|backup| {
+                    Arc::new(BackupInfo { serial: info.serial.clone(), ..Arc::unwrap_or_clone(backup) })
+                })
                 .collect();
             return self.policy.due(&own, &info.serial, info.initialized, now);
         }
@@ -302,7 +305,7 @@ impl Backups {
                 is_shared || has_files && !identities.contains_key(&info.cluster),
             )
         };
-        let expired = self.policy.expired(&all, now, is_retired);
+        let expired = BTreeSet::from_iter(self.policy.expired(&all, now, is_retired));
         for info in all.iter().filter(|info| expired.contains(&info.id)) {
             if info.state != BackupState::PendingDeletion {
                 self.catalogue.expire(&info.id, now + policy::DELETION_WINDOW)?;

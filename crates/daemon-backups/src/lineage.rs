@@ -1,5 +1,7 @@
 //! Decides which backups belong to a cluster. A name isn't enough, because a deleted cluster may have had it.
 
+use std::sync::Arc;
+
 use strongroom_daemon_control::{BackupInfo, BackupReason};
 use strongroom_daemon_home::Identity;
 use strongroom_model::is_managed_cluster;
@@ -7,10 +9,10 @@ use strongroom_model::is_managed_cluster;
 /// Returns the backups that contain the cluster with this name and serial number, the newest first. `all` has
 /// the oldest first.
 pub(super) fn backups_of<'a>(
-    all: &'a [BackupInfo],
+    all: &'a [Arc<BackupInfo>],
     name: &'a str,
     serial: Option<&'a str>,
-) -> impl Iterator<Item = &'a BackupInfo> {
+) -> impl Iterator<Item = &'a Arc<BackupInfo>> {
     // The ID of a cluster of the CloudHSM API is never used twice.
     let is_unique = is_managed_cluster(name);
     let mut is_before_other = false;
@@ -34,7 +36,7 @@ pub(super) fn backups_of<'a>(
 /// the cluster `may_be_hidden`: on another machine, or in a store that doesn't open.
 pub(super) fn is_retired(
     last: &BackupInfo,
-    all: &[BackupInfo],
+    all: &[Arc<BackupInfo>],
     present: Option<&Identity>,
     may_be_hidden: bool,
 ) -> bool {

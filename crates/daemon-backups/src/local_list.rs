@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
@@ -20,7 +21,8 @@ use super::images::Images;
 pub(super) struct LocalList {
     folder: PathBuf,
     pub(super) images: Images,
-    entries: Mutex<BTreeMap<String, BackupInfo>>,
+    /// The entries are shared, because the schedule and `status` list them several times a second.
+    entries: Mutex<BTreeMap<String, Arc<BackupInfo>>>,
     last_number: AtomicU64,
 }
 
@@ -37,7 +39,7 @@ impl LocalList {
                 Some("new") => files::remove(&path).map_err(|error| HomeError::io("remove", &path, error))?,
                 Some("json") => match read_entry(&path) {
                     Ok(info) => {
-                        entries.insert(info.id.clone(), info);
+                        entries.insert(info.id.clone(), Arc::new(info));
                     }
                     Err(problem) => tracing::warn!("{} is ignored: {problem}", path.display()),
                 },
@@ -65,7 +67,7 @@ impl LocalList {
 
     /// Returns all backups, the oldest first. Their numbers decide, because the clock can be set back.
     /// Earlier versions stored no numbers.
-    pub(super) fn list(&self) -> Vec<BackupInfo> {
+    pub(super) fn list(&self) -> Vec<Arc<BackupInfo>> {
         let mut all: Vec<_> = self.entries.lock().values().cloned().collect();
         all.sort_by(|a, b| (a.number, a.created, &a.id).cmp(&(b.number, b.created, &b.id)));
         all
@@ -77,12 +79,12 @@ impl LocalList {
     }
 
     pub(super) fn get(&self, id: &str) -> Option<BackupInfo> {
-        self.entries.lock().get(id).cloned()
+        self.entries.lock().get(id).map(|info| BackupInfo::clone(info))
     }
 
     /// Returns whether the list has a backup with exactly these properties.
     pub(super) fn has(&self, info: &BackupInfo) -> bool {
-        self.entries.lock().get(&info.id) == Some(info)
+        self.entries.lock().get(&info.id).is_some_and(|known| **known == *info)
     }
 
     /// Writes the properties of a backup.
@@ -92,7 +94,7 @@ impl LocalList {
         let text =
             serde_json::to_vec_pretty(&Entry::from(&info)).expect("the keys of all maps in it are text");
         files::replace(&path, &text, files::PRIVATE).map_err(|error| FileError::Replace { path, error })?;
-        self.entries.lock().insert(info.id.clone(), info);
+        self.entries.lock().insert(info.id.clone(), Arc::new(info));
         Ok(())
     }
 
@@ -115,7 +117,7 @@ impl LocalList {
     /// list has the backup again, so that the deletion is repeated.
     pub(super) fn remove_everywhere(&self, info: &BackupInfo) -> Result<(), BackupError> {
         self.images.remove(&info.id).and_then(|()| self.remove_entry(&info.id)).inspect_err(|_| {
-            self.entries.lock().insert(info.id.clone(), info.clone());
+            self.entries.lock().insert(info.id.clone(), Arc::new(info.clone()));
         })
     }
 

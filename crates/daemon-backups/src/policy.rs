@@ -1,6 +1,7 @@
 //! The schedule and the retention of backups.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::Deserialize;
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
@@ -45,7 +46,7 @@ impl BackupPolicy {
     /// Returns the reason for a backup of a cluster, if one is due.
     pub(super) fn due(
         &self,
-        all: &[BackupInfo],
+        all: &[Arc<BackupInfo>],
         serial: &str,
         initialized: bool,
         now: u64,
@@ -60,7 +61,7 @@ impl BackupPolicy {
         if own().any(|info| self.is_recent(info, now)) { None } else { Some(BackupReason::Scheduled) }
     }
 
-    pub(super) fn is_installation_due(&self, all: &[BackupInfo], now: u64) -> bool {
+    pub(super) fn is_installation_due(&self, all: &[Arc<BackupInfo>], now: u64) -> bool {
         let mut whole = all.iter().filter(|info| info.parts.is_installation && info.source.is_none());
         self.every_hours > 0 && !whole.any(|info| self.is_recent(info, now))
     }
@@ -83,7 +84,7 @@ impl BackupPolicy {
     /// last good one of a cluster, unless that cluster `is_retired`.
     pub(super) fn expired(
         &self,
-        all: &[BackupInfo],
+        all: &[Arc<BackupInfo>],
         now: u64,
         is_retired: impl Fn(&BackupInfo) -> bool,
     ) -> Vec<String> {
@@ -97,7 +98,7 @@ impl BackupPolicy {
         }
         let is_last =
             |info: &BackupInfo| last.get(info.serial.as_str()).is_some_and(|(.., id)| *id == info.id);
-        let gone = |info: &&BackupInfo| match info.state {
+        let gone = |info: &&Arc<BackupInfo>| match info.state {
             BackupState::PendingDeletion => info.delete_at.is_some_and(|at| now >= at),
             BackupState::Ready | BackupState::Damaged => {
                 self.is_past_retention(info, now)

@@ -34,9 +34,8 @@ impl SharedList {
 
     /// Returns the backups of this machine that etcd never had.
     pub(super) fn lacking(&self) -> Vec<BackupInfo> {
-        let mut all = self.local.list();
-        all.retain(|info| !self.known.contains(&info.id));
-        all
+        let all = self.local.list().into_iter();
+        all.filter(|info| !self.known.contains(&info.id)).map(Arc::unwrap_or_clone).collect()
     }
 }
 

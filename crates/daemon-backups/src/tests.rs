@@ -51,10 +51,10 @@ fn content(catalogue: &Catalogue, id: &str) -> String {
 #[test]
 fn a_cluster_is_backed_up_when_it_has_users_and_once_a_day() {
     let policy = BackupPolicy::default();
-    let all = [backup("other", 50 * DAY)];
+    let all = [backup("other", 50 * DAY)].map(Arc::new);
     assert_eq!(policy.due(&all, "mine", false, 50 * DAY), None);
     assert_eq!(policy.due(&all, "mine", true, 50 * DAY), Some(BackupReason::Activated));
-    let all = [backup("mine", DAY), backup("mine", 50 * DAY)];
+    let all = [backup("mine", DAY), backup("mine", 50 * DAY)].map(Arc::new);
     assert_eq!(policy.due(&all, "mine", true, 51 * DAY - 1), None);
     assert_eq!(policy.due(&all, "mine", true, 51 * DAY), Some(BackupReason::Scheduled));
     assert_eq!(BackupPolicy { every_hours: 0, ..policy.clone() }.due(&[], "mine", true, 9), None);
@@ -70,15 +70,15 @@ fn retention_keeps_last_backup_pinned_backups_and_copies() {
     let kept = BackupInfo { never_expires: true, ..backup("mine", 0) };
     let copy = BackupInfo { source: Some(old.id.clone()), ..backup("mine", 0) };
     let only = backup("gone", 0);
-    let all = [old.clone(), older.clone(), kept, copy, only];
+    let all = [old.clone(), older.clone(), kept, copy, only].map(Arc::new);
     assert_eq!(policy.expired(&all, 90 * DAY, |_| false), Vec::<String>::new());
     assert_eq!(policy.expired(&all, 91 * DAY, |_| false), std::slice::from_ref(&older.id));
     // The newest is the last, however old it is.
     assert_eq!(policy.expired(&all, 9_000 * DAY, |_| false), [older.id]);
 
     let deleted = BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(9 * DAY), ..old };
-    assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY - 1, |_| false), Vec::<String>::new());
-    assert_eq!(policy.expired(std::slice::from_ref(&deleted), 9 * DAY, |_| false), [deleted.id]);
+    assert_eq!(policy.expired(&[Arc::new(deleted.clone())], 9 * DAY - 1, |_| false), Vec::<String>::new());
+    assert_eq!(policy.expired(&[Arc::new(deleted.clone())], 9 * DAY, |_| false), [deleted.id]);
 }
 
 /// Or else a cluster would come back as it was earlier, and nothing would be backed up until the clock is
@@ -88,18 +88,15 @@ fn backup_order_survives_clock_rollback() {
     let policy = BackupPolicy::default();
     let early = BackupInfo { number: 1, ..backup("mine", 900 * DAY) };
     let late = BackupInfo { number: 2, ..backup("mine", 50 * DAY) };
-    assert_eq!(
-        policy.due(std::slice::from_ref(&early), "mine", true, 50 * DAY),
-        Some(BackupReason::Scheduled)
-    );
-    let all = [early.clone(), late.clone()];
+    assert_eq!(policy.due(&[Arc::new(early.clone())], "mine", true, 50 * DAY), Some(BackupReason::Scheduled));
+    let all = [early.clone(), late.clone()].map(Arc::new);
     assert_eq!(policy.due(&all, "mine", true, 50 * DAY + 1), None);
     assert_eq!(policy.expired(&all, 990 * DAY, |_| false), std::slice::from_ref(&early.id));
 
     let folder = tempfile::tempdir().unwrap();
     let catalogue = Catalogue::open(folder.path(), None).unwrap();
     all.iter().for_each(|info| add(&catalogue, info, b"image").unwrap());
-    assert_eq!(catalogue.list(), [early, late]);
+    assert_eq!(catalogue.list(), [early, late].map(Arc::new));
 }
 
 /// Or else a cluster without nodes would come back as it was when the copy's source was made.
@@ -129,7 +126,7 @@ fn a_copy_is_no_newer_than_its_source() {
     let [old, new] = [0, 1].map(|_| backups.make(&cluster, BackupReason::Requested).unwrap());
     backups.copy(&old.id, None).unwrap();
     let all = backups.list(None);
-    assert_eq!((all.len(), all.last()), (3, Some(&new)));
+    assert_eq!((all.len(), all.last()), (3, Some(&Arc::new(new))));
 }
 
 #[test]
@@ -197,7 +194,8 @@ fn retention_keeps_last_complete_installation_backup() {
         whole(2, &[], BackupState::Ready),
         whole(3, &["the records of KMS"], BackupState::Ready),
         whole(4, &[], BackupState::Damaged),
-    ];
+    ]
+    .map(Arc::new);
     let policy = BackupPolicy::default();
     assert_eq!(policy.expired(&all, 900 * DAY, |_| false), [all[0].id.clone(), all[3].id.clone()]);
     assert!(!policy.is_installation_due(&all, DAY) && policy.is_installation_due(&all[3..], DAY));
@@ -213,7 +211,8 @@ fn backup_of_a_namesake_is_not_the_clusters() {
     };
     let mut last = backup("deleted", 0);
     last.parts.is_final = true;
-    let all = [whole(None), whole(Some("deleted")), last, whole(None), backup("new", 0), whole(Some("new"))];
+    let all = [whole(None), whole(Some("deleted")), last, whole(None), backup("new", 0), whole(Some("new"))]
+        .map(Arc::new);
     let found = |serial| -> Vec<_> {
         backups_of(&all, "default", serial)
             .map(|info| all.iter().position(|other| other == info).unwrap())
@@ -230,14 +229,14 @@ fn last_backup_expires_only_after_its_cluster_was_deleted() {
     let present = |serial: &str| Identity { serial: serial.to_owned(), nodes: Vec::new() };
     let mut last = backup("mine", 0);
     last.parts.serials.insert("default".to_owned(), "mine".to_owned());
-    let successor = [backup("other", 1)];
+    let successor = [backup("other", 1)].map(Arc::new);
     // A cluster whose files have vanished needs it, also if a new one has taken the name.
     assert!(!is_retired(&last, &successor, None, false));
     assert!(!is_retired(&last, &successor, Some(&present("other")), false));
     last.parts.is_final = true;
     assert!(is_retired(&last, &[], None, true) && is_retired(&last, &[], Some(&present("other")), false));
     assert!(!is_retired(&last, &[], Some(&present("mine")), false), "it was restored");
-    assert_eq!(BackupPolicy::default().expired(std::slice::from_ref(&last), 90 * DAY, |_| true), [last.id]);
+    assert_eq!(BackupPolicy::default().expired(&[Arc::new(last.clone())], 90 * DAY, |_| true), [last.id]);
 
     let old = BackupInfo { reason: BackupReason::NodeRemoved, ..backup("mine", 0) };
     assert!(is_retired(&old, &[], None, false) && !is_retired(&old, &[], None, true));

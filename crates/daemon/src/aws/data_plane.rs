@@ -127,7 +127,7 @@ impl DataPlane for RealPlane {
     }
 
     fn images(&self) -> Vec<BackupInfo> {
-        self.backups().list(None)
+        self.backups().list(None).into_iter().map(Arc::unwrap_or_clone).collect()
     }
 
     fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError> {

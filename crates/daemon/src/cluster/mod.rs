@@ -218,9 +218,9 @@ impl ClusterService {
     ) -> Result<BackupInfo, ServiceError> {
         let _turn = self.change_lock()?;
         let serial = self.cluster.info().serial;
-        let same = |info: &BackupInfo| info.reason == reason && info.serial == serial;
+        let same = |info: &Arc<BackupInfo>| info.reason == reason && info.serial == serial;
         match backups.list(Some(self.cluster.name())).into_iter().find(same) {
-            Some(info) => Ok(info),
+            Some(info) => Ok(Arc::unwrap_or_clone(info)),
             None => self.make_backup(backups, reason),
         }
     }

@@ -138,7 +138,7 @@ impl ClusterManager {
         &self.home
     }
 
-    pub(crate) fn backups_of(&self, cluster: &str) -> Vec<BackupInfo> {
+    pub(crate) fn backups_of(&self, cluster: &str) -> Vec<Arc<BackupInfo>> {
         self.backups.list(Some(cluster))
     }
 
@@ -150,7 +150,7 @@ impl ClusterManager {
     /// Returns the file of a cluster's newest backup.
     pub(crate) fn newest_image(&self, cluster: &str) -> Option<PathBuf> {
         let newest = self.backups.list(Some(cluster)).pop()?;
-        Some(self.home.backups().join(newest.id).with_extension("image"))
+        Some(self.home.backups().join(&newest.id).with_extension("image"))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Creates and deletes clusters, and replaces their secrets.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use strongroom_cluster::{CreateOptions, Issue};
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, ResetPassword};
@@ -101,8 +102,8 @@ impl ClusterManager {
         let before = self.backups.list(Some(name));
         service.deleting(|| self.end_cluster(name, true))?;
         self.backups.note_deletion(name, Some(&serial));
-        let is_new = |backup: &BackupInfo| before.iter().all(|earlier| earlier.id != backup.id);
-        let last = self.backups.list(Some(name)).into_iter().rfind(is_new);
+        let is_new = |backup: &Arc<BackupInfo>| before.iter().all(|earlier| earlier.id != backup.id);
+        let last = self.backups.list(Some(name)).into_iter().rfind(is_new).map(Arc::unwrap_or_clone);
         Ok(last.ok_or_else(|| ServiceError::Removed { cluster: name.to_owned() })?)
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use strongroom_daemon_backups::{Backups, OutdatedKeysError};
-use strongroom_daemon_control::{BackupInfo, KeyCopies};
+use strongroom_daemon_control::KeyCopies;
 use strongroom_daemon_home::{
     AwsApi, Home, HomeError, KeyFile, KeyFileError, KeyRing, KeySource, OtherKeysError, RootKeys,
 };
@@ -196,7 +196,7 @@ impl ClusterManager {
     /// Returns whether nothing of value needs the root keys of this home directory.
     fn needs_no_keys(&self) -> bool {
         self.clusters.is_empty()
-            && !self.backups.list(None).iter().any(BackupInfo::has_data)
+            && !self.backups.list(None).iter().any(|info| info.has_data())
             && !AwsApi::ALL.into_iter().any(|api| self.has_api_data(api))
     }
 

@@ -1,5 +1,7 @@
 //! Collects the figures of a daemon for its metrics.
 
+use std::sync::Arc;
+
 use strongroom_aws::CallCount;
 use strongroom_aws::trail::Trail;
 use strongroom_daemon_audit as audit;
@@ -72,7 +74,7 @@ fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> ClusterFigu
 }
 
 /// Returns when the newest backup that isn't damaged was made, in seconds since 1970.
-pub(super) fn last_backup(backups: &[BackupInfo]) -> Option<u64> {
+pub(super) fn last_backup(backups: &[Arc<BackupInfo>]) -> Option<u64> {
     backups.iter().rfind(|backup| backup.state != BackupState::Damaged).map(|backup| backup.created)
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use strongroom_cluster::{ClusterError, ImageCluster, Lineage, RestoreOptions};
 use strongroom_daemon_backups::OpenedImage;
@@ -168,7 +169,7 @@ impl Recovery<'_> {
             identities: manager.backups().identities().all(),
             apis: AwsApi::ALL.into_iter().filter(|_| with_apis).filter_map(records).collect(),
             api_clusters: manager.api_clusters().unwrap_or_default(),
-            backups: manager.backups().list(None),
+            backups: manager.backups().list(None).into_iter().map(Arc::unwrap_or_clone).collect(),
             uses_etcd: manager.stores().is_some(),
             fixed_key_source: (own.source().is_external() && !own.is_same(keys))
                 .then(|| own.source().to_string()),

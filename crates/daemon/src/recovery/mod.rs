@@ -85,7 +85,8 @@ pub fn backup_command(
             return Ok(ControlResponse::Disagreements(Consistency::default().troubles(manager)));
         }
         BackupCommand::List { cluster } => {
-            return Ok(ControlResponse::Backups(backups.list(cluster.as_deref())));
+            let all = backups.list(cluster.as_deref());
+            return Ok(ControlResponse::Backups(all.into_iter().map(Arc::unwrap_or_clone).collect()));
         }
         BackupCommand::Verify { source, keys } => {
             let keys = keys.as_ref().map(given_keys).transpose()?.map(Arc::new);

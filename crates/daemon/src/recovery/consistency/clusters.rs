@@ -2,6 +2,7 @@
 //! had.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState, Part, Severity, Trouble};
 use strongroom_daemon_home::AwsApi;
@@ -52,8 +53,8 @@ pub(in crate::recovery) fn vanished(manager: &ClusterManager) -> BTreeSet<String
     let mut vanished: BTreeSet<_> =
         expected.filter(|name| !is_managed_cluster(name) && !has_files(name)).collect();
     // Somebody may have deleted one meanwhile.
-    let all = manager.backups().list(None);
     vanished.retain(|name| {
+        let all = manager.backups().list(None);
         known().any(|other| other == *name) || expected_clusters(&all).any(|other| other == name)
     });
     vanished
@@ -86,7 +87,7 @@ fn of_api(manager: &ClusterManager) -> Vec<Trouble> {
         ),
         Mismatch::Unrecorded => {
             let part = Part::Api(AwsApi::CloudHsm);
-            let has_cluster = |info: BackupInfo| info.clusters().any(|cluster| cluster == name);
+            let has_cluster = |info: Arc<BackupInfo>| info.clusters().any(|cluster| cluster == name);
             let remedy = if records.is_empty() && backups.newest_with(&part).is_some_and(has_cluster) {
                 format!("The API has no records at all. {} brings them back", restore_command(&part, backups))
             } else {
@@ -120,7 +121,7 @@ fn mismatches<'a>(
 
 /// Returns the clusters of the installation's newest backup that nobody has deleted since. A deletion ends
 /// with a backup.
-fn expected_clusters(all: &[BackupInfo]) -> impl Iterator<Item = &str> {
+fn expected_clusters(all: &[Arc<BackupInfo>]) -> impl Iterator<Item = &str> {
     let newest = all.iter().rposition(|info| info.parts.is_installation && info.state == BackupState::Ready);
     let since = &all[newest.unwrap_or(all.len())..];
     let was_deleted = move |name: &str| {
@@ -130,7 +131,7 @@ fn expected_clusters(all: &[BackupInfo]) -> impl Iterator<Item = &str> {
             info.parts.is_final || (info.parts.serials.is_empty() && info.reason == BackupReason::NodeRemoved)
         })
     };
-    since.first().into_iter().flat_map(BackupInfo::clusters).filter(move |name| !was_deleted(name))
+    since.first().into_iter().flat_map(|info| info.clusters()).filter(move |name| !was_deleted(name))
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ TYPED_BY = {
     "daemon/src/manager/unserved.rs": "damaged_cluster_gets stores_without_markers services_create_nothing",
     "daemon/src/monitoring/troubles/backups.rs": "damaged_and_incomplete_backups",
     "daemon/src/monitoring/troubles/clock.rs": "deletions_wait_for_a_confirmed_clock",
-    "daemon/src/recovery/consistency/clusters.rs": "vanished_cluster api_cluster_and_its_records",
+    "daemon/src/recovery/consistency/clusters.rs": "vanished_cluster new_cluster_does_not_hide api_cluster_and_its_records",
     "daemon/src/recovery/consistency/root_keys.rs": "lost_maker_key lost_key_ring damaged_files",
     "daemon/src/recovery/executor.rs": "ca_revokes_later_certificates",
     "daemon/src/recovery/plan/summary.rs": "api_cluster_and_its_records",
@@ -120,6 +120,22 @@ class Clusters(Filled):
             home.run("root-keys rotate")
             self.follow(self.cause("another has disappeared"), command)
             self.assertEqual((home.causes(), home.serves("another")), ({}, command == 0))
+
+    def test_new_cluster_does_not_hide_a_vanished_one(self):
+        home = self.filled
+        before = home.describe_all()
+        for commands in ([0], [0, 1]):
+            home.damage("clusters/default", harm="all")
+            if len(commands) > 1:
+                home.run("key generate-symmetric aes --label new --key-length-bytes 32")
+            home.down()
+            home.up()
+            self.follow(self.cause("default is new"), *commands)
+            self.assert_whole(before)
+        home.damage("clusters/default", harm="all")
+        self.follow(self.cause("default is new"), -1)
+        self.assertEqual(home.causes(), {})
+        home.run("audit verify --cluster default.deleted-1")
 
     def test_deleted_cluster_is_restored_and_never_taken_for_its_namesake(self):
         home = self.filled

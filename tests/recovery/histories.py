@@ -147,8 +147,8 @@ class History:
     def damage(self):
         stores = [f"clusters/{name}" for name in (*self.clusters(), "aws-kms", "aws-private-ca")]
         stores = self.random.sample([*stores, "kms", "private-ca", "aws"], self.random.choice([1, 1, 2]))
-        # Without any file of the first cluster, `up` creates another. Without any of KMS's two, nothing is left.
-        may_vanish = len(stores) == 1 and stores != ["clusters/default"] and (stores != ["aws"] or self.has_hsms)
+        # Without any file of KMS's two stores, nothing is left.
+        may_vanish = len(stores) == 1 and (stores != ["aws"] or self.has_hsms)
         self.home.damage(*stores, harm=self.random.choice(["data", "data", "marker", *["all"] * may_vanish]))
         # A client that comes before the operator must not make it worse.
         for create in (self.create_kms_key, self.create_authority):

@@ -226,7 +226,7 @@ fn backup_of_a_namesake_is_not_the_clusters() {
 
 #[test]
 fn last_backup_expires_only_after_its_cluster_was_deleted() {
-    let present = |serial: &str| Identity { serial: serial.to_owned(), nodes: Vec::new() };
+    let present = |serial: &str| Identity { serial: serial.to_owned(), nodes: Vec::new(), predecessor: None };
     let mut last = backup("mine", 0);
     last.parts.serials.insert("default".to_owned(), "mine".to_owned());
     let successor = [backup("other", 1)].map(Arc::new);

@@ -24,6 +24,18 @@ pub struct Identity {
     pub serial: String,
     /// The numbers of its nodes on this machine.
     pub nodes: Vec<u16>,
+    /// The cluster that had the name until its files disappeared, unless an operator has given it up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predecessor: Option<Predecessor>,
+}
+
+/// What it takes to restore a cluster whose name a new one has taken.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Predecessor {
+    /// The ID of its newest backup, if the list had one.
+    pub backup: Option<String>,
+    /// The number of its nodes.
+    pub nodes: usize,
 }
 
 struct State {
@@ -49,9 +61,34 @@ impl Identities {
         self.state.lock().all.get(name).map(|identity| identity.serial.clone())
     }
 
-    /// Notes clusters that are served.
+    /// Notes clusters that are served. One that is already known keeps its predecessor.
     pub fn note(&self, served: impl IntoIterator<Item = (String, Identity)>) {
-        self.change(|all| all.extend(served));
+        self.change(|all| {
+            for (name, identity) in served {
+                match all.get_mut(&name).filter(|known| known.serial == identity.serial) {
+                    Some(known) => known.nodes = identity.nodes,
+                    None => drop(all.insert(name, identity)),
+                }
+            }
+        });
+    }
+
+    /// Notes that a new cluster has taken the name of one that nobody has deleted.
+    pub fn note_predecessor(&self, name: &str, predecessor: Predecessor) {
+        self.change(|all| {
+            if let Some(identity) = all.get_mut(name) {
+                identity.predecessor = Some(predecessor);
+            }
+        });
+    }
+
+    /// Forgets the predecessors of all clusters.
+    pub fn forget_predecessors(&self) {
+        self.change(|all| {
+            for identity in all.values_mut() {
+                identity.predecessor = None;
+            }
+        });
     }
 
     /// Forgets a cluster that was deleted.
@@ -92,8 +129,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::new(dir.path().join("home"));
         let identities = Identities::open(&home);
-        let named =
-            |name: &str| (name.to_owned(), Identity { serial: name.to_uppercase(), nodes: vec![0, 2] });
+        let named = |name: &str| {
+            (name.to_owned(), Identity { serial: name.to_uppercase(), nodes: vec![0, 2], predecessor: None })
+        };
         identities.note([named("kept"), named("deleted")]);
         identities.forget("deleted");
         home.prepare().unwrap();

@@ -24,7 +24,7 @@ use strongroom_os::files::{Access, PRIVATE_FOLDER, access, create_folder, is_wri
 use strongroom_os::places;
 
 pub use error::HomeError;
-pub use identities::{Identities, Identity};
+pub use identities::{Identities, Identity, Predecessor};
 pub use key_ring::{KeyRing, Standing};
 pub use key_source::{KeyCommand, KeyCommandError, KeySource};
 pub use root_keys::{KeyFile, KeyFileError, OtherKeysError, RootKeys};

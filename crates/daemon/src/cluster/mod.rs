@@ -187,7 +187,7 @@ impl ClusterService {
     /// Returns the cluster's serial number, and its nodes on this machine.
     pub(crate) fn identity(&self) -> Identity {
         let nodes = self.cluster.own_nodes().into_iter().map(|node| node.0).collect();
-        Identity { serial: self.cluster.info().serial, nodes }
+        Identity { serial: self.cluster.info().serial, nodes, predecessor: None }
     }
 
     /// Returns the cluster's certificates, or `None` if it has no key.

@@ -266,14 +266,28 @@ impl ClusterManager {
         // It gets the slot of a deleted cluster, whose applications may still have handles.
         let has_namesake = AwsApi::of_cluster(name).is_none()
             && (self.home.audit_of(name).exists() || !self.backups.list(Some(name)).is_empty());
-        self.create_and_serve(reservation, options.first_node + options.nodes - 1, false, |store| {
-            let cluster =
-                Cluster::create(store, &options, &self.keys().root, self.clocks.of(name), self.hash_cost)?;
-            if has_namesake {
-                cluster.skip_handles(SystemClock::since_epoch())?;
-            }
-            Ok(cluster)
-        })
+        let predecessor = self.predecessor_of_new(name);
+        if predecessor.is_some() {
+            self.logs.retire_lost(name)?;
+        }
+        let status =
+            self.create_and_serve(reservation, options.first_node + options.nodes - 1, false, |store| {
+                let cluster = Cluster::create(
+                    store,
+                    &options,
+                    &self.keys().root,
+                    self.clocks.of(name),
+                    self.hash_cost,
+                )?;
+                if has_namesake {
+                    cluster.skip_handles(SystemClock::since_epoch())?;
+                }
+                Ok(cluster)
+            })?;
+        if let Some(predecessor) = predecessor {
+            self.backups.identities().note_predecessor(name, predecessor);
+        }
+        Ok(status)
     }
 
     /// Creates a cluster in a new store by `create`, and serves it.

@@ -167,7 +167,7 @@ impl std::error::Error for Unserved {}
 
 /// Returns the command that restores a part from its newest intact backup.
 pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
-    let source = backups.newest_with(part).map(|backup| format!("--id {}", backup.id));
+    let source = source_options(backups.newest_with(part).as_ref().map(|backup| backup.id.as_str()));
     let selection = match part {
         Part::Cluster(name) => {
             let nodes = backups.identities().all().remove(name).map_or(0, |identity| identity.nodes.len());
@@ -178,10 +178,12 @@ pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
         Part::Api(api) => format!("--only {}", api.name()),
         Part::Files => "--only files".to_owned(),
     };
-    format!(
-        "`strongroom backup restore {} {selection}`",
-        source.as_deref().unwrap_or("--file FILE --keys FOLDER")
-    )
+    format!("`strongroom backup restore {source} {selection}`")
+}
+
+/// Returns the options that name a backup of the list, or else one that is stored elsewhere.
+pub(crate) fn source_options(id: Option<&str>) -> String {
+    id.map_or_else(|| "--file FILE --keys FOLDER".to_owned(), |id| format!("--id {id}"))
 }
 
 /// Returns the revision of a part in its newest backup: 0 without a backup, and the highest if it's unknown.

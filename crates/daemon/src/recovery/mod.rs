@@ -74,6 +74,7 @@ pub fn backup_command(
             for name in consistency::vanished(manager) {
                 backups.identities().forget(&name);
             }
+            backups.identities().forget_predecessors();
             audited(info, created)
         }
         BackupCommand::Restore(request) => {

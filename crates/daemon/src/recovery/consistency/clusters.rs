@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState, Part, Severity, Trouble};
-use strongroom_daemon_home::AwsApi;
+use strongroom_daemon_home::{AwsApi, Predecessor};
 use strongroom_model::is_managed_cluster;
 
 use crate::manager::ClusterManager;
-use crate::manager::unserved::restore_command;
+use crate::manager::unserved::{restore_command, source_options};
 
 /// How a cluster and the records of the CloudHSM API differ.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,7 +36,36 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
             remedy,
         ));
     }
+    for (name, identity) in backups.identities().all() {
+        troubles.extend(identity.predecessor.and_then(|lost| of_predecessor(manager, &name, &lost)));
+    }
     troubles
+}
+
+/// Reports a cluster that was created in the place of a lost one.
+fn of_predecessor(
+    manager: &ClusterManager,
+    name: &str,
+    Predecessor { backup, nodes }: &Predecessor,
+) -> Option<Trouble> {
+    let all = manager.backups().list(None);
+    let is_ready = |id: &&str| all.iter().any(|info| info.id == *id && info.state == BackupState::Ready);
+    let source = source_options(backup.as_deref().filter(is_ready));
+    let restore = format!("`strongroom backup restore {source} --name {name} --nodes {nodes} --replace`");
+    let remedy = if manager.status_of(name)?.objects == 0 {
+        format!("{restore} brings the former one back")
+    } else {
+        format!(
+            "To get the former one back, run `strongroom cluster delete --cluster {name}`, whose last backup keeps \
+             the new keys, and then {restore}"
+        )
+    };
+    let text = format!("Cluster {name} is new, because the former one's files had disappeared");
+    Some(Trouble::of_daemon(
+        Severity::Warning,
+        text,
+        format!("{remedy}. To give it up, run `strongroom backup create`"),
+    ))
 }
 
 /// Returns the clusters whose files are all gone, although nobody has deleted them.

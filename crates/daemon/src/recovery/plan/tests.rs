@@ -44,8 +44,10 @@ fn home(clusters: &[(&str, &str, PresentCluster)]) -> HomeFacts {
     let mut home = HomeFacts::default();
     for (name, serial, state) in clusters {
         home.clusters.insert((*name).to_owned(), state.clone());
-        home.identities
-            .insert((*name).to_owned(), Identity { serial: (*serial).to_owned(), nodes: vec![4, 5] });
+        home.identities.insert(
+            (*name).to_owned(),
+            Identity { serial: (*serial).to_owned(), nodes: vec![4, 5], predecessor: None },
+        );
     }
     home
 }

@@ -32,6 +32,18 @@ class InPlace(Case):
         self.assertEqual(files_of(home.path / "clusters"), before)
         home.refusal("backup list")
 
+    def test_dry_run_does_not_upgrade_the_home_directory(self):
+        home = self.home(config=NO_SCHEDULE)
+        home.up()
+        line = f"backup restore {home.store_elsewhere()} --name copy --dry-run"
+        home.down()
+        (home.path / "format.json").write_text('{"format": 4, "readable_since": "0.4.0"}')
+        before = files_of(home.path)
+        [upgrade] = advised(home.refusal(line))
+        self.assertEqual(files_of(home.path), before)
+        home.run(upgrade)
+        self.assertEqual(home.run(line)["restored"], ["cluster copy"])
+
     def test_restore_that_serves_nothing_fails(self):
         script = f"cat {self.folder}/vault/root.key {self.folder}/vault/maker.key"
         home = self.home(config=f"[root_keys]\ncommand = ['sh', '-c', '{script}']\n")

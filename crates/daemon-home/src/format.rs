@@ -39,6 +39,16 @@ impl Home {
         self.format().map(drop)
     }
 
+    /// Returns whether a daemon's start would upgrade clusters, so that earlier versions can't read them.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::raise_format`].
+    pub fn needs_upgrade(&self) -> Result<bool, HomeError> {
+        let has_clusters = fs::read_dir(self.clusters()).is_ok_and(|mut files| files.next().is_some());
+        Ok((has_clusters || self.store_settings().exists()) && self.format()? < HOME)
+    }
+
     /// Notes that the home directory has the newest format. Call it before anything is written in that
     /// format.
     ///

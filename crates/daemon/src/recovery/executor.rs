@@ -37,6 +37,7 @@ impl Recovery<'_> {
             RestoreOptions::new(name, 0..*nodes).check()?;
         }
         let given = request.keys.as_ref().map(given_keys).transpose()?.map(Arc::new);
+        // The schedule does this within seconds anyway. A dry run that skipped it would plan another restore.
         let copied = manager.follow_key_files(true)?;
         // The whole image is checked before anything is created or moved.
         let mut opened = manager.backups().read_with(&request.source, given.or(copied).as_ref())?;

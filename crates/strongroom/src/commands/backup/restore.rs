@@ -73,6 +73,14 @@ fn plan(
             plan_for_new_home(&open_file(path, &keys).map_err(failed)?, &selection(options)).map_err(failed)
         });
     }
+    if !is_running && home.needs_upgrade()? {
+        let message = format!(
+            "a dry run needs the daemon, whose start would upgrade the home directory so that earlier versions can't \
+             read it. To upgrade, run `strongroom up --home {}`, then this command again",
+            crate::files::quoted(home.path())
+        );
+        return Err(CliError::new(ErrorCode::Version, message));
+    }
     let _alone = secrets::lock(home)?;
     let planned = request(home, is_running, given, options);
     if !is_running && daemon::status(home)?.is_some() {

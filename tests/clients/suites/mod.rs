@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use strongroom_testkit::{Cluster, python, run_with};
+use strongroom_tests::level::is_full;
 use strongroom_tests::suites::{Exceptions, judge, judge_python_pkcs11};
 
 /// Tests of the crate cryptoki.
@@ -38,6 +39,10 @@ const USAGES: &str = "the derived key's template has no CKA_SIGN. The standard l
 const READ_ONLY: &str =
     "an attribute that only the token sets gives CKR_ATTRIBUTE_READ_ONLY (sections 4.1.1 and 4.4.1)";
 
+/// This test of python-pkcs11 has the node search for a safe prime, which takes from one second to half a
+/// minute, by chance. No budget can hold that, so only the full level runs it.
+const NEW_DH_GROUP: &str = "tests.test_dh.DHTests.test_generate_params";
+
 /// How long a suite may take.
 const LIMIT: Duration = Duration::from_secs(300);
 
@@ -53,7 +58,10 @@ fn python_pkcs11() {
     command.env("PKCS11_MODULE", cluster.module()).env("PKCS11_TOKEN_LABEL", cluster.token_label());
     command.env("PKCS11_TOKEN_PIN", cluster.pin()).env("PKCS11_TOKEN_SO_PIN", cluster.officer_pin());
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/suites/suite.py"));
-    judge_python_pkcs11(&run_with(&mut command, b"", LIMIT));
+    command.args((!is_full()).then_some(NEW_DH_GROUP));
+    let said = run_with(&mut command, b"", LIMIT);
+    judge_python_pkcs11(&said);
+    assert_eq!(said.stdout().contains(&format!("ok {NEW_DH_GROUP}\n")), is_full(), "{}", said.report());
 }
 
 #[test]

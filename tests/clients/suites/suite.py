@@ -1,4 +1,7 @@
-"""Runs the tests in the package `tests` of the current folder. Prints a line for each: what came of it, and its name."""
+"""Runs the tests in the package `tests` of the current folder. Prints a line for each: what came of it, and its name.
+
+The arguments name tests to leave out.
+"""
 
 import sys
 import unittest
@@ -27,4 +30,10 @@ class Outcomes(unittest.TestResult):
         print("ok", test.id())
 
 
-unittest.defaultTestLoader.discover("tests", top_level_dir=".").run(Outcomes())
+class Loader(unittest.TestLoader):
+    def getTestCaseNames(self, case):
+        names = super().getTestCaseNames(case)
+        return [name for name in names if f"{case.__module__}.{case.__name__}.{name}" not in sys.argv[1:]]
+
+
+Loader().discover("tests", top_level_dir=".").run(Outcomes())

@@ -104,6 +104,12 @@ pub(super) const GROUPS: &[Group] = &[
         paths: &["pkcs11-shim/"],
     },
     Group {
+        subject: "clients", level: Level::Larger("the new DH group in the test suite of python-pkcs11"),
+        tests: &["clients::suites::python_pkcs11"],
+        needs: &[],
+        paths: &["crates/crypto/src/dh", "tests/clients/suites/"],
+    },
+    Group {
         subject: "clients", level: Level::Full("the test suite of the crate cryptoki, which has to be compiled"),
         tests: &["clients::suites::cryptoki"],
         needs: &[RustSuite],

@@ -97,7 +97,8 @@ impl ClusterManager {
         if self.stores().is_some() || AwsApi::of_cluster(name).is_some() {
             return None;
         }
-        let former = self.backups.identities().all().remove(name)?;
+        let former =
+            self.backups.identities().all().remove(name).filter(|_| !self.home.cluster(name).exists())?;
         former.predecessor.or_else(|| {
             let backup = self.backups.newest_with(&Part::Cluster(name.to_owned()));
             Some(Predecessor { backup: backup.map(|info| info.id.clone()), nodes: former.nodes.len() })

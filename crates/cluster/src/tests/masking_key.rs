@@ -86,7 +86,8 @@ fn masking_key_replacement_survives_a_fault_at_each_commit() {
             assert!(client.attach(&ticket));
             fixture.store.memory.fail(after, fault);
             let Err(error) = cluster.replace_masking_key(&fixture.root, || ()) else {
-                assert_eq!(after, 4);
+                // The keys take three commits of 256 KiB, and the first record takes two.
+                assert_eq!(after, 5);
                 break;
             };
             assert_eq!(matches!(error, ClusterError::MaskingIncomplete { .. }), after > 0, "{error}");

@@ -33,7 +33,9 @@ pub(crate) fn wait(module: &Module, blocks: bool, output: Dest<CK_SLOT_ID>, rese
     }
     output.check()?;
     loop {
-        if let Some(slot) = module.slots().iter().find(|slot| slot.reported.update(slot)) {
+        if let Some(slot) =
+            module.slots().iter().find(|slot| !slot.is_always_present() && slot.reported.update(slot))
+        {
             return output.put(narrow(slot.id())?);
         }
         // AWS CloudHSM's library doesn't have the function. A slot without a cluster may still get one of another profile.

@@ -1,8 +1,8 @@
 //! Logging in and out, and changing passwords. A PIN is `user:password`, split at the first colon. Without a colon
-//! it's the password of the role's default user.
+//! it's the password of the role's default user. In SoftHSM's place a PIN is always that.
 
 use cryptoki_sys::{CK_SESSION_HANDLE, CK_SLOT_ID, CK_USER_TYPE, CKU_CONTEXT_SPECIFIC, CKU_SO, CKU_USER};
-use strongroom_client::pin::{split_pin, without_mark};
+use strongroom_client::pin::{exact, split_pin, without_mark};
 use strongroom_client::{Route, SendOptions};
 use strongroom_model::{Blob, Error, Profile, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Login, Request};
@@ -11,6 +11,7 @@ use crate::abi::In;
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
+use crate::softhsm::{self, token};
 use crate::sync::lock;
 
 /// The most bytes in a PIN: a user's name, a colon and a password.
@@ -83,7 +84,11 @@ fn log_in(
         // There the PIN must have the user's name.
         session.note_cloudhsm(|| Some(ReturnCode::PIN_INCORRECT));
     }
-    let result = session.client().login(session.handle(), Login { role, user: name.clone(), password });
+    let result = token::with_pin(slot, role, &password, || {
+        session
+            .client()
+            .login(session.handle(), Login { role, user: name.clone(), password: password.clone() })
+    });
     slot.set_user(result.is_ok().then_some((role, name)));
     // Another thread may have closed the last session before the login existed, so the login didn't end with it.
     if result.is_ok() && log_out_without_sessions(slot) {
@@ -162,12 +167,15 @@ pub(crate) fn init_token(module: &Module, slot: CK_SLOT_ID, pin: In<'_>, label: 
     }
     // PyKCS11 passes a C string of any length. The bytes after its end aren't part of the label.
     let label = label.bytes()?.split(|byte| *byte == 0).next().unwrap_or_default();
-    let label = String::from_utf8_lossy(label).trim_end_matches(' ').to_owned();
     let _login = lock(&slot.login_lock);
     if slot.login_state.sessions() != (0, 0) {
         let message = "close all sessions before you initialize the token";
         return Err(Error::new(ReturnCode::SESSION_EXISTS, message));
     }
+    if let Some(softhsm) = &slot.softhsm {
+        return token::initialize(slot, softhsm, &password, label);
+    }
+    let label = String::from_utf8_lossy(label).trim_end_matches(' ').to_owned();
     let client = slot.client()?;
     client.send(&Request::InitToken { password, label }, SendOptions::default())?;
     slot.forget_all();
@@ -188,7 +196,7 @@ pub(crate) fn init_pin(module: &Module, session: CK_SESSION_HANDLE, pin: In<'_>)
     }
     session.call(Route::Any, &Request::InitPin { user, password })?;
     refresh(&session);
-    Ok(())
+    token::note_user_pin(session.slot())
 }
 
 /// `C_SetPIN`. The new PIN may contain the user's name, too.
@@ -204,7 +212,10 @@ pub(crate) fn set_pin(module: &Module, session: CK_SESSION_HANDLE, old: In<'_>, 
     let role = slot.role().unwrap_or(Role::CryptoUser);
     let (user, password) = old.into_parts(ReturnCode::PIN_INCORRECT)?;
     let new = new.of(user.as_ref());
-    session.client().set_pin(session.handle(), Login { role, user, password }, new)?;
+    token::with_pin(slot, role, &password, || {
+        let login = Login { role, user: user.clone(), password: password.clone() };
+        session.client().set_pin(session.handle(), login, new.clone())
+    })?;
     refresh(&session);
     Ok(())
 }
@@ -259,7 +270,7 @@ impl<'a> Pin<'a> {
     ///
     /// `invalid` for an invalid name.
     fn into_parts(self, invalid: ReturnCode) -> Result<(Option<UserName>, Blob)> {
-        split_pin(self.0, invalid)
+        if softhsm::is_on() { Ok((None, exact(self.0))) } else { split_pin(self.0, invalid) }
     }
 
     /// Returns the password for the officer that `C_InitToken` creates.
@@ -282,6 +293,9 @@ impl<'a> Pin<'a> {
 
     /// Returns a new password without `name` and the colon before it.
     fn of(self, name: Option<&UserName>) -> Blob {
+        if softhsm::is_on() {
+            return exact(self.0);
+        }
         let new = without_mark(self.0);
         let password = name.and_then(|name| {
             let (prefix, rest) = new.split_at_checked(name.as_str().len())?;

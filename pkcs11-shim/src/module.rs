@@ -12,14 +12,15 @@ use strongroom_model::{Error, Quirk, Result, ReturnCode};
 use crate::abi::{Dest, IS_NARROW, narrow, widen};
 use crate::session::Session;
 use crate::slot::Slot;
+use crate::slot_list::SlotList;
 use crate::sync::{HandleHasher, read, write};
-use crate::{login, state};
+use crate::{login, softhsm, state};
 
 const SHARDS: usize = 64;
 
 /// The state from `C_Initialize` to `C_Finalize`.
 pub(crate) struct Module {
-    slots: Vec<Arc<Slot>>,
+    slots: SlotList,
     sessions: Box<[Shard]>,
     /// True if a forked child inherited it and hasn't called `C_Initialize` yet.
     inherited: AtomicBool,
@@ -37,12 +38,16 @@ impl Module {
     ///
     /// `GENERAL_ERROR` if a twin's file can't be used, or if no cluster can be reached although all must.
     pub(crate) fn new(config: Option<Arc<Path>>) -> Result<Self> {
-        Ok(Self::with(Slot::from_config(config)?.into_iter().map(Arc::new).collect(), false))
+        let slots = match softhsm::command() {
+            Some(command) => softhsm::slots(command)?,
+            None => Slot::from_config(config)?,
+        };
+        Ok(Self::with(slots.into_iter().map(Arc::new).collect(), false))
     }
 
     fn with(slots: Vec<Arc<Slot>>, inherited: bool) -> Self {
         Self {
-            slots,
+            slots: SlotList::new(slots),
             sessions: std::iter::repeat_with(Shard::default).take(SHARDS).collect(),
             inherited: AtomicBool::new(inherited),
         }
@@ -50,12 +55,17 @@ impl Module {
 
     /// Returns the slots in the order of the configuration.
     pub(crate) fn slots(&self) -> &[Arc<Slot>] {
-        &self.slots
+        self.slots.get()
+    }
+
+    /// Adds a spare slot, if the module is in SoftHSM's place and the last one has got a token.
+    pub(crate) fn add_spare_slot(&self) {
+        self.slots.push_with(softhsm::next_spare);
     }
 
     /// Reports whether any slot imitates another device.
     pub(crate) fn has_twin(&self) -> bool {
-        self.slots.iter().any(|slot| slot.twin().is_some())
+        self.slots().iter().any(|slot| slot.twin().is_some())
     }
 
     /// Returns a slot.
@@ -64,9 +74,13 @@ impl Module {
     ///
     /// `SLOT_ID_INVALID`.
     pub(crate) fn slot(&self, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
-        self.slots.iter().find(|slot| slot.id() == widen(id)).ok_or_else(|| {
+        self.slots().iter().find(|slot| slot.id() == widen(id)).ok_or_else(|| {
             let code = ReturnCode::SLOT_ID_INVALID;
-            match self.slots.iter().find(|slot| slot.id() != slot.index() as u64) {
+            match self.slots().iter().find(|slot| slot.id() != slot.index() as u64) {
+                _ if softhsm::is_on() => Error::new(
+                    code,
+                    format!("there is no slot {id}; `softhsm2-util --show-slots` lists them"),
+                ),
                 Some(slot) => Quirk::VendorSlotIds.refusal(
                     code,
                     format!("there is no slot {id}: CloudHSM's IDs have 64 bits, such as {:#x}", slot.id()),
@@ -146,7 +160,7 @@ impl Module {
 
     /// Looks for configurations and daemons that have appeared since `C_Initialize`, so that a plan meets the first call of a slot.
     pub(crate) fn look_for_daemons(&self) {
-        self.slots.iter().filter_map(|slot| slot.client().ok()).for_each(|client| client.look_for_daemon());
+        self.slots().iter().filter_map(|slot| slot.client().ok()).for_each(|client| client.look_for_daemon());
     }
 
     /// Reports whether this is the first `C_Initialize` in a child that inherited its parent's module.
@@ -156,22 +170,22 @@ impl Module {
 
     /// Keeps other threads from changing the clients' state. The thread that forks calls this before the fork.
     pub(crate) fn before_fork(&self) {
-        self.slots.iter().for_each(|slot| slot.before_fork());
+        self.slots().iter().for_each(|slot| slot.before_fork());
     }
 
     /// Lets other threads continue. The parent calls this after the fork.
     pub(crate) fn after_fork(&self) {
-        self.slots.iter().for_each(|slot| slot.after_fork());
+        self.slots().iter().for_each(|slot| slot.after_fork());
     }
 
     /// Creates a forked child's module, with the parent's slots and sessions and its own connections.
     pub(crate) fn in_child(parent: &Self) -> Self {
-        let slots: Vec<_> = parent.slots.iter().map(|slot| Arc::new(slot.in_child())).collect();
+        let slots: Vec<_> = parent.slots().iter().map(|slot| Arc::new(slot.in_child())).collect();
         let child = Self::with(slots, true);
         for (old, new) in parent.sessions.iter().zip(&child.sessions) {
             let Ok(old) = old.0.try_read() else { continue };
             let sessions = old.iter().filter_map(|(handle, session)| {
-                let slot = child.slots.get(session.slot().index())?;
+                let slot = child.slots().get(session.slot().index())?;
                 Some((*handle, Arc::new(session.in_child(slot)?)))
             });
             write(&new.0).extend(sessions);

@@ -20,6 +20,7 @@ use crate::handles::{HandleTable, Logouts, Marked, Rotation};
 use crate::log::{self, Level};
 use crate::login_state::{LoginState, User};
 use crate::object_cache::ObjectCache;
+use crate::softhsm::SoftHsmSlot;
 use crate::state;
 use crate::sync::{read, write};
 use crate::twin::SlotTwin;
@@ -32,7 +33,9 @@ pub(crate) struct Slot {
     initial_profile: ProfileSettings,
     /// The file that the application has named.
     config: Option<Arc<Path>>,
-    /// Empty as long as there is no configuration.
+    /// Present if the module is in SoftHSM's place.
+    pub(crate) softhsm: Option<SoftHsmSlot>,
+    /// Empty as long as there is no configuration, and in a spare slot.
     client: OnceLock<Arc<Client>>,
     /// Set before `client`, if at all.
     twin: OnceLock<SlotTwin>,
@@ -86,12 +89,18 @@ impl Slot {
         Startup::check_any(&startups).map(|()| slots)
     }
 
+    /// Creates a slot of SoftHSM. It's a spare one until [`Self::connect`].
+    pub(crate) fn of_softhsm(index: usize, softhsm: SoftHsmSlot) -> Self {
+        Self { softhsm: Some(softhsm), ..Self::new(index, None, OnceLock::new()) }
+    }
+
     fn new(index: usize, config: Option<Arc<Path>>, client: OnceLock<Arc<Client>>) -> Self {
         Self {
             index,
             initial_profile: ProfileSettings::default(),
             rotation: Rotation::default(),
             config,
+            softhsm: None,
             client,
             twin: OnceLock::new(),
             object_cache: ObjectCache::default(),
@@ -107,7 +116,7 @@ impl Slot {
 
     /// Returns the slot's id.
     pub(crate) fn id(&self) -> u64 {
-        self.initial_profile.slot_id(self.index)
+        self.softhsm.as_ref().map_or_else(|| self.initial_profile.slot_id(self.index), |softhsm| softhsm.id)
     }
 
     /// Returns the cluster's position in the configuration.
@@ -124,13 +133,39 @@ impl Slot {
         if let Some(client) = self.client.get() {
             return Ok(client);
         }
+        if self.is_spare() {
+            return Err(Error::new(
+                ReturnCode::TOKEN_NOT_RECOGNIZED,
+                "the token isn't initialized: call C_InitToken",
+            ));
+        }
         let mut config = configuration(self.config.as_deref())
             .map_err(|error| Error::new(ReturnCode::TOKEN_NOT_PRESENT, error.to_string()))?;
         if self.index >= config.clusters.len() {
             return Err(ReturnCode::TOKEN_NOT_PRESENT.into());
         }
-        let twin = SlotTwin::load(&config.clusters[self.index])?;
-        let client = client_for(config.clusters.swap_remove(self.index));
+        self.connect(config.clusters.swap_remove(self.index))
+    }
+
+    /// Reports whether this is SoftHSM's slot for the next token.
+    pub(crate) fn is_spare(&self) -> bool {
+        self.softhsm.is_some() && self.connected().is_none()
+    }
+
+    /// Reports whether the token counts as present without a request. In SoftHSM's place only a fault plan can
+    /// remove it, and a request would start a daemon.
+    pub(crate) fn is_always_present(&self) -> bool {
+        self.softhsm.is_some() && !self.connected().is_some_and(|client| client.has_plan())
+    }
+
+    /// Gives the slot a client for this cluster, unless it has one.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`SlotTwin::load`].
+    pub(crate) fn connect(&self, cluster: ClusterConfig) -> Result<&Arc<Client>> {
+        let twin = SlotTwin::load(&cluster)?;
+        let client = client_for(cluster);
         let _changing = state::changing();
         if let Some(twin) = twin {
             self.twin.get_or_init(|| twin);
@@ -173,6 +208,9 @@ impl Slot {
     /// Reports whether a node of the cluster can be reached. A slot without a token is no error for the application,
     /// so the reason goes to the log.
     pub(crate) fn is_present(&self) -> bool {
+        if self.is_always_present() {
+            return true;
+        }
         let present = match self.find() {
             Ok(cluster) => Some(Arc::from(&*cluster.serial)),
             Err(error) => {
@@ -489,6 +527,7 @@ impl Slot {
             handles: self.handles.as_ref().map(HandleTable::in_child),
             twin: self.twin().map(|twin| twin.in_child().into()).unwrap_or_default(),
             initial_profile: self.initial_profile,
+            softhsm: self.softhsm.clone(),
             rotation: self.rotation.in_child(),
             ..Self::new(self.index, self.config.clone(), client)
         }

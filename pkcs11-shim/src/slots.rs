@@ -15,7 +15,7 @@ use crate::cloudhsm::{identity, mechanism_list, parameters};
 use crate::login::MAX_PIN;
 use crate::module::Module;
 use crate::slot::Slot;
-use crate::twin;
+use crate::{softhsm, twin};
 
 const MANUFACTURER: &str = "Strongroom";
 /// The version of the module and of the nodes, which are released together.
@@ -30,6 +30,9 @@ pub(crate) fn module_info() -> CK_INFO {
         return identity::library();
     }
     let (major, minor) = twin::cryptoki_version().unwrap_or((3, 2));
+    if softhsm::is_on() {
+        return softhsm::identity::library(CK_VERSION { major, minor });
+    }
     CK_INFO {
         cryptokiVersion: CK_VERSION { major, minor },
         manufacturerID: padded(MANUFACTURER),
@@ -42,6 +45,9 @@ pub(crate) fn module_info() -> CK_INFO {
 /// `C_GetSlotList`.
 pub(crate) fn list(module: &Module, present: bool, list: List<CK_SLOT_ID>) -> Result<()> {
     list.check()?;
+    if list.only_counts() {
+        module.add_spare_slot();
+    }
     let slots = module.slots().iter().filter(|slot| !present || slot.is_present());
     let ids = slots.map(|slot| narrow(slot.id())).collect::<Result<Vec<_>>>()?;
     list.fill(&ids)
@@ -57,6 +63,9 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
     // Software isn't a hardware slot. The other profiles claim to be one, like AWS CloudHSM.
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };
     let hardware = slot.twin().map_or(hardware, |twin| twin.with_flag(hardware, Word::Hardware, CKF_HW_SLOT));
+    if let Some(softhsm) = &slot.softhsm {
+        return info.put(softhsm::identity::slot(softhsm, hardware | presence));
+    }
     let mut described = CK_SLOT_INFO {
         slotDescription: padded(&slot.description()),
         manufacturerID: padded(MANUFACTURER),
@@ -74,6 +83,9 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
 pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_INFO>) -> Result<()> {
     info.check()?;
     let slot = module.slot(slot)?;
+    if slot.softhsm.is_some() {
+        return info.put(softhsm::identity::token(slot)?);
+    }
     let cluster = slot.find()?;
     let (read_only, read_write) = slot.login_state.sessions();
     let limits = Limits::of(cluster.profile);
@@ -143,13 +155,18 @@ pub(crate) fn mechanism_info(
 
 /// Returns the mechanisms that a slot lists.
 fn listed(slot: &Slot) -> Result<Vec<MechanismEntry>> {
-    let of_nodes = slot.mechanisms()?;
+    let of_nodes = if slot.is_spare() { softhsm::mechanisms::of_spare() } else { slot.mechanisms()? };
     let profile_settings = slot.profile_settings();
     if profile_settings.has(Quirk::VendorMechanismList) {
         return Ok(mechanism_list::entries());
     }
     let is_offered = |entry: &MechanismEntry| {
         parameters::check_number(profile_settings, MechanismType(entry.kind)).is_ok()
+            && slot
+                .softhsm
+                .as_ref()
+                .and_then(|softhsm| softhsm.filter())
+                .is_none_or(|filter| filter.allows(MechanismType(entry.kind)))
     };
     Ok(of_nodes.iter().copied().filter(is_offered).collect())
 }

@@ -25,3 +25,12 @@ pub fn split_pin(pin: &[u8], invalid: ReturnCode) -> Result<(Option<UserName>, B
 pub fn without_mark(text: &[u8]) -> &[u8] {
     text.strip_prefix(MARK).unwrap_or(text)
 }
+
+/// Returns a password that matches only this PIN, as in SoftHSM. Nodes ignore a byte-order mark before a
+/// password and line ends after it, so such a PIN gets a zero byte on each side.
+pub fn exact(pin: &[u8]) -> Blob {
+    if pin.starts_with(MARK) || pin.ends_with(b"\n") || pin.ends_with(b"\r") {
+        return Blob::from([&[0], pin, &[0]].concat());
+    }
+    Blob::from(pin)
+}

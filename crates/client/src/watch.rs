@@ -52,6 +52,7 @@ impl Watch {
             Endpoint::Tcp { .. } => None,
         });
         if self.page.get().is_none()
+            && config.token.as_ref().is_none_or(|token| token.is_verified())
             && let Some(directory) = socket.and_then(|socket| socket.parent())
             && let Some(page) = open(&directory.join(WATCH_FILE))
         {

@@ -22,6 +22,11 @@ pub(crate) const RESTORING: &[u8] = b"m/restoring";
 /// The fingerprint of all other records.
 pub(crate) const STATE: &[u8] = b"m/state";
 
+/// Returns whether a record also changes while a cluster is only read: at a start, or at a logout.
+pub fn is_bookkeeping(key: &[u8]) -> bool {
+    matches!(key, BOOTS | HANDLES | STATE) || matches!(decode(key), Some(RecordKey::Revocation(_)))
+}
+
 /// Encodes the key of a record that nodes have.
 pub(crate) fn encode(key: &RecordKey) -> Vec<u8> {
     match key {

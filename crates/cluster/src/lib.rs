@@ -59,6 +59,7 @@ pub use cluster::{Cluster, Info};
 pub use create::{CreateOptions, MAX_NAME};
 pub use error::ClusterError;
 pub use key_cipher::RecordKeyCipher;
+pub use keys::is_bookkeeping;
 pub use nodes::{NodeStatus, OtherNode};
 pub use sealed_store::SealedStore;
 pub use slow_commits::SlowCommit;

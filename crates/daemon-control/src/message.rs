@@ -230,6 +230,8 @@ pub enum ControlRequest {
         /// The port for clients that use TLS; 0 selects a free one.
         port: u16,
     },
+    /// Returns whether any application has used the daemon: [`ControlResponse::IsUsed`].
+    IsUsed,
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -381,6 +383,8 @@ pub enum ControlResponse {
     ServesHttps(bool),
     /// The kind and the name of each resource.
     AwsResources(Vec<(String, String)>),
+    /// Whether an application has connected to a node, or called an AWS API.
+    IsUsed(bool),
 }
 
 /// The end of an audit log that a daemon writes.

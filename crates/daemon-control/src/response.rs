@@ -51,7 +51,7 @@ from_response! {
     Vec<(String, String)>: AwsResources(resources) => resources,
     Vec<ObjectSummary>: Objects(objects) => objects,
     Vec<ClusterTroubles>: Troubles(troubles) => troubles,
-    bool: FastPasswordHashes(answer) | HasPasswordReset(answer) | ServesHttps(answer) => answer,
+    bool: FastPasswordHashes(answer) | HasPasswordReset(answer) | ServesHttps(answer) | IsUsed(answer) => answer,
 }
 
 impl FromResponse for () {

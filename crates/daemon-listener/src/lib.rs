@@ -18,12 +18,13 @@ mod statistics;
 #[cfg(test)]
 mod test_client;
 mod tls;
+mod token_policy;
 
 use std::io;
 use std::net::SocketAddrV4;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread::{Builder, sleep};
 use std::time::Duration;
 
@@ -51,6 +52,7 @@ pub use faults::interceptor::{ClusterInterceptor, Interceptor};
 pub use faults::node::{InjectedFaults, MAX_DELAY_MS};
 pub use faults::plan::{CONSOLE_PLAN, RunningPlan};
 pub use tls::{AcceptError, TlsPolicy};
+pub use token_policy::TokenPolicy;
 
 /// The stack size of a connection's thread, in bytes. Generating an RSA-8192 key and checking a password need
 /// less than a sixteenth of it. Only the part in use takes memory.
@@ -68,6 +70,10 @@ pub struct SharedState {
     pub recorder: Recorder,
     /// Converts moments to the system's time.
     pub clock: Clock,
+    /// Set if the daemon serves a token in SoftHSM's place.
+    pub token_policy: OnceLock<TokenPolicy>,
+    /// Whether an application has connected to a node, or called an AWS API.
+    pub is_used: AtomicBool,
     /// Whether requests are counted and measured, and since when.
     is_measured: AtomicBool,
     measured_since: Mutex<Option<Moment>>,
@@ -124,6 +130,9 @@ impl Listener {
     ) -> Result<Self, HomeError> {
         // Only the daemon itself is a client of its services' clusters.
         let access = if is_service_cluster(cluster) { Access::Owner } else { Access::Everybody };
+        if let Some(policy) = common.token_policy.get() {
+            node.replace_softhsm(policy.skipped_handles);
+        }
         let context = Arc::new(ListenerContext {
             name: format!("{cluster}-{}", node.id().0),
             node: Arc::clone(node),
@@ -215,6 +224,11 @@ impl ListenerContext {
 
     fn take_in(self: &Arc<Self>, stream: Stream) {
         let peer = Arc::new(Peer::of(&stream));
+        if self.common.token_policy.get().is_some_and(|policy| !policy.admits(&peer)) {
+            let why = "its user hasn't shown that it can read the token's directory";
+            reject(&Channel::plain(&stream), &Error::new(ReturnCode::TOKEN_NOT_PRESENT, why));
+            return self.log_disconnect(&peer, why);
+        }
         let guard = match self.connections.admit(stream, limits::MAX_CONNECTIONS) {
             Ok(guard) => guard,
             Err(stream) => {
@@ -239,6 +253,9 @@ impl ListenerContext {
 
     /// Serves a client until its connection ends.
     pub(crate) fn serve(&self, guard: &ConnectionGuard, channel: &Channel<'_>, peer: &Arc<Peer>) {
+        if !is_service_cluster(&self.interceptor.cluster.name) {
+            self.common.is_used.store(true, Ordering::Relaxed);
+        }
         match converse(guard, channel, peer, &self.node, &self.interceptor, &self.common) {
             Ok(()) => channel.finish(),
             Err(Ended::Broken) => tracing::debug!("node {}: an injected fault broke a connection", self.name),

@@ -58,7 +58,8 @@ impl AuditedRequest {
             | R::Status | R::AuditHeads | R::RetryUnserved | R::AuditKey | R::Certificates { .. }
             | R::HasPasswordReset { .. } | R::Calls { .. } | R::Monitor { console: None, .. } | R::Shutdown
             | R::Objects { .. } | R::Keys { .. } | R::Troubles | R::FastPasswordHashes | R::FailedCalls { .. }
-            | R::ReportRefusals | R::ServesHttps | R::RecordAwsCalls { .. } | R::AwsResources => return None,
+            | R::ReportRefusals | R::ServesHttps | R::RecordAwsCalls { .. } | R::AwsResources
+            | R::IsUsed => return None,
         })
     }
 

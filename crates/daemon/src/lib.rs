@@ -18,6 +18,7 @@ mod recovery;
 mod requests;
 mod serve;
 mod temporary;
+mod token;
 
 pub use aws::AwsError;
 pub use cluster::addresses::Network;
@@ -25,3 +26,4 @@ pub use error::ServeError;
 pub use manager::{ClusterManager, ManagerError, StartError};
 pub use recovery::{RecoveryError, backup_command, keep_backups, plan_for_new_home};
 pub use serve::{ServeOptions, key_source, serve};
+pub use token::{TokenService, TokenServiceError, TokenState, token_objects};

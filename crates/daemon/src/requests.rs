@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
 use strongroom_daemon_control::{ControlRequest, ControlResponse, Handler, RequestError, Status};
@@ -143,6 +144,9 @@ impl RequestHandler {
             }
             ControlRequest::AwsResources => self.manager.aws_resources().map(ControlResponse::AwsResources),
             ControlRequest::ServesHttps => Ok(ControlResponse::ServesHttps(self.serves_https)),
+            ControlRequest::IsUsed => {
+                Ok(ControlResponse::IsUsed(self.manager.common().is_used.load(Ordering::Relaxed)))
+            }
             ControlRequest::StopConsole => Ok(ControlResponse::Monitor(self.monitors.stop_console()?)),
             ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.monitors.troubles())),
             ControlRequest::FastPasswordHashes => {

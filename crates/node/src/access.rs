@@ -129,6 +129,7 @@ impl Caller<'_> {
     /// Returns whether the caller owns an object, or the object has no owner.
     pub(crate) fn manages(&self, object: &StoredObject) -> bool {
         object.owner.as_ref().is_none_or(|owner| self.crypto_user() == Some(owner))
+            || self.node.replaces_softhsm() && !object.is(A::PRIVATE)
     }
 
     /// Checks that the caller owns an object, or that the object has no owner.

@@ -73,6 +73,8 @@ pub struct Node {
     crashed: AtomicBool,
     /// Whether the daemon limits the node to the capacity of an HSM.
     is_limited: AtomicBool,
+    /// Whether the node serves a token in SoftHSM's place.
+    replaces_softhsm: AtomicBool,
 }
 
 impl Node {
@@ -100,6 +102,7 @@ impl Node {
             disconnected: AtomicBool::new(false),
             crashed: AtomicBool::new(false),
             is_limited: AtomicBool::new(false),
+            replaces_softhsm: AtomicBool::new(false),
         })
     }
 
@@ -107,6 +110,17 @@ impl Node {
     /// log.
     pub fn crash(&self) {
         self.crashed.store(true, Ordering::SeqCst);
+    }
+
+    /// Applies SoftHSM's rules for a token with one user: wrong PINs never lock, and every session can change
+    /// the public objects. Also skips some handles of session objects, for a token that can't count its starts.
+    pub fn replace_softhsm(&self, skipped_handles: u32) {
+        self.replaces_softhsm.store(true, Ordering::Relaxed);
+        self.next_session_object.fetch_add(skipped_handles.into(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn replaces_softhsm(&self) -> bool {
+        self.replaces_softhsm.load(Ordering::Relaxed)
     }
 
     /// Tells clients whether the node has only the capacity of an HSM.

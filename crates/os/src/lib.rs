@@ -11,6 +11,8 @@ pub mod descriptor;
 pub mod files;
 pub mod fork;
 mod mode;
+#[cfg_attr(not(target_os = "linux"), path = "on_demand/without_linux.rs")]
+pub mod on_demand;
 pub mod places;
 pub mod process;
 pub mod shared_memory;

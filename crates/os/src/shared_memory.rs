@@ -40,6 +40,9 @@ impl SharedWord {
     pub fn create(path: &Path) -> io::Result<Self> {
         // Never shorter than before, since readers may have it mapped.
         let file = files::create_readable(path, 0o644, IfExists::Keep)?;
+        // The daemon's umask has cut that mode.
+        #[cfg(unix)]
+        files::set_mode(path, 0o644)?;
         if file.metadata()?.len() < PAGE as u64 {
             file.set_len(PAGE as u64)?;
         }
@@ -146,7 +149,10 @@ mod tests {
         assert_eq!((reader.load(), reader.file()), (0, writer.0.file()));
         writer.get().store(1, Ordering::Relaxed);
         assert_eq!(reader.load(), 1);
+        files::set_mode(&path, files::PRIVATE).unwrap();
         let restarted = SharedWord::create(&path).unwrap();
+        #[cfg(unix)]
+        assert_eq!(files::access(&path).unwrap().mode, 0o644);
         assert_eq!(restarted.get().fetch_add(1, Ordering::Relaxed), 1);
         assert_eq!(reader.load(), 2);
         assert_ne!(SharedWord::create(&dir.path().join("other")).unwrap().0.file(), reader.file());

@@ -6,14 +6,8 @@
 
 #![forbid(unsafe_code)]
 
-mod database;
-mod encoding;
-mod error;
-mod files;
-mod object_file;
 mod sealed;
-mod sqlite;
 mod token;
 
-pub use error::TokenError;
+pub use strongroom_softhsm_files::TokenError;
 pub use token::{Object, Token, Tokens, read};

@@ -5,18 +5,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
 use strongroom_model::{AttributeType as A, Attributes, Blob, Shape, Value};
+use strongroom_softhsm_files::header::{self, LABEL, OFFICER_KEY, SERIAL, USER_KEY};
+use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory, TokenError, database, files, object_file};
 
 use crate::sealed::{SealedKey, TokenKey};
-use crate::{TokenError, database, files, object_file};
 
-/// The attributes of the token itself (`src/lib/object_store/OSAttributes.h`).
-const LABEL: A = A(0x8000_5349);
-const SERIAL: A = A(0x8000_534a);
-const OFFICER_KEY: A = A(0x8000_534c);
-const USER_KEY: A = A(0x8000_534d);
-
-/// The file with the attributes of the token itself.
-const TOKEN_FILE: &str = "token.object";
 /// The file with a number that grows when objects are created or deleted.
 const GENERATION_FILE: &str = "generation";
 /// The greatest size of an object file, in bytes.
@@ -69,7 +62,7 @@ pub fn read(folder: &Path) -> Result<Tokens, TokenError> {
     if found.tokens.is_empty() && found.unreadable.is_empty() {
         return Err(TokenError::NoToken(folder.to_owned()));
     }
-    found.tokens.sort_by_key(Token::slot);
+    found.tokens.sort_by_key(|token| header::slot_of(&token.serial));
     Ok(found)
 }
 
@@ -115,8 +108,39 @@ impl Token {
     pub fn open(&self, pin: &[u8]) -> Result<Vec<Object>, TokenError> {
         let sealed = self.user_key.as_ref().ok_or_else(|| TokenError::NoPin(self.label.clone()))?;
         let key = sealed.open(pin).ok_or_else(|| TokenError::WrongPin(self.label.clone()))?;
+        self.decrypt_all(&key)
+    }
+
+    /// Returns all objects, given the officer's PIN.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::open`].
+    pub fn open_as_officer(&self, pin: &[u8]) -> Result<Vec<Object>, TokenError> {
+        self.decrypt_all(&self.officer_key.open(pin).ok_or_else(|| TokenError::WrongPin(self.label.clone()))?)
+    }
+
+    /// Returns whether the user has a PIN.
+    pub const fn has_user(&self) -> bool {
+        self.user_key.is_some()
+    }
+
+    /// Returns the names of all objects.
+    pub fn object_names(&self) -> impl Iterator<Item = &str> {
+        self.objects.keys().map(String::as_str)
+    }
+
+    /// Returns the objects that need no PIN.
+    pub fn public_objects(&self) -> Vec<Object> {
+        let public = self.objects.iter().filter(|(_, attributes)| !is_private(attributes));
+        public
+            .map(|(name, attributes)| Object { name: name.clone(), attributes: attributes.clone() })
+            .collect()
+    }
+
+    fn decrypt_all(&self, key: &TokenKey) -> Result<Vec<Object>, TokenError> {
         let open = |(name, attributes): (&String, &Attributes)| {
-            let attributes = decrypt(&key, attributes).map_err(|attribute| TokenError::Damaged {
+            let attributes = decrypt(key, attributes).map_err(|attribute| TokenError::Damaged {
                 path: self.path.join(name),
                 problem: format!("its {attribute} can't be decrypted"),
             })?;
@@ -125,13 +149,8 @@ impl Token {
         self.objects.iter().map(open).collect()
     }
 
-    /// Returns the slot that SoftHSM gives the token: the last 31 bits of its serial number.
-    fn slot(&self) -> Option<u64> {
-        u64::from_str_radix(&self.serial, 16).ok().map(|serial| serial & 0x7fff_ffff)
-    }
-
     /// Reads the token in a directory. Returns `None` if there is none.
-    fn read(path: &Path) -> Result<Option<Self>, TokenError> {
+    pub fn read(path: &Path) -> Result<Option<Self>, TokenError> {
         let entries = files::entries(path)?;
         let is_object = |path: &&PathBuf| path.extension().is_some_and(|extension| extension == "object");
         let object_files: Vec<&PathBuf> = entries.iter().filter(is_object).collect();
@@ -189,14 +208,11 @@ impl Token {
     ) -> Result<Self, TokenError> {
         let missing =
             |what: &str| TokenError::damaged(file)(format!("the token's {what} is missing or wrong"));
-        let text = |attribute, what: &str| -> Result<String, TokenError> {
-            let bytes = own.bytes(attribute).ok_or_else(|| missing(what))?;
-            // Each byte that isn't text becomes one character, so that a label doesn't get longer.
-            let plain = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { '?' };
-            let text =
-                str::from_utf8(bytes).map_or_else(|_| bytes.iter().map(plain).collect(), str::to_owned);
-            Ok(text.trim_end_matches(' ').to_owned())
-        };
+        let text =
+            |attribute, what: &str| own.bytes(attribute).map(header::text).ok_or_else(|| missing(what));
+        if own.bytes(OFFICER_KEY).is_none() && TokenDirectory::new(path).store().exists() {
+            return Err(TokenError::OfStrongroom(path.to_owned()));
+        }
         let officer_key = own.bytes(OFFICER_KEY).and_then(SealedKey::new);
         let user_key = match own.bytes(USER_KEY) {
             Some(sealed) => Some(SealedKey::new(sealed).ok_or_else(|| missing("key for the user"))?),
@@ -219,10 +235,21 @@ impl std::fmt::Debug for Token {
     }
 }
 
+impl Object {
+    /// Returns whether it needs a PIN.
+    pub fn is_private(&self) -> bool {
+        is_private(&self.attributes)
+    }
+}
+
+/// SoftHSM takes an object for private if it doesn't say otherwise.
+fn is_private(attributes: &Attributes) -> bool {
+    attributes.bool(A::PRIVATE).unwrap_or(true)
+}
+
 /// Decrypts the values of a private object. The error is the attribute whose value is damaged.
 fn decrypt(key: &TokenKey, attributes: &Attributes) -> Result<Attributes, A> {
-    // SoftHSM takes an object for private if it doesn't say so.
-    let is_private = attributes.bool(A::PRIVATE).unwrap_or(true);
+    let is_private = is_private(attributes);
     let open = |(attribute, value): (A, &Value)| match value {
         Value::Bytes(sealed) if is_private && is_encrypted(attribute, sealed) => {
             let value = key.open(sealed).ok_or(attribute)?;
@@ -243,8 +270,8 @@ fn is_encrypted(attribute: A, value: &Blob) -> bool {
 mod tests {
     use std::fs;
 
+    use super::object_file::encode;
     use super::*;
-    use crate::object_file::tests::encode;
     use crate::sealed::tests::{encrypt, seal};
 
     const KEY: [u8; 32] = [9; 32];

@@ -102,6 +102,12 @@ pub enum StoreError {
     /// This daemon can't use the store in etcd any more, until somebody does what the message says.
     #[error("{0}")]
     Stopped(String),
+    /// The store can only be read. Nothing has changed.
+    #[error("the token's files are read-only for this user; copy the token to a writable directory")]
+    ReadOnly,
+    /// Somebody has deleted or overwritten the file of a [`FileStore`](crate::FileStore). Nothing has changed.
+    #[error("the token's files were deleted or replaced; call C_Finalize and C_Initialize")]
+    Replaced,
     /// An earlier error left the content of the disk unknown. The store accepts no more calls.
     #[error("the store stopped after an earlier error, which is in the log; restart the daemon")]
     Poisoned,
@@ -133,7 +139,11 @@ impl StoreError {
             | Self::Poisoned => StoreErrorKind::Temporary,
             Self::Damaged { file, .. } if is_marker(file) => StoreErrorKind::Marker,
             Self::Damaged { .. } | Self::Behind { .. } => StoreErrorKind::DataLost,
-            Self::Conflict { .. } | Self::TooLarge { .. } | Self::Stopped(_) => StoreErrorKind::Other,
+            Self::Conflict { .. }
+            | Self::TooLarge { .. }
+            | Self::Stopped(_)
+            | Self::ReadOnly
+            | Self::Replaced => StoreErrorKind::Other,
         }
     }
 
@@ -182,6 +192,7 @@ impl From<StoreError> for Error {
         let code = match error {
             StoreError::Full { .. } | StoreError::EtcdFull => ReturnCode::DEVICE_MEMORY,
             StoreError::TooLarge { .. } => ReturnCode::DATA_LEN_RANGE,
+            StoreError::ReadOnly => ReturnCode::TOKEN_WRITE_PROTECTED,
             _ => ReturnCode::DEVICE_ERROR,
         };
         Self::new(code, error.to_string())

@@ -11,6 +11,7 @@ mod database;
 mod disk;
 mod error;
 pub mod etcd;
+mod file_store;
 mod fingerprint;
 mod follower;
 mod layout;
@@ -22,6 +23,7 @@ mod trial;
 
 pub use error::{StoreError, StoreErrorKind};
 pub use etcd::{Commit, News, SharedStore};
+pub use file_store::FileStore;
 pub use follower::StoreFollower;
 pub use memory::{Fault, MemoryStore};
 pub use records::{Attempt, Export, Exportable, RecordSet, Records, RecordsError};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use strongroom_store::{
-    MAX_COMMIT, MAX_KEY, MAX_VALUE, MemoryStore, SledStore, Snapshot, Store, StoreError, Write,
+    FileStore, MAX_COMMIT, MAX_KEY, MAX_VALUE, MemoryStore, SledStore, Snapshot, Store, StoreError, Write,
 };
 
 #[path = "common/in_etcd.rs"]
@@ -24,6 +24,8 @@ fn on_each(check: impl Fn(&dyn Store)) {
     check(&MemoryStore::new());
     let home = tempfile::tempdir().unwrap();
     check(&SledStore::open(&home.path().join("store")).unwrap());
+    std::fs::write(home.path().join("file"), FileStore::EMPTY).unwrap();
+    check(&FileStore::open(&home.path().join("file")).unwrap());
     check(
         &*in_etcd::open_at::<strongroom_store::etcd::MemoryEtcd>(
             &Default::default(),

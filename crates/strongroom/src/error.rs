@@ -81,6 +81,8 @@ error_codes! {
     Probe = "SR-PROBE",
     /// A twin's file is missing, unfinished or wrong.
     Twin = "SR-TWIN",
+    /// SoftHSM's library can't be replaced or restored, or a token can't be served in its place.
+    SoftHsm = "SR-SOFTHSM",
     /// The daemon couldn't create, read or change a backup.
     Backup = "SR-BACKUP",
     /// An audit log is missing, damaged or changed.

@@ -168,7 +168,8 @@ impl Session {
         Ok(Self::new(home.clone(), config))
     }
 
-    fn new(home: Home, config: ClusterConfig) -> Self {
+    /// Connects to a cluster that needn't be in the home directory's configuration.
+    pub(crate) fn new(home: Home, config: ClusterConfig) -> Self {
         let cluster = config.name.clone();
         Self(Rc::new(ClusterSession {
             client: Arc::new(Client::new(config)),

@@ -30,6 +30,7 @@ mod request_properties;
 mod request_subject;
 mod response_content;
 mod shared_memory;
+pub mod token_gate;
 mod watch_page;
 
 pub use call_line::{CallLine, recorded_time};

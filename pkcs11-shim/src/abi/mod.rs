@@ -20,7 +20,7 @@ use self::numbers::narrow_code;
 use crate::log::{self, Level};
 use crate::module::Module;
 use crate::watched::{Arguments, WatchedCall, report_refusal};
-use crate::{state, twin};
+use crate::{softhsm, state, twin};
 
 pub(crate) use input::{Block, In, Src, string_after};
 #[cfg(test)]
@@ -112,6 +112,9 @@ pub(crate) fn with(
 ) -> CK_RV {
     bare(name, &described, || {
         let module = state::module()?;
+        if let Some(filter) = softhsm::mechanisms::filter(&module) {
+            softhsm::mechanisms::check(filter, name, &described)?;
+        }
         if !module.has_twin() {
             return body(&module);
         }

@@ -261,6 +261,11 @@ impl<T: Copy> List<T> {
         if self.count.is_null() { Err(bad("the pointer to the number of items is NULL")) } else { Ok(()) }
     }
 
+    /// Reports whether the application only asks for the number of items.
+    pub(crate) fn only_counts(&self) -> bool {
+        self.items.is_null()
+    }
+
     /// Writes the items and their number, or only the number.
     ///
     /// # Errors

@@ -19,6 +19,7 @@ const MANUFACTURER: &str = "CloudHSM";
 pub(crate) fn is_for_module() -> bool {
     match state::module() {
         Ok(module) => module.slots().iter().all(|slot| slot.profile_settings().has(Quirk::VendorIdentity)),
+        Err(_) if crate::softhsm::is_on() => false,
         Err(_) => Config::load().is_ok_and(|config| {
             config.clusters.iter().all(|cluster| cluster.local_profile().has(Quirk::VendorIdentity))
         }),

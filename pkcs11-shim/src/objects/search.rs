@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CK_ULONG};
 use strongroom_client::{Patience, SendOptions};
-use strongroom_model::{Error, Handle, Profile, Quirk, Result, ReturnCode};
+use strongroom_model::{Error, Handle, Profile, Quirk, Result, ReturnCode, Role};
 
 use crate::abi::{Dest, length, narrow};
 use crate::cloudhsm::edwards;
@@ -108,6 +108,13 @@ impl Search {
                 SendOptions { route, session: session.handle(), patience, ..SendOptions::default() };
             session.client().send(request, options).map(|answer| answer.response)
         })?;
+        // An SO has access to public objects only (PKCS#11 usage guide, "Read/write session states"). Nodes
+        // show officers more, for `strongroom key`.
+        if session.slot().role() == Some(Role::Admin)
+            && session.slot().profile_settings().profile == Profile::Standard
+        {
+            objects.retain(|object| !object.private);
+        }
         objects.iter_mut().for_each(|object| session.slot().for_application(object, None));
         self.found.extend(objects.iter().map(|object| object.handle));
         for object in objects.into_iter().take(REMEMBERED) {

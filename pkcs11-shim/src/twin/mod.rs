@@ -14,12 +14,13 @@ use strongroom_client::{ClusterConfig, Config, process_log};
 use strongroom_model::{Error, Handle, MechanismType, Result, ReturnCode};
 use strongroom_twin::{Answer, Answers, Operation, Provenance, Question, Refusal, Subject, Twin, Word};
 use strongroom_wire::MechanismEntry;
+use strongroom_wire::token_gate::RUN_VARIABLE;
 
 pub(crate) use self::calls::{Deferred, around};
 use crate::abi::narrow_limit;
 use crate::log::{self, Level};
 use crate::slots::padded;
-use crate::{state, watched};
+use crate::{softhsm, state, watched};
 
 /// The twin of a slot.
 pub(crate) struct SlotTwin {
@@ -170,7 +171,13 @@ pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
         _ => None,
     };
     let versions: Option<Vec<_>> = match state::module() {
-        Ok(module) => module.slots().iter().map(|slot| version(slot.twin()?.twin.answers())).collect(),
+        Ok(module) => module
+            .slots()
+            .iter()
+            .filter(|slot| !slot.is_spare())
+            .map(|slot| version(slot.twin()?.twin.answers()))
+            .collect(),
+        Err(_) if softhsm::is_on() && process_log::variable(RUN_VARIABLE).is_none() => None,
         Err(_) => Config::load()
             .ok()?
             .clusters

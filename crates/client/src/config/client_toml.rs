@@ -157,6 +157,7 @@ impl Table {
             ecdh_without_kdf: self.ecdh_without_kdf,
             twin: self.twin.map(|file| resolve(folder, &file)).transpose()?,
             weak_defaults: self.weak_defaults,
+            token: None,
             connect_at_initialize: self.connect_at_initialize,
             availability: match self.key_availability_check {
                 None => Availability::ByProfile,

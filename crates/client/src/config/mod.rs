@@ -12,11 +12,14 @@ mod tls;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
 use strongroom_model::{CloudHsmOptions, Profile, ProfileSettings};
 use strongroom_wire::{Availability, quirks_file};
+
+use crate::TokenDaemon;
 
 pub use error::ConfigError;
 pub use logging::Logging;
@@ -87,6 +90,8 @@ pub struct ClusterConfig {
     /// True if the module asks for the cluster's quirks in `C_Initialize`, and assumes the usual ones if no
     /// node answers. AWS CloudHSM's file sets this, because its nodes are on other machines.
     pub connect_at_initialize: bool,
+    /// Set if the cluster is a token in SoftHSM's place, whose daemon starts on demand.
+    pub token: Option<Arc<TokenDaemon>>,
 }
 
 /// The policy for repeating a request.
@@ -146,6 +151,7 @@ impl ClusterConfig {
             twin: None,
             weak_defaults: false,
             connect_at_initialize: false,
+            token: None,
         }
     }
 

@@ -9,6 +9,7 @@ use strongroom_model::limits;
 use strongroom_wire::{BASE_PROTOCOL, Hello, PROTOCOL, Reply, Transport};
 
 use super::PendingRequest;
+use crate::TokenDaemon;
 use crate::batching::Batch;
 use crate::bulk::BULK;
 use crate::channel::Channel;
@@ -16,6 +17,7 @@ use crate::client::Client;
 use crate::config::Endpoint;
 use crate::conn::{Conn, at_once, frame};
 use crate::delivery_error::Named;
+use crate::dial::Address;
 use crate::log::Level;
 use crate::node_pool::NodePool;
 use crate::resend::SendError;
@@ -108,8 +110,8 @@ impl Client {
     }
 
     /// Connects to a node. Over TCP, checks its certificate.
-    fn dial(&self, node_pool: &NodePool, within: Duration) -> io::Result<Channel> {
-        let stream = node_pool.address.connect(within)?;
+    fn dial(&self, address: &Address, within: Duration) -> io::Result<Channel> {
+        let stream = address.connect(within)?;
         match (stream.transport(), &self.config.tls) {
             (Transport::Unix | Transport::Loopback, _) => Channel::plain(stream),
             (Transport::Tcp(node), Some(tls)) => Channel::secured(stream, tls.ready(), node.ip(), within),
@@ -133,7 +135,16 @@ impl Client {
             memory_channel: self.config.shared_memory,
         };
         let limit = self.config.call_timeout();
-        let (conn, welcome) = Conn::open(|| self.dial(node_pool, at_once(limit)), &hello, limit)?;
+        let daemon = self
+            .config
+            .token
+            .as_ref()
+            .map(|token| token.reach(None))
+            .transpose()
+            .map_err(SendError::Fatal)?;
+        let moved = daemon.and_then(|daemon| TokenDaemon::moved(&daemon, node_pool.address.endpoint()));
+        let address = moved.as_ref().unwrap_or(&node_pool.address);
+        let (conn, welcome) = Conn::open(|| self.dial(address, at_once(limit)), &hello, limit)?;
         if let Some(id) = self.config.cluster_id.as_ref().filter(|id| **id != welcome.cluster.name) {
             let message = format!(
                 "the node belongs to cluster {:?}, but cluster_id in the configuration is {id:?}",

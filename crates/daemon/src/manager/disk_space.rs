@@ -17,15 +17,21 @@ pub(crate) struct DiskSpace {
 
 /// A store on that disk.
 struct LimitedStore {
-    store: SledStore,
+    store: Arc<dyn Store>,
     dir: PathBuf,
     disk_space: Arc<DiskSpace>,
 }
 
 /// Opens a store.
 pub(crate) fn open_store(path: &Path, disk_space: &Arc<DiskSpace>) -> Result<Arc<dyn Store>, StoreError> {
-    let store = SledStore::open(path)?;
-    Ok(Arc::new(LimitedStore { store, dir: path.to_owned(), disk_space: Arc::clone(disk_space) }))
+    Ok(disk_space.limit(Arc::new(SledStore::open(path)?), path))
+}
+
+impl DiskSpace {
+    /// Puts a store on this disk.
+    pub(super) fn limit(self: &Arc<Self>, store: Arc<dyn Store>, path: &Path) -> Arc<dyn Store> {
+        Arc::new(LimitedStore { store, dir: path.to_owned(), disk_space: Arc::clone(self) })
+    }
 }
 
 impl Store for LimitedStore {

@@ -154,7 +154,7 @@ impl ClusterManager {
     }
 }
 
-fn summary(handle: Handle, object: &StoredObject) -> ObjectSummary {
+pub(crate) fn summary(handle: Handle, object: &StoredObject) -> ObjectSummary {
     let label = object.label(LABEL_BYTES).chars().take(MAX_LABEL).collect();
     ObjectSummary { handle: handle.0, class: object.kind().0, label }
 }

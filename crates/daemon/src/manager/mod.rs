@@ -10,7 +10,7 @@ pub(crate) mod ending;
 mod error;
 pub(crate) mod expiry;
 pub(crate) mod fault_plans;
-mod inspection;
+pub(crate) mod inspection;
 mod lifecycle;
 pub(crate) mod machines;
 mod managed;

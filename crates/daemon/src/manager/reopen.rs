@@ -1,9 +1,13 @@
 //! Tells why a part isn't served, and serves a cluster that opens after the daemon's start.
 
+use std::path::Path;
 use std::sync::Arc;
 
+use strongroom_cluster::Cluster;
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
+use strongroom_node::Clock;
+use strongroom_store::Store;
 
 use super::opening::{OpenError, Opened, open};
 use super::registry::NameReservation;
@@ -39,6 +43,22 @@ impl ClusterManager {
         {
             self.clusters.update_problem(name, Unserved::cluster(name.to_owned(), &error, &self.backups));
         }
+        Ok(())
+    }
+
+    /// Serves the cluster that `open` finds or creates in a store at `path`, outside the home directory.
+    pub(crate) fn serve_external<E: From<ManagerError>>(
+        &self,
+        name: &str,
+        store: Arc<dyn Store>,
+        path: &Path,
+        open: impl FnOnce(Arc<dyn Store>, Arc<dyn Clock>) -> Result<Cluster, E>,
+    ) -> Result<(), E> {
+        let reservation = self.clusters.reserve(name)?;
+        let cluster = open(self.disk_space.limit(store, path), self.clocks.of(name))?;
+        let service =
+            ClusterService::start(&self.home, cluster, false, &self.common, &self.logs, &self.addresses);
+        reservation.fill(service.map_err(ManagerError::from)?);
         Ok(())
     }
 

@@ -13,6 +13,10 @@ use crate::node::{Node, PasswordLimits};
 use crate::state::{Change, Expect, Record, RecordKey, Replica, Revision, Revocation, User};
 use crate::ticket::Principal;
 
+/// How long a token in SoftHSM's place remembers a logout. Its daemon reads all records at each of its many
+/// starts, and whoever may connect to it can read the keys anyway.
+const SOFTHSM_REVOCATION_SECONDS: u64 = 60;
+
 impl Caller<'_> {
     /// Logs a user in with a password.
     pub(crate) fn login(&self, login: &Login) -> Result<Principal> {
@@ -42,7 +46,9 @@ impl Caller<'_> {
     pub(crate) fn logout(&self) -> Result<()> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let instance = self.session.instance;
-        let expires = self.node.clock.now() + limits::TICKET_SECONDS;
+        let seconds =
+            if self.node.replaces_softhsm() { SOFTHSM_REVOCATION_SECONDS } else { limits::TICKET_SECONDS };
+        let expires = self.node.clock.now() + seconds;
         self.commit(|replica| {
             let record = Record::Revocation(Revocation { expires });
             let change = Change::of(RecordKey::Revocation(instance), Expect::Anything, Some(record));
@@ -135,7 +141,7 @@ impl Caller<'_> {
             let right_password = password::verify(given, &user.password, self.node.hash_cost);
             right_password & (!user.mfa || self.answers(role, name, &user, signed.unwrap_or_default()))
         };
-        if user.never_locks {
+        if user.never_locks || self.node.replaces_softhsm() {
             return if is_right() { Ok(user.epoch) } else { Err(incorrect(role, name)) };
         }
         let recorded = || self.node.recorded_failures(&self.node.replica.read(), role, name);

@@ -1,5 +1,6 @@
 //! Owners and permissions, and the commands by which people correct them.
 
+use std::fs::File;
 use std::path::Path;
 use std::{fmt, io};
 
@@ -35,6 +36,14 @@ impl User {
         system::is_current_user(&self.0)
     }
 
+    /// Returns the user ID. Windows has none.
+    pub const fn id(&self) -> Option<u32> {
+        #[cfg(unix)]
+        return Some(self.0);
+        #[cfg(windows)]
+        None
+    }
+
     /// Returns the number or name by which the system's commands know the user.
     pub fn name(&self) -> String {
         system::user_name(&self.0)
@@ -62,6 +71,16 @@ pub fn access(path: &Path) -> io::Result<Access> {
 /// Gives a file or folder exactly this mode.
 pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     system::set_mode(path, mode)
+}
+
+/// Gives a new file the read and write permissions, the group and the owner of another file or folder.
+/// Returns false if this user can't give it that group or owner. On Windows it keeps what it has inherited.
+#[cfg_attr(windows, allow(unused_variables))]
+pub fn copy_access(model: &Path, file: &File) -> io::Result<bool> {
+    #[cfg(unix)]
+    return system::copy_access(model, file);
+    #[cfg(windows)]
+    Ok(true)
 }
 
 /// Returns whether this user may create entries in a folder.

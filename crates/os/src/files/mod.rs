@@ -15,10 +15,11 @@ mod windows;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use self::access::{
-    Access, PRIVATE, PRIVATE_FOLDER, User, access, command_to_restrict, command_to_take, describe_mode,
-    is_writable, set_mode,
+    Access, PRIVATE, PRIVATE_FOLDER, User, access, command_to_restrict, command_to_take, copy_access,
+    describe_mode, is_writable, set_mode,
 };
 pub use self::lock::{is_locked, lock, lock_holder, try_lock, try_lock_records_shared};
 #[cfg(unix)]
@@ -29,6 +30,8 @@ use self::windows as system;
 /// The number of files that a file system must still have room for, if it limits them, to have any free
 /// space.
 const SPARE_FILES: u64 = 16;
+
+static SKIPS_FLUSHES: AtomicBool = AtomicBool::new(false);
 
 /// What [`create`] does with a file that exists. Such a file keeps its mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +122,14 @@ pub fn read_at_most(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
     if content.len() as u64 > limit { Err(too_long()) } else { Ok(content) }
 }
 
+/// Does what [`read_at_most`] does, but refuses a pipe, which could block the caller.
+pub fn read_regular(path: &Path, limit_mib: u64) -> io::Result<Vec<u8>> {
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "it isn't a regular file"));
+    }
+    read_at_most(path, limit_mib)
+}
+
 /// Creates a folder with at most this mode. Fails if it exists.
 pub fn create_folder(path: &Path, mode: u32) -> io::Result<()> {
     system::create_folder(path, mode)
@@ -152,7 +163,7 @@ pub fn replace(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Resu
         let mut file = create(draft, PRIVATE, IfExists::Truncate)?;
         system::set_mode_of(&file, draft, mode)?;
         file.write_all(content)?;
-        file.sync_all()
+        flush(&file)
     };
     write().and_then(|()| rename(draft, path)).inspect_err(|_| {
         // On a full disk the draft would take space that other files need.
@@ -183,6 +194,24 @@ pub fn open_folder(path: &Path) -> io::Result<File> {
     system::open_folder(path)
 }
 
+/// Opens a folder at a path where others could put a symbolic link or a pipe. Unix refuses both.
+pub fn open_real_folder(path: &Path) -> io::Result<File> {
+    #[cfg(unix)]
+    return system::open_real_folder(path);
+    #[cfg(windows)]
+    open_folder(path)
+}
+
+/// Turns [`flush`] and [`flush_folder`] off, for a process whose files are temporary.
+pub fn skip_flushes() {
+    SKIPS_FLUSHES.store(true, Ordering::Relaxed);
+}
+
+/// Makes the content of an open file durable.
+pub fn flush(file: &File) -> io::Result<()> {
+    if SKIPS_FLUSHES.load(Ordering::Relaxed) { Ok(()) } else { file.sync_all() }
+}
+
 /// Makes the content of a file durable that isn't open.
 pub fn flush_file(path: &Path) -> io::Result<()> {
     system::flush_file(path)
@@ -190,7 +219,7 @@ pub fn flush_file(path: &Path) -> io::Result<()> {
 
 /// Makes the entries of a folder durable.
 pub fn flush_folder(path: &Path) -> io::Result<()> {
-    system::flush_folder(path)
+    if SKIPS_FLUSHES.load(Ordering::Relaxed) { Ok(()) } else { system::flush_folder(path) }
 }
 
 /// Makes it durable that a file or folder exists, or that it doesn't.

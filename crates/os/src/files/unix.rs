@@ -2,7 +2,9 @@
 
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
+use std::os::unix::fs::{
+    DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
+};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, fcntl_lock, flock, statvfs};
@@ -60,6 +62,10 @@ pub(super) use remove_tree as remove_tree_in_use;
 
 pub(super) fn open_folder(path: &Path) -> io::Result<File> {
     File::open(path)
+}
+
+pub(super) fn open_real_folder(path: &Path) -> io::Result<File> {
+    File::options().read(true).custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW).open(path)
 }
 
 pub(super) fn flush_file(path: &Path) -> io::Result<()> {
@@ -175,6 +181,12 @@ pub(super) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
 
 pub(super) fn set_mode_of(file: &File, _: &Path, mode: u32) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(mode))
+}
+
+pub(super) fn copy_access(model: &Path, file: &File) -> io::Result<bool> {
+    let model = fs::metadata(model)?;
+    file.set_permissions(Permissions::from_mode(model.mode() & 0o666))?;
+    Ok(fchown(file, None, Some(model.gid())).is_ok() && fchown(file, Some(model.uid()), None).is_ok())
 }
 
 pub(super) fn is_writable(folder: &Path) -> bool {

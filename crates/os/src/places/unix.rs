@@ -26,6 +26,8 @@ pub(super) fn cloudhsm_logs() -> PathBuf {
 }
 
 pub(super) fn softhsm_configs() -> (Vec<PathBuf>, PathBuf) {
-    let of_user = variable("HOME").map(|home| home.join(".config/softhsm2/softhsm2.conf"));
+    let of_user = variable("HOME")
+        .filter(|_| !crate::application::is_privileged())
+        .map(|home| home.join(".config/softhsm2/softhsm2.conf"));
     (of_user.into_iter().chain(SOFTHSM_CONFIGS.map(PathBuf::from)).collect(), SOFTHSM_CONFIGS[0].into())
 }

@@ -35,4 +35,7 @@ pub(crate) struct Serve {
     /// End and delete the home directory with standard input
     #[arg(long, hide = true)]
     pub(crate) temporary: bool,
+    /// Serve a token in SoftHSM's place; the module uses this
+    #[arg(long, hide = true, value_name = "DIR")]
+    pub(crate) token: Option<PathBuf>,
 }

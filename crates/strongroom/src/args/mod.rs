@@ -30,6 +30,7 @@ mod quorum;
 mod quorum_value;
 mod root_keys;
 mod run;
+mod softhsm;
 mod trace;
 mod up;
 mod user;
@@ -72,6 +73,7 @@ pub(crate) use probe::{Probe, ProbeCommand};
 pub(crate) use quorum::{Purpose, QuorumCommand, Scope, SignToken, TokenSignCommand};
 pub(crate) use root_keys::RootKeysCommand;
 pub(crate) use run::Run;
+pub(crate) use softhsm::{SoftHsmCommand, SoftHsmLibrary};
 pub(crate) use trace::{Console, TraceCommand};
 pub(crate) use up::{METRICS_ADDRESS, Up};
 pub(crate) use user::{
@@ -265,6 +267,9 @@ pub(crate) enum Command {
     /// Register the key storage provider, on Windows
     #[command(subcommand, after_help = ksp::HELP)]
     Ksp(KspCommand),
+    /// Take SoftHSM's place, for tests that were written for it
+    #[command(subcommand, after_help = softhsm::HELP)]
+    Softhsm(SoftHsmCommand),
     /// Import the tokens of other software
     #[command(subcommand, after_help = import::HELP)]
     Import(ImportCommand),

@@ -58,7 +58,7 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
 
 /// A fault plan without mistakes.
 pub(super) struct FaultPlanFile {
-    source: String,
+    pub(super) source: String,
     text: Vec<u8>,
     plan: Plan,
 }
@@ -115,19 +115,6 @@ pub(super) fn send(
 ) -> Result<FaultPlanStatus, CliError> {
     let request = ControlRequest::FaultPlan { cluster: cluster.to_owned(), command };
     call(home, request).map_err(refused(ErrorCode::FaultPlan))
-}
-
-/// Returns a sentence for each fault of a cluster's plan that hasn't happened, and the known reasons.
-pub(super) fn missed(home: &Home, cluster: &str) -> Result<Vec<String>, CliError> {
-    // This has a short timeout, so a daemon that a test has suspended doesn't delay its end.
-    call::<()>(home, ControlRequest::Status)?;
-    let status = send(home, cluster, FaultPlanCommand::Status)?;
-    let source = status.source.as_deref().filter(|source| *source != "-").unwrap_or("the plan");
-    let missed = status.faults.iter().filter(|fault| fault.happened == 0).map(|fault| {
-        let (line, text, calls) = (fault.line, &fault.text, fault.matched);
-        format!("the fault in line {line} of {source} never happened (matching calls: {calls}): {text}")
-    });
-    Ok(missed.chain(status.problems.iter().cloned()).collect())
 }
 
 /// Describes the faults of a plan, below a text.

@@ -73,6 +73,7 @@ fn carry_out(sessions: &SessionManager, command: Command, printer: Printer) -> R
         Command::Probe(_) => "probe",
         Command::Down(_) => "down",
         Command::Serve(_) => "serve",
+        Command::Softhsm(_) => "softhsm",
         Command::Import(_) => "import",
         Command::Interactive(_) => "interactive",
         _ => return super::run(sessions, command, printer),

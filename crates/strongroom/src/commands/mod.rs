@@ -29,6 +29,7 @@ mod run;
 mod second_factor;
 mod serve;
 mod sign_token;
+mod softhsm;
 mod status;
 mod trace;
 mod up;
@@ -82,6 +83,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
         Command::RootKeys(command) => root_keys::run(&command),
         Command::Clock(command) => clock::run(&command),
         Command::Ksp(command) => ksp::run(&command),
+        Command::Softhsm(command) => softhsm::run(&command),
         Command::Import(command) => import::run(&command),
     }
 }

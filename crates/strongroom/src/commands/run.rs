@@ -3,8 +3,9 @@
 mod aws_client;
 mod aws_https;
 pub(super) mod openssl;
+mod summary;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -20,8 +21,11 @@ use strongroom_os::files::{create_folder, remove_tree};
 use strongroom_os::places::TEMPORARY_VARIABLE;
 use strongroom_os::process::Foreground;
 use strongroom_os::terminal::END_OF_INPUT;
+use strongroom_wire::token_gate::RUN_VARIABLE;
 
-use super::{console, fault, trace, up};
+use super::fault::FaultPlanFile;
+use super::softhsm::run_folder::{Options, RunFolder};
+use super::{console, trace, up};
 use crate::daemon::StartOptions;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
@@ -38,6 +42,7 @@ const NOT_FOUND: u8 = 127;
 const LONGEST_FOLDER: usize = 46;
 /// How long the daemon may take to stop before it's killed.
 const END_LIMIT: Duration = Duration::from_secs(10);
+const CONSOLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs the command with a cluster of its own. Failures go to standard error, because standard output is the command's.
 pub(crate) fn run(arguments: &args::Run, printer: Printer) -> Output {
@@ -63,6 +68,8 @@ struct TemporaryCluster {
     daemon: Child,
     /// Deleted after the end of the daemon, which may have been killed.
     directory: TemporaryFolder,
+    /// Where the daemons of SoftHSM tokens get their options.
+    tokens: RunFolder,
     /// What `up` would print.
     described: Value,
     environment: BTreeMap<&'static str, String>,
@@ -87,15 +94,26 @@ impl TemporaryCluster {
         if arguments.aws_https {
             aws_https::configure(&home)?;
         }
+        let plan = arguments.new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
+        let for_tokens = Options {
+            plan: plan.as_ref().map(|plan| (plan.source.clone(), plan.text())),
+            console: arguments.console,
+            ..Options::of(&arguments.new, &home, !arguments.client.is_empty())
+        };
+        let tokens = RunFolder::create(&home, &for_tokens)?;
         let options = StartOptions { aws: arguments.aws.map(Some), ..StartOptions::default() };
         let (daemon, status) = daemon::launch(&home, options, true)?;
-        let mut cluster = Self { daemon, directory, described: Value::Null, environment: BTreeMap::new() };
-        cluster.described = up::bring_up(&home, &module, &arguments.new, status)
+        let mut cluster =
+            Self { daemon, directory, tokens, described: Value::Null, environment: BTreeMap::new() };
+        cluster.described = up::bring_up_with(plan, &home, &module, &arguments.new, status)
             .map_err(|failure| daemon::explained(&home, failure))?;
         configure(&home, &arguments.new.cluster, &arguments.client)?;
         trace::record_aws_calls(&home)?;
         cluster.watch(&home, arguments)?;
         cluster.environment = environment(&home, &cluster.described)?;
+        if strongroom_os::IS_LINUX && !arguments.command.is_empty() {
+            cluster.environment.insert(RUN_VARIABLE, cluster.tokens.0.to_string_lossy().into_owned());
+        }
         if (arguments.openssl || arguments.jce) && cluster.described.get("twin").is_some() {
             // Standard error may be closed.
             let _ = writeln!(
@@ -127,6 +145,10 @@ impl TemporaryCluster {
             }
             self.described[name] = address;
         }
+        if arguments.console && !arguments.command.is_empty() {
+            let tokens = self.tokens.clone();
+            thread::spawn(move || print_consoles(&tokens));
+        }
         Ok(())
     }
 
@@ -146,7 +168,7 @@ impl TemporaryCluster {
         // The daemon may have been killed, and the command goes on.
         let _ = writeln!(input, "{}", child.id());
         let ended = child.wait();
-        self.report_missed_faults();
+        self.print_summary(true);
         ended.unwrap_or_else(|error| complain(&format!("{} is lost: {error}", program.display()), NO_CLUSTER))
     }
 
@@ -164,15 +186,15 @@ impl TemporaryCluster {
         }
         // An error also means that nobody writes there any more.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        self.report_missed_faults();
+        self.print_summary(false);
         Ok(0)
     }
 
-    /// A test whose fault never happens can pass without having tested anything.
-    fn report_missed_faults(&self) {
+    fn print_summary(&self, expects_use: bool) {
         let cluster = self.described["cluster"].as_str().unwrap_or_default();
+        let home = Home::new(self.directory.path());
         // The command may have stopped the daemon.
-        for line in fault::missed(&Home::new(self.directory.path()), cluster).unwrap_or_default() {
+        for line in summary::lines(&home, cluster, &self.tokens, expects_use).unwrap_or_default() {
             let _ = writeln!(io::stderr(), "strongroom run: {line}");
         }
     }
@@ -213,6 +235,23 @@ impl Drop for TemporaryFolder {
     fn drop(&mut self) {
         // The daemon has usually deleted it.
         let _ = remove_tree(&self.0);
+    }
+}
+
+/// Prints the address of each SoftHSM token's console, until the process ends.
+fn print_consoles(tokens: &RunFolder) {
+    let mut printed = BTreeSet::new();
+    loop {
+        for report in tokens.reports() {
+            if let Some(address) = report.console.filter(|address| printed.insert(address.clone())) {
+                let _ = writeln!(
+                    io::stderr(),
+                    "strongroom run: console of the token {} at {address}",
+                    report.directory
+                );
+            }
+        }
+        thread::sleep(CONSOLE_POLL_INTERVAL);
     }
 }
 

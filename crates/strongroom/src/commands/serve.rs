@@ -13,6 +13,9 @@ use crate::output::Output;
 
 /// Runs the daemon until it's stopped.
 pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
+    if let Some(token) = &arguments.token {
+        return super::softhsm::daemon::serve(token, &Home::new(arguments.home.path()));
+    }
     if arguments.background {
         strongroom_os::process::leave_terminal();
     }

@@ -85,7 +85,8 @@ pub(super) const GROUPS: &[Group] = &[
     Group {
         subject: "crates", level: Level::Default,
         tests: &[
-            "strongroom", "strongroom-cluster", "strongroom-crypto", "strongroom-softhsm", "strongroom-store",
+            "strongroom", "strongroom-cluster", "strongroom-crypto", "strongroom-softhsm-files",
+            "strongroom-store",
         ],
         needs: &[Debian(&["bsdutils", "fish", "mount", "openssh-client", "openssl", "procps", "sqlite3", "util-linux", "zsh"])],
         paths: &[],

@@ -36,6 +36,7 @@ pub(super) struct AwsInterceptor {
 
 impl Interceptor for AwsInterceptor {
     fn intercept(&self, call: &ApiCall<'_>, perform: &mut dyn FnMut(Delivery) -> CallResult) -> CallResult {
+        self.manager.common().is_used.store(true, Ordering::Relaxed);
         let recorder = &self.manager.common().recorder;
         let begun = Instant::now();
         let file = self.manager.aws_recording.read().clone();

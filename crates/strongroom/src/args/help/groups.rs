@@ -8,7 +8,7 @@ type Group = (&'static str, &'static str);
 /// The commands of `strongroom --help`.
 pub(super) const COMMANDS: [Group; 6] = [
     ("Daemon and clusters", "up status console down serve node cluster"),
-    ("Testing applications", "run explore fault trace probe"),
+    ("Testing applications", "run explore fault trace probe softhsm"),
     ("Users and keys", "user key crypto quorum interactive login logout quit"),
     ("Operation", "backup root-keys clock audit configure ksp import"),
     ("Several machines", "invite join store"),
@@ -92,7 +92,7 @@ fn groups_of(path: &str) -> Vec<Group> {
 /// Returns the options that a command accepts like all others, but has no use for.
 fn useless_in(path: &str) -> &'static [&'static str] {
     match path {
-        "run" | "completions" | "manuals" | "quit" => &["json", "human", "home"],
+        "run" | "softhsm with" | "completions" | "manuals" | "quit" => &["json", "human", "home"],
         "serve" | "trace record" => &["json", "human"],
         "explore"
         | "configure"
@@ -101,6 +101,10 @@ fn useless_in(path: &str) -> &'static [&'static str] {
         | "ksp"
         | "ksp register"
         | "ksp unregister"
+        | "softhsm"
+        | "softhsm on"
+        | "softhsm off"
+        | "softhsm status"
         | "trace summary"
         | "probe"
         | "probe compare" => &["home"],

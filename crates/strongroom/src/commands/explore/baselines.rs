@@ -59,6 +59,10 @@ impl Baselines<'_> {
             _ => (self.context.words.clone(), "the command".to_owned()),
         };
         let first = self.first(&mut jobs[0], &words, &name, Again::AfterSuccess, survey)?;
+        if !self.context.arguments.in_place && super::tokens::are_shared(&jobs[0]) {
+            jobs.truncate(1);
+            self.context.note(super::tokens::SHARED_NOTE);
+        }
         let baseline = RwLock::new(Baseline::new(&first.run));
         let mut recordings = vec![first.run.recording.clone()];
         let mut subject = Subject { test: test.map(str::to_owned), words, baseline, seconds: 0.0, first };

@@ -101,7 +101,8 @@ pub(super) fn problem(context: &Context, observed: &Observed, name: &str) -> Opt
         };
         return Some(format!(
             "{name} makes no PKCS#11 call that can fail ({} in all, {}). It must load the module in $PKCS11_MODULE and keep the \
-             variables STRONGROOM_CONFIG and STRONGROOM_TRACE, which sudo, containers and some servers remove. {aws}",
+             variables STRONGROOM_CONFIG and STRONGROOM_TRACE, which sudo, containers and some servers remove. If it loads \
+             SoftHSM, run `strongroom softhsm on`. {aws}",
             count(run.recording.len(), "call"),
             duration(run.ended.seconds),
         ));

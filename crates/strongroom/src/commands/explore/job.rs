@@ -16,10 +16,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_daemon_home::Home;
 use strongroom_explore::Ended;
+use strongroom_wire::token_gate::RUN_VARIABLE;
 
 use super::supervisor::{Program, Request};
 use super::workdir::Workdir;
 use super::{Context, own_clusters, tree};
+use crate::commands::softhsm::run_folder::{Options, RunFolder};
 use crate::commands::{run, trace};
 use crate::error::{CliError, ErrorCode};
 
@@ -31,6 +33,8 @@ pub(super) struct Job {
     pub(super) folder: PathBuf,
     pub(super) home: Home,
     pub(super) workdir: Workdir,
+    /// Where the daemons of SoftHSM tokens get the options of the present run.
+    pub(super) tokens: Option<RunFolder>,
     /// The variables of the present run.
     environment: BTreeMap<&'static str, OsString>,
     supervisor: Child,
@@ -56,7 +60,16 @@ impl Job {
         let (supervisor, mut connection) = start().map_err(lost)?;
         let folder = PathBuf::from(receive::<OsString>(&mut connection)?);
         let (home, workdir) = (Home::new(folder.join("home")), Workdir::new(&folder));
-        Ok(Self { number, folder, home, workdir, environment: BTreeMap::new(), supervisor, connection })
+        Ok(Self {
+            number,
+            folder,
+            home,
+            workdir,
+            tokens: None,
+            environment: BTreeMap::new(),
+            supervisor,
+            connection,
+        })
     }
 
     /// Sends a request to the supervisor, and waits for the answer.
@@ -96,7 +109,10 @@ impl Job {
             variables.insert("AWS_MAX_ATTEMPTS", "2".to_owned());
         }
         let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
+        let options = Options::of(&context.arguments.new, &self.home, !context.arguments.client.is_empty());
+        let tokens = self.tokens.insert(RunFolder::create(&self.home, &options)?);
         let own = [
+            (RUN_VARIABLE, tokens.0.clone().into()),
             ("STRONGROOM_PORT", port.to_string().into()),
             ("TMPDIR", self.temporary().into()),
             ("PWD", self.directory(context).into()),

@@ -20,6 +20,7 @@ mod stop;
 mod subject;
 pub(super) mod supervisor;
 mod template;
+mod tokens;
 mod tree;
 mod trial;
 mod workdir;

@@ -48,6 +48,8 @@ impl Template {
             let ended = job.run(job.program(context, &job::shell(line), context.time_left() / 2, size))?;
             diagnosis::check_setup(context, &ended)?;
         }
+        let work =
+            (!arguments.in_place).then(|| job.workdir.save(job.folder.join("template-work"))).transpose()?;
         // `--setup` may have stopped all nodes.
         let objects = trial::objects(context, job).unwrap_or_default();
         daemon::end(&job.home)?;
@@ -55,8 +57,6 @@ impl Template {
 
         let home = job.folder.join("template-home");
         fs::rename(job.home.path(), &home).map_err(file_failure("moved", job.home.path()))?;
-        let work =
-            (!arguments.in_place).then(|| job.workdir.save(job.folder.join("template-work"))).transpose()?;
         Ok(Self {
             home,
             size: work.as_ref().map_or(0, workdir::Template::size),

@@ -25,4 +25,9 @@ pub(super) mod own_clusters {
     pub(crate) fn adopt(_: &Home, _: &str) -> Result<(), CliError> {
         Ok(())
     }
+
+    /// The same.
+    pub(crate) fn load_next(_: &std::path::Path, _: &Home, _: &str, _: bool) -> Result<(), CliError> {
+        Ok(())
+    }
 }

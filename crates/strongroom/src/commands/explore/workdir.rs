@@ -12,7 +12,7 @@ use strongroom_explore::{FileState, State};
 use super::stop::Stop;
 use super::supervisor::{self, MAX_WRITTEN};
 use super::tree::{self, Kind, Listing, Stamp};
-use super::{file_failure, links, out};
+use super::{file_failure, links, out, tokens};
 use crate::error::{CliError, ErrorCode};
 
 /// The most entries in a working directory.
@@ -161,6 +161,11 @@ impl Workdir {
         Ok(Stamp::of(&fs::symlink_metadata(to)?))
     }
 
+    /// Returns the SoftHSM tokens with which each run begins.
+    pub(super) fn tokens(&self) -> Vec<PathBuf> {
+        tokens::among(&self.clean)
+    }
+
     /// Returns the entries that are new or have changed.
     fn changed(&self) -> Listing {
         self.compare().0
@@ -176,7 +181,14 @@ impl Workdir {
 
     /// Returns what runs have done to the files since the last restore, and whether anything has changed.
     pub(super) fn written(&self) -> (State, bool) {
-        let (mut changed, deleted) = self.compare();
+        let (mut changed, mut deleted) = self.compare();
+        // Tokens have random names, and their stores change at each login. Their objects are compared instead.
+        let known = self.tokens();
+        let used = tokens::among(&changed);
+        let has_new_token = used.iter().any(|token| !known.contains(token));
+        let is_of_token = |path: &Path| used.iter().chain(&known).any(|token| path.starts_with(token));
+        changed.retain(|path, _| !is_of_token(path));
+        deleted.retain(|path| !is_of_token(path));
         changed.retain(|path, _| !path.iter().any(|name| CACHES.iter().any(|cache| name == *cache)));
         let files = changed.iter().filter(|(_, stamp)| stamp.kind == Kind::File).map(|(path, stamp)| {
             (
@@ -191,7 +203,7 @@ impl Workdir {
         let lost_files = lost.map(|path| path.to_string_lossy().into_owned()).collect();
         (
             State { files: files.collect(), lost_files, ..State::default() },
-            !deleted.is_empty() || !changed.is_empty(),
+            has_new_token || !deleted.is_empty() || !changed.is_empty(),
         )
     }
 }

@@ -1,9 +1,9 @@
 //! `strongroom import ...`.
 
 mod journal;
-mod objects;
+pub(super) mod objects;
 mod source;
-mod target;
+pub(super) mod target;
 mod text;
 
 use serde_json::{Value, json};

@@ -39,19 +39,19 @@ const FAILURES: [ReturnCode; 6] = [
 
 /// The result of an import.
 #[derive(Default)]
-pub(super) struct Imported {
+pub(crate) struct Imported {
     /// The number of objects that are in the cluster.
-    pub(super) count: usize,
+    pub(crate) count: usize,
     /// The objects that aren't, each with the reason.
-    pub(super) refused: Vec<Json>,
+    pub(crate) refused: Vec<Json>,
     /// The attributes that have another value than in the token, with the number of objects.
-    pub(super) changed: BTreeMap<A, usize>,
+    pub(crate) changed: BTreeMap<A, usize>,
     /// The objects that an officer has to mark as trusted.
-    pub(super) trusted: Vec<Handle>,
+    pub(crate) trusted: Vec<Handle>,
 }
 
 /// Creates the objects. An object that the cluster's rules don't allow doesn't stop the others.
-pub(super) fn import(session: &Session, objects: &[Object]) -> Result<Imported, CliError> {
+pub(crate) fn import(session: &Session, objects: &[Object]) -> Result<Imported, CliError> {
     let mut imported = Imported::default();
     for object in objects {
         match import_one(session, object, &mut imported) {
@@ -79,7 +79,7 @@ fn import_one(session: &Session, object: &Object, imported: &mut Imported) -> Re
 }
 
 /// Marks objects as trusted. The officer is logged in.
-pub(super) fn trust(session: &Session, imported: &mut Imported) -> Result<(), CliError> {
+pub(crate) fn trust(session: &Session, imported: &mut Imported) -> Result<(), CliError> {
     for handle in &imported.trusted {
         let request =
             Request::SetAttributes { handle: *handle, template: Attributes::new().with(A::TRUSTED, true) };

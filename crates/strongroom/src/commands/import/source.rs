@@ -1,11 +1,10 @@
 //! Finds and decrypts the tokens of SoftHSM.
 
-use std::env;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
-use strongroom_os::places;
 use strongroom_softhsm::{Object, Token, TokenError, Tokens, read};
+use strongroom_softhsm_files::Config;
 use zeroize::Zeroizing;
 
 use crate::args::{ImportSoftHsm, PinArg};
@@ -133,28 +132,14 @@ fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
     if let Some(folder) = &arguments.tokendir {
         return Ok(folder.clone());
     }
-    let config = arguments.config.clone().unwrap_or_else(default_config);
+    let config = arguments.config.clone().unwrap_or_else(Config::path);
     let text = files::read_text(&config).map_err(|error| {
         error.then("Name SoftHSM's configuration with --config, or its tokens with --tokendir")
     })?;
-    tokendir(&text).map(PathBuf::from).ok_or_else(|| {
+    Config::parse(text.as_bytes()).tokendir.ok_or_else(|| {
         let message = format!("{} has no line `{TOKENDIR} = DIR`: use --tokendir", config.display());
         CliError::new(ErrorCode::FileContent, message)
     })
-}
-
-/// Returns the configuration that SoftHSM reads; see softhsm2.conf(5).
-fn default_config() -> PathBuf {
-    let (tried, usual) = places::softhsm_configs();
-    let named = env::var_os("SOFTHSM2_CONF").filter(|value| !value.is_empty()).map(PathBuf::from);
-    named.or_else(|| tried.into_iter().find(|path| path.exists())).unwrap_or(usual)
-}
-
-/// Returns the directory in a configuration of SoftHSM. The last line with this option counts, and `#` starts a comment.
-fn tokendir(config: &str) -> Option<&str> {
-    let options = config.lines().filter_map(|line| line.split('#').next()?.split_once('='));
-    let mut values = options.filter(|(name, _)| name.trim() == TOKENDIR).map(|(_, value)| value.trim());
-    values.rfind(|value| !value.is_empty())
 }
 
 /// Returns a name for the cluster of a token. It has only characters that file names can have.
@@ -193,13 +178,5 @@ mod tests {
         ] {
             assert_eq!(cluster_name(label), name);
         }
-    }
-
-    #[test]
-    fn the_configuration_names_the_tokens() {
-        let config =
-            "# directories.tokendir = /a\ndirectories.tokendir = /b # c\r\nobjectstore.backend = file\n";
-        assert_eq!(tokendir(config), Some("/b"));
-        assert_eq!(tokendir("directories.tokendir =\nlog.level = INFO"), None);
     }
 }

@@ -128,12 +128,23 @@ pub(super) fn bring_up(
     home: &Home,
     module: &Path,
     new: &NewCluster,
+    status: Status,
+) -> Result<Value, CliError> {
+    // Checked before there is a cluster that needs it.
+    let plan = new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
+    bring_up_with(plan, home, module, new, status)
+}
+
+/// Does the same for a caller who has read the plan, which may come from a pipe.
+pub(super) fn bring_up_with(
+    plan: Option<FaultPlanFile>,
+    home: &Home,
+    module: &Path,
+    new: &NewCluster,
     mut status: Status,
 ) -> Result<Value, CliError> {
     // Its passwords are saved, and a new cluster would replace them.
     daemon::check_served(&status, &new.cluster)?;
-    // Checked before there is a cluster that needs it.
-    let plan = new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
     let twin_file = TwinFile::of(new)?;
     let mut secrets = Secrets::load(home)?;
     if let Some(cluster) = find(&status, &new.cluster) {

@@ -5,6 +5,8 @@ use std::fs;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait, waitpid};
 use strongroom_explore::Exit;
 
+use crate::commands::softhsm::homes;
+
 /// Kills all descendants but one child, waits for them, and returns the names of those that still ran.
 ///
 /// It only signals children, whose ids no other process can get before this one has waited for them. Their own children then become
@@ -12,19 +14,25 @@ use strongroom_explore::Exit;
 pub(super) fn kill_all(spared: Option<Pid>) -> Vec<String> {
     let mut names = Vec::new();
     let mut left: Vec<Pid> = spared.into_iter().collect();
+    let mut has_tokens = false;
     loop {
         let mut found = children();
         found.retain(|(pid, _)| !left.contains(pid));
         if found.is_empty() {
+            if has_tokens {
+                homes::remove_abandoned();
+            }
             return names;
         }
         for (pid, name) in found {
+            let is_token = serves_token(pid);
+            has_tokens |= is_token;
             match kill_process(pid, Signal::KILL) {
                 Ok(()) => _ = rustix::io::retry_on_intr(|| waitpid(Some(pid), WaitOptions::empty())),
                 // It belongs to another user, as after sudo.
                 Err(_) => left.push(pid),
             }
-            names.extend(name);
+            names.extend(name.filter(|_| !is_token));
         }
     }
 }
@@ -47,9 +55,15 @@ pub(super) fn reap() -> Vec<(Pid, Exit)> {
 pub(super) fn running(spared: Option<Pid>) -> Vec<Pid> {
     children()
         .into_iter()
-        .filter(|(pid, name)| name.is_some() && Some(*pid) != spared)
+        .filter(|(pid, name)| name.is_some() && Some(*pid) != spared && !serves_token(*pid))
         .map(|(pid, _)| pid)
         .collect()
+}
+
+/// Returns whether a process is the daemon of a SoftHSM token, which the command doesn't know of.
+fn serves_token(pid: Pid) -> bool {
+    let line = fs::read(format!("/proc/{}/cmdline", pid.as_raw_nonzero())).unwrap_or_default();
+    line.split(|byte| *byte == 0).skip(1).take(2).eq([&b"serve"[..], b"--token"])
 }
 
 /// Returns the children, with the names of those that haven't ended.

@@ -21,7 +21,8 @@ use self::test_results::count_failed;
 use super::job::{self, Job};
 use super::supervisor::{Program, Request};
 use super::template::Template;
-use super::{Context, file_failure, own_clusters, stacks, tree};
+use super::{Context, file_failure, own_clusters, stacks, tokens, tree};
+use crate::commands::softhsm::run_folder::ignored_options;
 use crate::commands::{fault, trace, up};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
@@ -127,6 +128,11 @@ impl Run<'_> {
         fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
         let (state, has_written) = self.state()?;
         let cluster = self.cluster_in(daemon::running_status(&self.job.home)?)?;
+        if let Some(note) = ignored_options(cluster.profile, cluster.nodes.len())
+            && self.job.tokens.as_ref().is_some_and(|tokens| !tokens.reports().is_empty())
+        {
+            self.context.note(note);
+        }
         let running_nodes = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
         let run = Observation {
             ended,
@@ -144,11 +150,14 @@ impl Run<'_> {
     }
 
     fn observe_command(&mut self, revision: u64) -> Result<Observed, CliError> {
+        let in_tokens = tokens::objects(self.job);
         let begun = SystemTime::now();
         let ended = self.job.run(self.recorded(self.trial.words, self.trial.time_limit))?;
         let (mut observed, cluster, has_written) = self.collect(ended, None)?;
         let run = &mut observed.run;
-        let has_changed_token = cluster.revision != revision || run.recording.changes_aws();
+        let has_changed_token = cluster.revision != revision
+            || run.recording.changes_aws()
+            || tokens::objects(self.job) != in_tokens;
         run.failed_tests = self
             .context
             .arguments
@@ -210,9 +219,9 @@ impl Run<'_> {
             Some(plan) if plan.cluster == 0 => (plan.text.as_str(), None),
             plan => ("", plan.map(|plan| (plan.cluster, plan.text.as_str()))),
         };
-        own_clusters::prepare(&self.job.folder.join("clusters"), nested)?;
+        own_clusters::prepare(&self.job.folder.join("clusters"), &self.context.faults, nested)?;
         self.load(own)?;
-        Ok(if nested.is_some() { 1 } else { self.context.faults.lines().count() + 1 })
+        Ok(self.context.faults.lines().count() + 1)
     }
 
     fn load(&self, own: &str) -> Result<(), CliError> {
@@ -282,7 +291,7 @@ impl Run<'_> {
 pub(super) fn objects(context: &Context, job: &Job) -> Result<Vec<Object>, CliError> {
     let request = ControlRequest::Objects { cluster: context.arguments.new.cluster.clone() };
     let objects: Vec<ObjectSummary> = call(&job.home, request).map_err(refused(ErrorCode::Cluster))?;
-    let objects = objects.into_iter().map(|object| Object {
+    let objects = objects.into_iter().chain(tokens::objects(job)).map(|object| Object {
         class: noun(object.class).to_owned(),
         label: object.label,
         is_aws: false,

@@ -11,9 +11,9 @@ use crate::sqlite::{Column, Database};
 use crate::{TokenError, files};
 
 /// The file of a token.
-pub(crate) const FILE: &str = "sqlite3.db";
+pub const FILE: &str = "sqlite3.db";
 /// The number of the object that has the attributes of the token.
-pub(crate) const TOKEN: i64 = 1;
+pub const TOKEN: i64 = 1;
 /// The greatest size of a database, in bytes. It's read into memory.
 const MAX_SIZE: usize = 1024 * 1024 * 1024;
 
@@ -24,7 +24,7 @@ const BYTES: u32 = 3;
 const MECHANISMS: u32 = 5;
 
 /// Reads the attributes of all objects in a database, by number.
-pub(crate) fn read(path: &Path) -> Result<BTreeMap<i64, Attributes>, TokenError> {
+pub fn read(path: &Path) -> Result<BTreeMap<i64, Attributes>, TokenError> {
     // The files beside a database have changes that it lacks, or the content from before an unfinished change.
     for end in ["-journal", "-wal"] {
         let beside = path.with_file_name(format!("{FILE}{end}"));

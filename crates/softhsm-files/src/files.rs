@@ -14,7 +14,7 @@ use crate::TokenError;
 /// # Errors
 ///
 /// [`TokenError::InUse`] if a program has locked it for writing.
-pub(crate) fn open(path: &Path) -> Result<File, TokenError> {
+fn open(path: &Path) -> Result<File, TokenError> {
     // Opening a pipe would wait for its writer.
     if !fs::metadata(path).map_err(TokenError::io(path))?.is_file() {
         return Err(TokenError::damaged(path)("it isn't a file".to_owned()));
@@ -24,16 +24,16 @@ pub(crate) fn open(path: &Path) -> Result<File, TokenError> {
     if is_free { Ok(file) } else { Err(TokenError::InUse(path.to_owned())) }
 }
 
-/// Opens a file as [`open`] does, if it exists.
-pub(crate) fn open_if_there(path: &Path) -> Result<Option<File>, TokenError> {
+/// Opens a file with a shared lock, if it exists.
+pub fn open_if_there(path: &Path) -> Result<Option<File>, TokenError> {
     match open(path) {
         Err(TokenError::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         opened => opened.map(Some),
     }
 }
 
-/// Reads a whole file of at most `limit` bytes, locked as by [`open`].
-pub(crate) fn read(path: &Path, limit: usize) -> Result<Blob, TokenError> {
+/// Reads a whole file of at most `limit` bytes, with a shared lock.
+pub fn read(path: &Path, limit: usize) -> Result<Blob, TokenError> {
     let file = open(path)?;
     let size = file.metadata().map_err(TokenError::io(path))?.len();
     let size = usize::try_from(size).ok().filter(|size| *size <= limit).ok_or_else(|| {
@@ -46,7 +46,7 @@ pub(crate) fn read(path: &Path, limit: usize) -> Result<Blob, TokenError> {
 }
 
 /// Returns the paths of the files and directories in a directory, in the order of their names.
-pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>, TokenError> {
+pub fn entries(folder: &Path) -> Result<Vec<PathBuf>, TokenError> {
     let entries = fs::read_dir(folder).and_then(|entries| {
         entries.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()
     });

@@ -17,7 +17,7 @@ const MECHANISMS: u64 = 5;
 /// # Errors
 ///
 /// The message continues "the file is damaged: ".
-pub(crate) fn decode(content: &[u8]) -> Result<Attributes, String> {
+pub fn decode(content: &[u8]) -> Result<Attributes, String> {
     if content.is_empty() {
         return Ok(Attributes::new());
     }
@@ -54,31 +54,31 @@ fn attributes(mut input: Input<'_>, nested: bool) -> Result<Attributes, String> 
     Ok(attributes)
 }
 
+/// Returns an object file with the bytes, numbers and flags among some attributes.
+pub fn encode(attributes: &Attributes) -> Vec<u8> {
+    let mut content = file(&[1], &[]);
+    for (attribute, value) in attributes.iter() {
+        content.extend(match value {
+            Value::Bool(value) => file(&[attribute.0, BOOL], &[if *value { 0xff } else { 0 }]),
+            Value::Ulong(number) => file(&[attribute.0, ULONG, *number], &[]),
+            Value::Bytes(bytes) => file(&[attribute.0, BYTES, bytes.len() as u64], bytes),
+            Value::Mechanisms(_) | Value::Template(_) => continue,
+        });
+    }
+    content
+}
+
+/// Joins numbers and bytes as SoftHSM writes them.
+fn file(numbers: &[u64], end: &[u8]) -> Vec<u8> {
+    let numbers = numbers.iter().flat_map(|number| number.to_be_bytes());
+    numbers.chain(end.iter().copied()).collect()
+}
+
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use strongroom_model::AttributeType as A;
 
     use super::*;
-
-    /// Writes bytes, numbers and flags as SoftHSM does.
-    pub(crate) fn encode(attributes: &Attributes) -> Vec<u8> {
-        let mut content = file(&[1], &[]);
-        for (attribute, value) in attributes.iter() {
-            content.extend(match value {
-                Value::Bool(value) => file(&[attribute.0, BOOL], &[if *value { 0xff } else { 0 }]),
-                Value::Ulong(number) => file(&[attribute.0, ULONG, *number], &[]),
-                Value::Bytes(bytes) => file(&[attribute.0, BYTES, bytes.len() as u64], bytes),
-                Value::Mechanisms(_) | Value::Template(_) => panic!("not needed"),
-            });
-        }
-        content
-    }
-
-    /// Joins numbers and bytes as SoftHSM writes them.
-    fn file(numbers: &[u64], end: &[u8]) -> Vec<u8> {
-        let numbers = numbers.iter().flat_map(|number| number.to_be_bytes());
-        numbers.chain(end.iter().copied()).collect()
-    }
 
     #[test]
     fn every_kind_of_value_is_read() {

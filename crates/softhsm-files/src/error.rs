@@ -32,6 +32,9 @@ pub enum TokenError {
         /// What is wrong with it.
         problem: String,
     },
+    /// Strongroom has created the token in SoftHSM's place.
+    #[error("{} isn't a token of SoftHSM, but was created after `strongroom softhsm on`: name the others with --token", .0.display())]
+    OfStrongroom(PathBuf),
     /// The token's user has no PIN.
     #[error("the SoftHSM token {0:?} has no user PIN: set one with `pkcs11-tool --init-pin`")]
     NoPin(String),
@@ -45,7 +48,8 @@ impl TokenError {
         move |error| Self::Io { path: path.to_owned(), error }
     }
 
-    pub(crate) fn damaged(path: &Path) -> impl FnOnce(String) -> Self {
+    /// Returns a function that makes the error for a damaged file.
+    pub fn damaged(path: &Path) -> impl FnOnce(String) -> Self {
         move |problem| Self::Damaged { path: path.to_owned(), problem }
     }
 }

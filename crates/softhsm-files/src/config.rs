@@ -1,0 +1,136 @@
+//! `softhsm2.conf`; see softhsm2.conf(5).
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use strongroom_model::{MECHANISMS, MechanismType};
+use strongroom_os::application::{is_privileged, path_from_bytes};
+use strongroom_os::{files, places};
+
+/// The largest file, in MiB.
+const MAX_MIB: u64 = 1;
+const DEFAULT_UMASK: u32 = 0o077;
+
+/// The settings that have an effect here. All others are ignored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    /// `directories.tokendir`.
+    pub tokendir: Option<PathBuf>,
+    /// `slots.mechanisms`; `None` for all.
+    pub mechanisms: Option<MechanismFilter>,
+    /// `slots.removable`.
+    pub is_removable: bool,
+    /// `objectstore.umask`.
+    pub umask: u32,
+}
+
+/// A list of the mechanisms that are allowed, or of those that aren't.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MechanismFilter {
+    listed: Vec<MechanismType>,
+    is_negated: bool,
+}
+
+/// The configuration can't be read.
+#[derive(Debug, thiserror::Error)]
+#[error("SoftHSM's configuration {} can't be read: {error}; set SOFTHSM2_CONF to a file that can", path.display())]
+pub struct ConfigError {
+    path: PathBuf,
+    error: io::Error,
+}
+
+impl Config {
+    /// Where the distributions' builds of SoftHSM have their tokens without `directories.tokendir`.
+    pub const DEFAULT_TOKENDIR: &str = "/var/lib/softhsm/tokens";
+
+    /// Returns the file that SoftHSM would read. A privileged program ignores its caller's variables.
+    pub fn path() -> PathBuf {
+        let (tried, usual) = places::softhsm_configs();
+        let named = std::env::var_os("SOFTHSM2_CONF").filter(|value| !value.is_empty() && !is_privileged());
+        named.map(PathBuf::from).or_else(|| tried.into_iter().find(|path| path.exists())).unwrap_or(usual)
+    }
+
+    /// Reads a file.
+    ///
+    /// # Errors
+    ///
+    /// It's missing, unreadable, or larger than 1 MiB.
+    pub fn read(path: &Path) -> Result<Self, ConfigError> {
+        let content = files::read_regular(path, MAX_MIB)
+            .map_err(|error| ConfigError { path: path.to_owned(), error })?;
+        // SoftHSM reads bytes, so paths and comments can have any encoding.
+        Ok(strongroom_text::decode(&content)
+            .map_or_else(|_| Self::parse(&content), |text| Self::parse(text.as_bytes())))
+    }
+
+    /// Parses a file's content. The last line with an option counts, and `#` starts a comment.
+    pub fn parse(content: &[u8]) -> Self {
+        let value = |wanted: &str| {
+            content.rsplit(|byte| b"\r\n".contains(byte)).find_map(|line| {
+                let mut parts = line.split(|byte| *byte == b'#').next()?.splitn(2, |byte| *byte == b'=');
+                parts.next().filter(|name| name.trim_ascii() == wanted.as_bytes())?;
+                Some(parts.next()?.trim_ascii()).filter(|value| !value.is_empty())
+            })
+        };
+        let text = |wanted| value(wanted).map(String::from_utf8_lossy);
+        Self {
+            tokendir: value("directories.tokendir").and_then(path_from_bytes).map(Path::to_owned),
+            mechanisms: text("slots.mechanisms")
+                .filter(|list| list != "ALL")
+                .map(|list| MechanismFilter::parse(&list)),
+            is_removable: text("slots.removable").is_some_and(|flag| flag.eq_ignore_ascii_case("true")),
+            umask: text("objectstore.umask")
+                .and_then(|mask| u32::from_str_radix(&mask, 8).ok())
+                .unwrap_or(DEFAULT_UMASK),
+        }
+    }
+
+    /// Returns the absolute path of the directory with the tokens.
+    pub fn tokens(&self) -> PathBuf {
+        let path = self.tokendir.as_deref().unwrap_or(Path::new(Self::DEFAULT_TOKENDIR));
+        std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
+    }
+}
+
+impl MechanismFilter {
+    fn parse(list: &str) -> Self {
+        let names: Vec<&str> = list.split(',').map(|name| name.trim().trim_start_matches('-')).collect();
+        let listed =
+            MECHANISMS.iter().filter(|spec| names.contains(&spec.name)).map(|spec| spec.kind).collect();
+        Self { listed, is_negated: list.starts_with('-') }
+    }
+
+    /// Returns whether a mechanism may be used.
+    pub fn allows(&self, mechanism: MechanismType) -> bool {
+        self.listed.contains(&mechanism) != self.is_negated
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn last_line_of_an_option_counts() {
+        let config = Config::parse(
+            b"directories.tokendir = /a\ndirectories.tokendir=/b # \xe4\r\n# directories.tokendir = /c\n\
+              objectstore.backend = file\nobjectstore.umask = 0007\nslots.removable = True\nslots.mechanisms = ALL",
+        );
+        assert_eq!(
+            config,
+            Config { tokendir: Some("/b".into()), mechanisms: None, is_removable: true, umask: 0o007 }
+        );
+        assert_eq!(Config::parse(b"directories.tokendir =\nlog.level = INFO").tokendir, None);
+    }
+
+    #[test]
+    fn mechanism_list_allows_or_excludes() {
+        let allowed = |list| {
+            let filter = MechanismFilter::parse(list);
+            [MechanismType::RSA_PKCS, MechanismType::ECDSA, MechanismType::AES_GCM]
+                .map(|kind| filter.allows(kind))
+        };
+        assert_eq!(allowed("CKM_RSA_PKCS, CKM_UNKNOWN,CKM_ECDSA"), [true, true, false]);
+        assert_eq!(allowed("-CKM_RSA_PKCS,CKM_ECDSA"), [false, false, true]);
+    }
+}

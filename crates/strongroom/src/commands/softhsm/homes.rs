@@ -1,0 +1,120 @@
+//! The temporary home directories of the tokens' daemons, and the locks that give each token one daemon.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use strongroom_os::files::{self, PRIVATE_FOLDER};
+use strongroom_os::socket::Stream;
+use strongroom_softhsm_files::{HOME_PREFIX, HOMES, TokenDirectory};
+use strongroom_wire::token_gate::SOCKET;
+
+use super::{failure, file_failure};
+use crate::error::CliError;
+
+/// How long another daemon may take to start or to end.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(8);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The right to serve a token. It lasts until all processes that have inherited it have ended.
+pub(super) struct Claim {
+    home: LockedHome,
+    /// Only a writer locks the token. A reader keeps nothing open, so that it can be unmounted.
+    _token: Option<File>,
+}
+
+/// A locked home directory.
+struct LockedHome {
+    path: PathBuf,
+    folder: File,
+}
+
+impl Claim {
+    /// Locks a token, and creates an empty home directory. Returns `None` if another daemon serves it there.
+    pub(super) fn take(token: &TokenDirectory, home: &Path) -> Result<Option<Self>, CliError> {
+        if !is_home(home) {
+            return Err(failure(format!("{} isn't the home directory of a token", home.display())));
+        }
+        let unlockable = file_failure("locked", token.path());
+        let lock =
+            token.is_writable().then(|| files::open_folder(token.path())).transpose().map_err(&unlockable)?;
+        let begun = Instant::now();
+        while begun.elapsed() < LOCK_TIMEOUT {
+            if lock.as_ref().map_or(Ok(true), files::try_lock).map_err(&unlockable)?
+                && let Some(home) = LockedHome::create(home).map_err(|error| unusable(home, &error))?
+            {
+                return Ok(Some(Self { home, _token: lock }));
+            }
+            if Stream::connect(&home.join(SOCKET)).is_ok() {
+                return Ok(None);
+            }
+            thread::sleep(POLL_INTERVAL.max(begun.elapsed() / 20));
+        }
+        Err(failure(format!(
+            "a daemon that doesn't answer in {} has locked it, perhaps in another container: give each container its own \
+             copy, or mount the token read-only",
+            home.display()
+        )))
+    }
+
+    /// Deletes the home directory.
+    pub(super) fn clean_up(&self) {
+        // Otherwise the next daemon that ends does.
+        let _ = self.home.remove();
+    }
+}
+
+impl LockedHome {
+    /// Returns `None` if the caller must try again.
+    fn create(path: &Path) -> io::Result<Option<Self>> {
+        match files::create_folder(path, PRIVATE_FOLDER) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
+        }
+        let Some(home) = Self::lock(path)? else { return Ok(None) };
+        if !files::access(path)?.owner.is_current() || fs::read_dir(path)?.next().is_some() {
+            return home.remove().map(|()| None);
+        }
+        files::set_mode(path, 0o711).map(|()| Some(home))
+    }
+
+    /// Returns `None` if a daemon has the directory, or has just deleted it.
+    fn lock(path: &Path) -> io::Result<Option<Self>> {
+        let folder = match files::open_real_folder(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            opened => opened?,
+        };
+        let is_locked = files::try_lock(&folder)? && files::is_at(&folder, path) && !path.is_symlink();
+        Ok(is_locked.then(|| Self { path: path.to_owned(), folder }))
+    }
+
+    fn remove(&self) -> io::Result<()> {
+        if files::is_at(&self.folder, &self.path) { files::remove_tree(&self.path) } else { Ok(()) }
+    }
+}
+
+/// Deletes the home directories of daemons that were killed together with their supervisors.
+pub(crate) fn remove_abandoned() {
+    let paths = fs::read_dir(HOMES).into_iter().flatten().flatten().map(|entry| entry.path());
+    for home in paths.filter(|path| is_home(path)).filter_map(|path| LockedHome::lock(&path).ok()?) {
+        // It may be another user's.
+        let _ = home.remove();
+    }
+}
+
+/// Returns whether a path can be that of a token's home directory.
+pub(super) fn is_home(path: &Path) -> bool {
+    path.parent() == Some(Path::new(HOMES))
+        && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(HOME_PREFIX))
+}
+
+fn unusable(home: &Path, error: &io::Error) -> CliError {
+    let path = home.display();
+    failure(match files::access(home) {
+        Ok(found) if !found.owner.is_current() => format!("{path} belongs to {}: remove it", found.owner),
+        _ if home.symlink_metadata().is_ok() => format!("{path} is in the way ({error}): remove it"),
+        _ => format!("{path} can't be created ({error}): its daemon needs a writable {HOMES}"),
+    })
+}

@@ -1,0 +1,82 @@
+//! The handshake with the daemon of a token in SoftHSM's place, which precedes each connection to its nodes.
+//!
+//! The daemon sends a [`Greeting`], the client a [`Request`], and the daemon an [`Answer`]. A daemon that is
+//! ending closes the connection instead. These messages never change, because `strongroom softhsm on` copies
+//! the module, which then outlives upgrades of the command.
+
+use std::io::{self, Write};
+use std::path::PathBuf;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use strongroom_model::{Blob, Role, wipe};
+
+use crate::{Frames, Stream, decode, encode};
+
+/// The socket of the handshake, in the daemon's home directory.
+pub const SOCKET: &str = "s/gate.sock";
+/// The name of the token's cluster.
+pub const CLUSTER: &str = "token";
+/// The number of its nodes.
+pub const NODES: u16 = 2;
+/// What a new daemon reports to the process that has started it, unless it fails.
+pub const READY: &str = "ready";
+/// The variable with [`Run::folder`].
+pub const RUN_VARIABLE: &str = "STRONGROOM_SOFTHSM_RUN";
+/// The variable with [`Run::exploration`].
+pub const EXPLORE_VARIABLE: &str = "STRONGROOM_EXPLORE";
+
+/// The longest message, in bytes.
+const MAX_MESSAGE: usize = 32 * 1024;
+
+/// The daemon's first message.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Greeting {
+    /// Shows that the daemon's user can read the token.
+    pub proof: [u8; 32],
+}
+
+/// What a client wants.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Request {
+    /// Shows that the client's user can read the token.
+    pub proof: [u8; 32],
+    /// The `run` or `explore` that the client belongs to.
+    pub run: Option<Run>,
+    /// A PIN that may decrypt a token that SoftHSM wrote.
+    pub pin: Option<(Role, Blob)>,
+}
+
+/// A `strongroom run`, or one run of `strongroom explore`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Run {
+    /// The folder with its settings.
+    pub folder: PathBuf,
+    /// The folder in which `explore` numbers clusters.
+    pub exploration: Option<PathBuf>,
+}
+
+/// The permission to connect to the nodes.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Admission {
+    /// A `client.toml` whose first cluster has the options for this token, such as a twin.
+    pub client_config: Option<PathBuf>,
+    /// What the user must be told.
+    pub warning: Option<String>,
+}
+
+/// The daemon's last message. An error is one line for the user.
+pub type Answer = Result<Admission, String>;
+
+/// Sends a message.
+pub fn send(stream: &mut Stream, message: &impl Serialize) -> io::Result<()> {
+    let mut frame = Vec::new();
+    let sent = encode(message, &mut frame).and_then(|()| stream.write_all(&frame));
+    wipe(&mut frame);
+    sent
+}
+
+/// Receives a message. A closed connection is `UnexpectedEof`.
+pub fn receive<T: DeserializeOwned>(stream: &mut Stream) -> io::Result<T> {
+    decode(Frames::new().next(stream, MAX_MESSAGE)?.ok_or(io::ErrorKind::UnexpectedEof)?)
+}

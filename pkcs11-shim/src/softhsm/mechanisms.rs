@@ -1,0 +1,47 @@
+//! `slots.mechanisms`, and the mechanisms of the spare slot.
+
+use std::sync::Arc;
+
+use strongroom_model::{Error, MECHANISMS, MechanismType, Result, ReturnCode};
+use strongroom_softhsm_files::MechanismFilter;
+use strongroom_wire::MechanismEntry;
+
+use crate::abi::widen;
+use crate::module::Module;
+use crate::watched::{Arguments, mechanism};
+
+/// Returns the module's filter, if it has one.
+#[inline]
+pub(crate) fn filter(module: &Module) -> Option<&MechanismFilter> {
+    module.slots().first()?.softhsm.as_ref()?.filter()
+}
+
+/// Refuses a call with a mechanism that the filter excludes. As in SoftHSM, that only concerns the use of keys.
+#[cold]
+pub(crate) fn check(
+    filter: &MechanismFilter,
+    function: &str,
+    arguments: &dyn Fn() -> Arguments,
+) -> Result<()> {
+    let uses_key = !matches!(function, "C_DigestInit" | "C_GenerateKey" | "C_GenerateKeyPair");
+    match mechanism(&arguments()).map(|given| MechanismType(widen(given.mechanism))) {
+        Some(kind) if uses_key && !filter.allows(kind) => Err(Error::new(
+            ReturnCode::MECHANISM_INVALID,
+            format!("slots.mechanisms in softhsm2.conf excludes {kind}"),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the mechanisms of a slot that has no node to ask.
+pub(crate) fn of_spare() -> Arc<[MechanismEntry]> {
+    MECHANISMS
+        .iter()
+        .map(|spec| MechanismEntry {
+            kind: spec.kind.0,
+            min_key: spec.min_key,
+            max_key: spec.max_key,
+            flags: spec.purposes.0,
+        })
+        .collect()
+}

@@ -134,7 +134,8 @@ pub(crate) fn logout(module: &Module, session: CK_SESSION_HANDLE) -> Result<()> 
     let _login = lock(&slot.login_lock);
     let result = session.client().logout();
     slot.set_user(None);
-    result
+    // The only error is that nobody is logged in, which SoftHSM accepts.
+    if slot.has_softhsm_habits() { Ok(()) } else { result }
 }
 
 /// Ends the login after the last session of a slot was closed.

@@ -20,6 +20,7 @@ use crate::module::Module;
 use crate::objects::{Answered, Search};
 use crate::operations::{Operations, RandomBlock};
 use crate::slot::Slot;
+use crate::softhsm::requests;
 use crate::sync::lock;
 use crate::twin::Deferred;
 use crate::watched::Notes;
@@ -144,6 +145,12 @@ impl Session {
         long_data: &[u8],
         destination: Option<&Destination<'_>>,
     ) -> Result<NodeResponse> {
+        if self.slot.has_softhsm_habits()
+            && let Some(request) = requests::adapt(request)
+        {
+            let answer = self.send_unchanged(route, &request, long_data, destination);
+            return answer.map_err(|error| requests::recode(&request, error));
+        }
         let adapted = self.slot.twin().and_then(|twin| twin.send(self, route, request));
         adapted.unwrap_or_else(|| self.send_unchanged(route, request, long_data, destination))
     }

@@ -91,7 +91,12 @@ impl Slot {
 
     /// Creates a slot of SoftHSM. It's a spare one until [`Self::connect`].
     pub(crate) fn of_softhsm(index: usize, softhsm: SoftHsmSlot) -> Self {
-        Self { softhsm: Some(softhsm), ..Self::new(index, None, OnceLock::new()) }
+        // SoftHSM's handles are small, so programs get away with storing them in 32 bits.
+        Self {
+            softhsm: Some(softhsm),
+            handles: Some(HandleTable::default()),
+            ..Self::new(index, None, OnceLock::new())
+        }
     }
 
     fn new(index: usize, config: Option<Arc<Path>>, client: OnceLock<Arc<Client>>) -> Self {
@@ -150,6 +155,11 @@ impl Slot {
     /// Reports whether this is SoftHSM's slot for the next token.
     pub(crate) fn is_spare(&self) -> bool {
         self.softhsm.is_some() && self.connected().is_none()
+    }
+
+    /// Reports whether calls follow SoftHSM where it differs from the profile. A twin comes first.
+    pub(crate) fn has_softhsm_habits(&self) -> bool {
+        self.softhsm.is_some() && self.twin().is_none()
     }
 
     /// Reports whether the token counts as present without a request. In SoftHSM's place only a fault plan can

@@ -122,7 +122,9 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
 /// `C_GetMechanismList`.
 pub(crate) fn mechanisms(module: &Module, slot: CK_SLOT_ID, list: List<CK_MECHANISM_TYPE>) -> Result<()> {
     list.check()?;
-    let entries = listed(module.slot(slot)?)?;
+    let slot = module.slot(slot)?;
+    let mut entries = listed(slot)?;
+    entries.retain(|entry| softhsm::mechanisms::is_listed(slot, MechanismType(entry.kind)));
     let kinds = entries.iter().map(|entry| narrow(entry.kind)).collect::<Result<Vec<_>>>()?;
     list.fill(&kinds)
 }
@@ -162,11 +164,6 @@ fn listed(slot: &Slot) -> Result<Vec<MechanismEntry>> {
     }
     let is_offered = |entry: &MechanismEntry| {
         parameters::check_number(profile_settings, MechanismType(entry.kind)).is_ok()
-            && slot
-                .softhsm
-                .as_ref()
-                .and_then(|softhsm| softhsm.filter())
-                .is_none_or(|filter| filter.allows(MechanismType(entry.kind)))
     };
     Ok(of_nodes.iter().copied().filter(is_offered).collect())
 }

@@ -17,7 +17,7 @@ class SoftHsm(Reader):
         self.type("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
         self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")
         self.type("mkdir tokens && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
-        self.old_script()
+        self.in_its_place()
         self.import_token()
         self.counterparts()
         empty = self.type("strongroom up --cluster empty --uninitialized")
@@ -26,9 +26,28 @@ class SoftHsm(Reader):
         self.type(f"{OBJECTS} --token-label mine --pin 1234-user")
         self.type(f"{OBJECTS} --token-label old --pin former-pin", "label: +moved")
         self.type(f"{OBJECTS} --token-label default --pin app:1234-secret", "label: +web")
+        self.old_script()
+
+    def in_its_place(self):
+        library = self.folder / "libsofthsm2.so"
+        on = f"strongroom softhsm on --force --path {library}"
+        self.placeholders["sudo strongroom softhsm on"] = on
+        self.placeholders["sudo strongroom softhsm off"] = f"strongroom softhsm off --path {library}"
+        self.placeholders["explore --"] = "explore --calls C_Login --failures error --"
+        self.type("mkdir -p project/tokens && cd project && export SOFTHSM2_CONF=softhsm2.conf")
+        self.save("project/softhsm2.conf", "directories.tokendir = tokens\n")
+        self.save("project/Makefile", f"check:\n\tpkcs11-tool --module {library} --pin 1234 --show-info -O\n")
+        self.save("project/plan.toml", '[[fault]]\nfunction = "C_Login"\nreturn = "CKR_DEVICE_ERROR"\n')
+        self.type("softhsm2-util --init-token --free --label test --pin 1234 --so-pin 123456")
+        self.through("make check", "Strongroom in place of SoftHSM")
+        self.through("softhsm off", "as it was")
+        self.type(on)
+        self.through("run --faults", "CKR_DEVICE_ERROR", ok=False)
+        self.through("test down", "Stopped")
+        self.type("cd .. && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
 
     def old_script(self):
-        script = [self.left.pop(0).text for _ in pages.split(self.blocks("sh")[0])]
+        script = [self.left.pop(0).text for _ in pages.split(self.blocks("sh")[-2])]
         script += [
             'softhsm2-util --module "$PKCS11_MODULE" --show-slots',
             'pkcs11-tool --module "$PKCS11_MODULE" --pin 1234 --sign -m ECDSA-SHA256 --id 01 -f openssl -i key.pem -o sig',

@@ -13,6 +13,10 @@ PLAYED = {
         "tests/packages/main.rs",
         "deb_installs_works_and_uninstalls",
     ),
+    ("README.md", "sudo strongroom softhsm"): (
+        "tests/softhsm/test_root.py",
+        "test_on_survives_the_package_and_off_restores_it",
+    ),
     # That test reads all blocks of the page, and has the provider's jar.
     ("docs/guides/java-provider.md", ""): ("tests/jce/test_tools.py", "test_the_commands_of_the_page_work"),
 }
@@ -23,6 +27,8 @@ EXEMPT = {
     ("docs/start/first-key.md", "cargo "): "It builds the workspace.",
     ("docs/start/install.md", "cargo install"): "It builds the workspace.",
     ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages starts the image without that.",
+    ("docs/guides/softhsm.md", "COPY"): "It needs Docker's daemon.",
+    ("docs/guides/softhsm.md", "RUN"): "It needs Docker's daemon.",
     ("docs/guides/junit.md", "mvn install:"): "Maven downloads its plugins.",
     (
         "docs/guides/windows-ksp.md",

@@ -10,9 +10,9 @@ use std::time::Duration;
 use strongroom_model::{Blob, Error, Result, ReturnCode, Role};
 use strongroom_os::application::is_privileged;
 use strongroom_os::on_demand;
-use strongroom_os::socket::{CONNECT_LIMIT, Stream};
+use strongroom_os::socket::CONNECT_LIMIT;
 use strongroom_softhsm_files::{AccessSecret, Prover, TokenDirectory};
-use strongroom_wire::token_gate::{self as gate, Admission, Answer, Greeting, Request, Run};
+use strongroom_wire::token_gate::{self as gate, Admission, Answer, Greeting, Request, Run, receive};
 
 use crate::config::{ClusterConfig, Config, EcPoint, Endpoint};
 use crate::dial::Address;
@@ -243,19 +243,6 @@ impl Eq for TokenDaemon {}
 
 fn gate_in(home: &Path) -> Address {
     Address::new(Endpoint::Unix(home.join(gate::SOCKET)))
-}
-
-/// Receives a message. Returns `None` if the daemon has closed the connection.
-fn receive<T: serde::de::DeserializeOwned>(stream: &mut Stream, timeout: Duration) -> io::Result<Option<T>> {
-    stream.set_read_timeout(Some(timeout))?;
-    match gate::receive(stream) {
-        Err(error)
-            if matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset) =>
-        {
-            Ok(None)
-        }
-        received => received.map(Some),
-    }
 }
 
 fn spawn_remedy(error: &io::Error) -> &'static str {

@@ -102,7 +102,12 @@ impl MechanismFilter {
 
     /// Returns whether a mechanism may be used.
     pub fn allows(&self, mechanism: MechanismType) -> bool {
-        self.listed.contains(&mechanism) != self.is_negated
+        self.names(mechanism) != self.is_negated
+    }
+
+    /// Returns whether the list has a mechanism.
+    pub fn names(&self, mechanism: MechanismType) -> bool {
+        self.listed.contains(&mechanism)
     }
 }
 

@@ -81,22 +81,22 @@ impl TokenDirectory {
 
     /// Returns the file with the cluster's records.
     pub fn store(&self) -> PathBuf {
-        self.0.join("strongroom.store")
+        self.file("strongroom.store")
     }
 
     /// Returns the file with the cluster's root key.
     pub fn key(&self) -> PathBuf {
-        self.0.join("strongroom.key")
+        self.file("strongroom.key")
     }
 
     /// Returns the file that lists SoftHSM's objects once they have been imported.
     pub fn import_marker(&self) -> PathBuf {
-        self.0.join("strongroom.imported")
+        self.file("strongroom.imported")
     }
 
-    /// Returns whether there is a token, which may be damaged.
+    /// Returns whether there is a token, which may be damaged or unreadable.
     pub fn has_token(&self) -> bool {
-        [TOKEN_FILE, database::FILE].iter().any(|name| self.0.join(name).exists())
+        [TOKEN_FILE, database::FILE].iter().any(|name| self.file(name).try_exists().unwrap_or(true))
     }
 
     /// Returns whether SoftHSM itself has written the token.
@@ -131,7 +131,7 @@ impl TokenDirectory {
 
     /// Writes the header.
     pub fn write_header(&self, header: &Header) -> io::Result<()> {
-        let path = self.0.join(if self.is_of_softhsm() { HEADER_FILE } else { TOKEN_FILE });
+        let path = self.file(if self.is_of_softhsm() { HEADER_FILE } else { TOKEN_FILE });
         // All headers have the same length. In place, the file keeps its owner and its mode.
         match File::options().write(true).open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => self.add_file(&path, &header.encode()),
@@ -163,12 +163,20 @@ impl TokenDirectory {
         Some(AccessSecret(Blob::from(&secret[..])))
     }
 
+    /// Joins without a reallocation. Many of those fill one of glibc's caches of free chunks, and then a common
+    /// client that reads memory after freeing it fails for some lengths of the path.
+    fn file(&self, name: &str) -> PathBuf {
+        let mut path = PathBuf::with_capacity(self.0.as_os_str().len() + 1 + name.len());
+        path.extend([self.0.as_path(), Path::new(name)]);
+        path
+    }
+
     fn officer_key(&self) -> Option<Blob> {
         self.own_attributes().ok()??.bytes(OFFICER_KEY).map(Blob::from)
     }
 
     fn own_attributes(&self) -> Result<Option<Attributes>, TokenError> {
-        let database = self.0.join(database::FILE);
+        let database = self.file(database::FILE);
         match self.object(TOKEN_FILE)? {
             None if database.exists() => Ok(database::read(&database)?.remove(&database::TOKEN)),
             attributes => Ok(attributes),
@@ -176,7 +184,7 @@ impl TokenDirectory {
     }
 
     fn object(&self, name: &str) -> Result<Option<Attributes>, TokenError> {
-        let path = self.0.join(name);
+        let path = self.file(name);
         match files::read(&path, MAX_SMALL_FILE) {
             Err(TokenError::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             content => object_file::decode(&content?).map(Some).map_err(TokenError::damaged(&path)),

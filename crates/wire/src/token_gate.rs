@@ -4,8 +4,9 @@
 //! ending closes the connection instead. These messages never change, because `strongroom softhsm on` copies
 //! the module, which then outlives upgrades of the command.
 
-use std::io::{self, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -76,7 +77,30 @@ pub fn send(stream: &mut Stream, message: &impl Serialize) -> io::Result<()> {
     sent
 }
 
-/// Receives a message. A closed connection is `UnexpectedEof`.
-pub fn receive<T: DeserializeOwned>(stream: &mut Stream) -> io::Result<T> {
-    decode(Frames::new().next(stream, MAX_MESSAGE)?.ok_or(io::ErrorKind::UnexpectedEof)?)
+/// Receives a message within a time. Returns `None` if the peer has closed the connection.
+pub fn receive<T: DeserializeOwned>(stream: &mut Stream, timeout: Duration) -> io::Result<Option<T>> {
+    let mut reader = DeadlineReader { stream, deadline: Instant::now() + timeout };
+    match Frames::new().next(&mut reader, MAX_MESSAGE) {
+        Err(error) if error.kind() == ErrorKind::ConnectionReset => Ok(None),
+        body => body?.map(decode).transpose(),
+    }
+}
+
+/// A reader whose deadline neither signals nor a slow sender can move.
+struct DeadlineReader<'a> {
+    stream: &'a mut Stream,
+    deadline: Instant,
+}
+
+impl Read for DeadlineReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let left = self.deadline.checked_duration_since(Instant::now()).ok_or(ErrorKind::TimedOut)?;
+            self.stream.set_read_timeout(Some(left))?;
+            match self.stream.read(buffer) {
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                read => return read,
+            }
+        }
+    }
 }

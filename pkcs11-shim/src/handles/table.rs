@@ -53,10 +53,16 @@ struct Entry {
     ends_with_login: bool,
 }
 
+impl Default for HandleTable {
+    fn default() -> Self {
+        Self::new(&NEXT)
+    }
+}
+
 impl HandleTable {
     /// Creates a table if `CK_ULONG` has 32 bits, or in portable mode.
     pub(crate) fn if_needed() -> Option<Self> {
-        (IS_NARROW || strongroom_os::is_portable()).then(|| Self::new(&NEXT))
+        (IS_NARROW || strongroom_os::is_portable()).then(Self::default)
     }
 
     fn new(next: &'static AtomicU64) -> Self {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use strongroom_model::{Error, MECHANISMS, MechanismType, Result, ReturnCode};
+use strongroom_model::{Error, Family, MECHANISMS, MechanismType, Result, ReturnCode};
 use strongroom_softhsm_files::MechanismFilter;
 use strongroom_wire::MechanismEntry;
 
 use crate::abi::widen;
 use crate::module::Module;
+use crate::slot::Slot;
 use crate::watched::{Arguments, mechanism};
 
 /// Returns the module's filter, if it has one.
@@ -31,6 +32,18 @@ pub(crate) fn check(
         )),
         _ => Ok(()),
     }
+}
+
+/// Returns whether `C_GetMechanismList` has a mechanism of the slot's profile.
+pub(crate) fn is_listed(slot: &Slot, kind: MechanismType) -> bool {
+    let filter = slot.softhsm.as_ref().and_then(|softhsm| softhsm.filter());
+    // Test suites take these for the sign of a later SoftHSM, and then need keys that their setup hasn't made.
+    let is_post_quantum = kind.spec().is_some_and(|spec| {
+        matches!(spec.algorithm.family(), Family::MlKem | Family::MlDsa | Family::SlhDsa | Family::HashBased)
+    });
+    let is_hidden =
+        is_post_quantum && slot.has_softhsm_habits() && !filter.is_some_and(|filter| filter.names(kind));
+    !is_hidden && filter.is_none_or(|filter| filter.allows(kind))
 }
 
 /// Returns the mechanisms of a slot that has no node to ask.

@@ -3,6 +3,7 @@
 
 pub(crate) mod identity;
 pub(crate) mod mechanisms;
+pub(crate) mod requests;
 pub(crate) mod token;
 
 use std::collections::BTreeSet;

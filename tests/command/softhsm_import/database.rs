@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use strongroom_softhsm::{Object, read};
-use strongroom_testkit::{Cluster, run};
+use strongroom_testkit::{Cluster, run, strongroom};
 use strongroom_tests::program;
 
 use super::{PIN, SoftHsm};
@@ -57,6 +57,16 @@ fn a_token_in_a_database_has_the_same_objects() {
     fs::remove_dir_all(files.path()).expect("a folder");
     let imported = softhsm.import(&["--pin", PIN, "--cluster", "copy"]);
     assert_eq!(imported["clusters"][0]["imported"], 5, "{imported}");
+
+    // The token also works in SoftHSM's place.
+    let library = cluster.folder().join("libsofthsm2.so");
+    run(cluster.strongroom(&["softhsm", "on", "--force", "--path"]).arg(&library));
+    let mut list = Command::new(program("pkcs11-tool", "opensc"));
+    list.arg("--module").arg(&library).args(["--token-label", "files", "--pin", PIN, "--list-objects"]);
+    assert_eq!(run(list.env("SOFTHSM2_CONF", softhsm.config())).stdout().matches(" Key Object").count(), 5);
+    run(Command::new(strongroom())
+        .args(["softhsm", "with", "files", "down"])
+        .env("SOFTHSM2_CONF", softhsm.config()));
 
     fs::write(folder.join("sqlite3.db-journal"), "unfinished").expect("a file");
     let refusal = softhsm.refusal(&["--pin", PIN, "--cluster", "other"]);

@@ -20,7 +20,7 @@ pub(super) const PORTABLE: &str = "portable";
 /// The last one has all tests that no other has.
 pub(super) const ALLOWANCES: &[Allowance] = &[
     Allowance { name: "aws", seconds: 150, tests: &["aws"] },
-    Allowance { name: "clients", seconds: 145, tests: &["clients", "jce", "openssl"] },
+    Allowance { name: "clients", seconds: 145, tests: &["clients", "jce", "openssl", "softhsm"] },
     Allowance { name: "cloudhsm", seconds: 24, tests: &["cloudhsm"] },
     Allowance { name: "cluster", seconds: 285, tests: &["cluster"] },
     Allowance { name: "command", seconds: 120, tests: &["command", "manual", "workspace"] },

@@ -56,8 +56,9 @@ impl ClusterManager {
     ) -> Result<(), E> {
         let reservation = self.clusters.reserve(name)?;
         let cluster = open(self.disk_space.limit(store, path), self.clocks.of(name))?;
+        // As after a restore, the cluster is older than its audit logs.
         let service =
-            ClusterService::start(&self.home, cluster, false, &self.common, &self.logs, &self.addresses);
+            ClusterService::start(&self.home, cluster, true, &self.common, &self.logs, &self.addresses);
         reservation.fill(service.map_err(ManagerError::from)?);
         Ok(())
     }

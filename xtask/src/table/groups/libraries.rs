@@ -119,7 +119,25 @@ pub(super) const GROUPS: &[Group] = &[
         subject: "softhsm", level: Level::Default,
         tests: &["command::softhsm_import", "workspace::fuzz"],
         needs: &[BASICS, SOFTHSM],
-        paths: &["crates/softhsm/", "crates/strongroom/src/commands/import/"],
+        paths: &["crates/softhsm/", "crates/softhsm-files/", "crates/strongroom/src/commands/import/"],
+    },
+    Group {
+        subject: "softhsm", level: Level::Default,
+        tests: &["softhsm"],
+        needs: &[BASICS, Python, SOFTHSM, Debian(&["gnutls-bin"])],
+        paths: &[
+            "crates/client/src/token_daemon.rs", "crates/daemon/src/token/", "crates/os/src/on_demand/",
+            "crates/softhsm/", "crates/softhsm-files/", "crates/store/src/file_store/",
+            "crates/strongroom/src/commands/explore/", "crates/strongroom/src/commands/import/",
+            "crates/strongroom/src/commands/softhsm/", "pkcs11-shim/",
+            "tests/softhsm/",
+        ],
+    },
+    Group {
+        subject: "softhsm", level: Level::Slow("SoftHSM's place under `explore`, with other users, and with killed daemons"),
+        tests: &["softhsm::daemons::Kills", "softhsm::harness::Explore", "softhsm::root"],
+        needs: &[],
+        paths: &["crates/strongroom/src/commands/run"],
     },
     // OpenSSL.
     Group {

@@ -30,7 +30,7 @@ pub(super) const GROUPS: &[Group] = &[
             "manual::links", "manual::operations", "manual::users", "strongroom strongroom",
             "strongroom-node peers", "strongroom-node tables", "workspace::wording",
         ],
-        needs: &[BASICS, ETCD, JAVA, Python, SOFTHSM, SSH, Debian(&["gnutls-bin", "libnss3-tools"])],
+        needs: &[BASICS, ETCD, JAVA, Python, SOFTHSM, SSH, Debian(&["gnutls-bin", "libnss3-tools", "make"])],
         paths: &["*.md", "crates/strongroom/"],
     },
     Group {

@@ -29,6 +29,7 @@ const PAGES: [(&str, &str); 20] = [
     ("node", "reference/replication-and-failover.md#adding-and-removing-nodes"),
     ("quorum", "guides/users-and-quorum.md#quorum"),
     ("run", "start/testing.md"),
+    ("softhsm", "guides/softhsm.md"),
     ("store", "guides/several-machines.md"),
     ("trace", "guides/faults.md#recording-calls"),
     ("user", "guides/users-and-quorum.md"),

@@ -3,11 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use strongroom_daemon::token_objects;
-use strongroom_daemon_control::ObjectSummary;
+use strongroom_daemon_control::{FaultPlanCommand, FaultPlanStatus, ObjectSummary};
+use strongroom_daemon_home::Home;
 use strongroom_softhsm_files::TokenDirectory;
+use strongroom_wire::token_gate::CLUSTER;
 
 use super::job::Job;
 use super::tree::Listing;
+use crate::commands::fault;
+use crate::commands::softhsm::run_folder::{Report, RunFolder};
 
 /// What the user must know if a token is outside the copies of the working directory.
 pub(super) const SHARED_NOTE: &str = "The command keeps SoftHSM tokens outside its working directory and TMPDIR, so only one \
@@ -31,8 +35,29 @@ pub(super) fn objects(job: &Job) -> Vec<ObjectSummary> {
 
 /// Returns whether the last run has left a token that other jobs would share.
 pub(super) fn are_shared(job: &Job) -> bool {
-    let reports = job.tokens.iter().flat_map(|tokens| tokens.reports());
-    reports
+    reports(job)
         .filter_map(|report| Path::new(&report.directory).canonicalize().ok())
         .any(|path| !path.starts_with(&job.folder))
+}
+
+/// Returns the reports of the daemons that the present run has used.
+pub(super) fn reports(job: &Job) -> impl Iterator<Item = Report> {
+    job.tokens.iter().flat_map(RunFolder::reports)
+}
+
+/// Returns the plans of those that still run, as they do beside a server.
+pub(super) fn plans(job: &Job) -> impl Iterator<Item = (Home, FaultPlanStatus)> {
+    let homes = reports(job).filter(|report| report.plan.is_none()).map(|report| Home::new(report.home));
+    homes.filter_map(|home| {
+        fault::send(&home, CLUSTER, FaultPlanCommand::Status).ok().map(|plan| (home, plan))
+    })
+}
+
+/// Gives those daemons other faults.
+pub(super) fn replace_plans(job: &Job, text: &str) {
+    for (home, plan) in plans(job) {
+        let load = FaultPlanCommand::Load { source: plan.source.unwrap_or_default(), text: text.into() };
+        // The token may just have been deleted.
+        let _ = fault::send(&home, CLUSTER, load);
+    }
 }

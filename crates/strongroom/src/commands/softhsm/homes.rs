@@ -73,7 +73,11 @@ impl LockedHome {
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
             _ => {}
         }
-        let Some(home) = Self::lock(path)? else { return Ok(None) };
+        let Some(home) = Self::lock(path)? else {
+            // Another user's daemon would also have the token's lock, or another home directory.
+            let is_planted = files::access(path).is_ok_and(|found| !found.owner.is_current());
+            return if is_planted { Err(ErrorKind::PermissionDenied.into()) } else { Ok(None) };
+        };
         if !files::access(path)?.owner.is_current() || fs::read_dir(path)?.next().is_some() {
             return home.remove().map(|()| None);
         }
@@ -105,7 +109,7 @@ pub(crate) fn remove_abandoned() {
 }
 
 /// Returns whether a path can be that of a token's home directory.
-pub(super) fn is_home(path: &Path) -> bool {
+pub(crate) fn is_home(path: &Path) -> bool {
     path.parent() == Some(Path::new(HOMES))
         && path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(HOME_PREFIX))
 }

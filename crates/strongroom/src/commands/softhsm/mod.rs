@@ -12,6 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
+use strongroom_os::files::access;
 use strongroom_softhsm_files::Switch;
 
 use self::switch::State;
@@ -47,6 +48,14 @@ fn on(library: &SoftHsmLibrary, force: bool) -> Result<Output, CliError> {
         "This is only for tests: whoever can read a token's directory has its keys. {} undoes it.",
         advice("off", library)
     ));
+    if library.path.is_none()
+        && !command.ancestors().all(|path| access(path).is_ok_and(|found| found.mode & 1 != 0))
+    {
+        text = text.warn(format!(
+            "Not all users can run {}, and the others can't start a token's daemon.",
+            command.display()
+        ));
+    }
     if !is_diverted && library.path.is_none() {
         text = text.warn(
             "Without dpkg, an upgrade of SoftHSM's package brings SoftHSM back. Run this command after it.",

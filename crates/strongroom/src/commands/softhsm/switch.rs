@@ -156,8 +156,7 @@ impl Journal {
         let path = switch.journal();
         let parsed = files::read(&path)?.map(|content| serde_json::from_slice(&content)).transpose();
         parsed.map_err(|error| {
-            let [path, original, library] =
-                [&path, &switch.original(), &switch.library].map(files::quoted);
+            let [path, original, library] = [&path, &switch.original(), &switch.library].map(files::quoted);
             failure(format!("{path} is damaged ({error}): run `mv {original} {library}; rm {path}`"))
         })
     }

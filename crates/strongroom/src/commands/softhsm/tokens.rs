@@ -14,6 +14,7 @@ use super::{failure, file_failure, lossy, own_path};
 use crate::error::CliError;
 use crate::output::Column::{Extra, Prose, Whole};
 use crate::output::{Output, Row, Text};
+use crate::{client_config, privileges};
 
 /// Fails if the system's or the user's own configuration has a token that SoftHSM wrote. Those under
 /// `SOFTHSM2_CONF` belong to tests.
@@ -82,6 +83,8 @@ pub(super) fn run_with(wanted: &str, words: &[OsString]) -> Result<Output, CliEr
     // A connection keeps the daemon running, and so do the faults that can make this fail.
     let client = Client::new(ClusterConfig { call_timeout_ms: 200, ..daemon.client_config()? });
     let _ = client.probe();
+    client_config::refresh(&privileges::enter(&admitted.home)?, None)?;
+    privileges::leave();
     let child = Foreground::spawn(program.as_os_str(), |command| {
         command.args(words).env("STRONGROOM_HOME", &admitted.home)
     });

@@ -126,10 +126,11 @@ impl Run<'_> {
         let crashes = stacks::read(self.context, self.job, &mut recording);
         let has_happened = self.has_happened()?;
         fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
+        tokens::replace_plans(self.job, "");
         let (state, has_written) = self.state()?;
         let cluster = self.cluster_in(daemon::running_status(&self.job.home)?)?;
         if let Some(note) = ignored_options(cluster.profile, cluster.nodes.len())
-            && self.job.tokens.as_ref().is_some_and(|tokens| !tokens.reports().is_empty())
+            && tokens::reports(self.job).next().is_some()
         {
             self.context.note(note);
         }
@@ -183,8 +184,10 @@ impl Run<'_> {
     /// Reports whether the daemon says that our fault has happened.
     fn has_happened(&self) -> Result<bool, CliError> {
         let status = fault::send(&self.job.home, self.cluster(), FaultPlanCommand::Status)?;
-        Ok(status.source == Some(plan_source(0))
-            && status.faults.iter().any(|fault| fault.line == self.fault_line && fault.happened > 0))
+        let source = Some(plan_source(self.trial.plan.map_or(0, |plan| plan.cluster)));
+        let plans = tokens::plans(self.job).map(|(_, plan)| plan).chain([status]);
+        let mut faults = plans.filter(|plan| plan.source == source).flat_map(|plan| plan.faults);
+        Ok(faults.any(|fault| fault.line == self.fault_line && fault.happened > 0))
     }
 
     fn cluster(&self) -> &str {

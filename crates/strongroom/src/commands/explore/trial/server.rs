@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use strongroom_explore::{Ended, Exit, FailureKind, Limit, Recovery, ServerRun};
 
 use super::{Observed, Run, objects};
-use crate::commands::explore::job;
 use crate::commands::explore::supervisor::{Request, ServerState};
+use crate::commands::explore::{job, tokens};
 use crate::error::CliError;
 
 const DEFAULT_RECOVERY: Duration = Duration::from_secs(10);
@@ -122,6 +122,7 @@ impl Requests<'_, '_> {
                 }
             }
             self.run.load("")?;
+            tokens::replace_plans(self.run.job, &self.run.context.faults);
         }
         let start = if self.server.ready_after.is_none() { 3.0 * start } else { 0.0 };
         let allowed = self.run.context.arguments.recovery.unwrap_or(DEFAULT_RECOVERY);

@@ -42,9 +42,8 @@ fn handshake(stream: &mut Stream, user: u32, daemon: &Daemon) -> io::Result<()> 
     if daemon.end_if_outdated() {
         return Ok(());
     }
-    stream.set_read_timeout(Some(REQUEST_TIMEOUT))?;
     send(stream, &Greeting { proof: daemon.secret.prove(Prover::Daemon) })?;
-    let request: Request = receive(stream)?;
+    let Some(request) = receive::<Request>(stream, REQUEST_TIMEOUT)? else { return Ok(()) };
     let answer: Answer =
         if AccessSecret::is_exempt(user) || daemon.secret.verify(Prover::Client, user, &request.proof) {
             let Some(answer) = daemon.admit(user, request).transpose() else { return Ok(()) };

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
-use std::{env, fs};
+use std::{env, fs, thread};
 
 use parking_lot::Mutex;
 use strongroom_daemon::TokenService;
@@ -153,6 +153,10 @@ impl Daemon {
     }
 
     fn poll(&self) {
+        // Halfway through `rm -r`, a token looks replaced.
+        if self.files() == Files::Replaced {
+            thread::sleep(POLL_INTERVAL);
+        }
         let mut state = self.state.lock();
         match self.service.poll().zip(state.last_use) {
             Some((found, last_use))

@@ -1,0 +1,178 @@
+"""What scripts rely on. Where it can, a test runs with the real SoftHSM too, and compares."""
+
+import re
+
+import PyKCS11
+from project import SOFTHSM, Project, main
+
+
+def mechanisms(module):
+    """Returns the first slot's list exactly as the library has it."""
+    found = PyKCS11.LowLevel.ckulonglist()
+    assert module.lib.C_GetMechanismList(module.getSlotList()[0], found) == 0
+    return sorted(PyKCS11.CKM.get(number, hex(number)) for number in found)
+
+
+def result(call, *arguments):
+    """Returns the name of a call's return code."""
+    try:
+        call(*arguments)
+    except PyKCS11.PyKCS11Error as error:
+        return PyKCS11.CKR[error.value]
+    return "CKR_OK"
+
+
+class Habits(Project):
+    def same(self, observe):
+        """Returns what a function observes with each of the two libraries."""
+        real = observe(SOFTHSM)
+        self.sh("rm -rf tokens/*")
+        self.assertEqual(observe(self.library), real)
+        return real
+
+    def same_output(self, script):
+        random = r"[0-9a-f-]{36}|\b[0-9a-f]{16}\b|\b0x[0-9a-f]{3,8} *|\b\d{4,10}\b"
+        return self.same(lambda library: re.sub(random, "N", self.sh(f"LIB={library}\n{script}")))
+
+    def test_softhsm2_util_prints_the_same(self):
+        self.sh("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem; openssl rand -out aes 32")
+        self.sh("openssl genpkey -algorithm X25519 -out x25519.pem")
+        printed = self.same_output("""
+            util --show-slots
+            slot=$(util --init-token --slot 0 --label 'my token' --pin p@ss:word --so-pin so:1234 | awk '{print $NF}')
+            util --import key.pem --slot $slot --label k --id 01 --pin p@ss:word
+            util --import key.pem --slot $slot --label k --id 01 --pin p@ss:word || echo exists
+            util --import x25519.pem --slot $slot --label x --id 03 --pin p@ss:word
+            util --import aes --aes --token 'my token' --label s --id 02 --pin p@ss:word
+            util --show-slots
+            util --init-token --token 'my token' --label a --pin 1234 --so-pin wrong || echo refused
+            util --init-token --token 'my token' --label a --pin 1234 --so-pin so:1234
+            user a -O
+            init b
+            util --delete-token --token a
+            pkcs11-tool --module $LIB -L
+            p11tool --provider $LIB --list-token-urls
+        """)
+        self.assertIn("model=SoftHSM%20v2;manufacturer=SoftHSM%20project;serial=N;token=b", printed)
+        self.assertIn("Strongroom in place of SoftHSM", self.sh("pkcs11-tool --module $LIB -I"))
+
+    def test_one_process_creates_tokens_in_spare_slots(self):
+        def observe(library):
+            with self.loaded(library) as module:
+                seen = [result(module.openSession, 0), result(module.initToken, 0, "123", "short pin")]
+                self.assertIn("CKM_ECDSA", mechanisms(module))
+                for label in ("padded".ljust(32), "with zero"):
+                    slots = list(module.getSlotList())
+                    module.initToken(slots[-1], "123456", label)
+                    info = module.getTokenInfo(slots[-1])
+                    seen += [slots, info.label, info.flags]
+            with self.loaded(library) as module:
+                *slots, spare = module.getSlotList()
+                serials = [int(module.getTokenInfo(slot).serialNumber, 16) for slot in slots]
+                self.assertEqual(slots, sorted(serial & 0x7FFFFFFF for serial in serials))
+                return [*seen, spare, module.getTokenInfo(spare).flags]
+
+        self.assertIn([0, 1], self.same(observe))
+
+    def test_pins_are_exact_and_never_lock(self):
+        def observe(library):
+            self.sh(f"LIB={library} init a")
+            with self.loaded(library) as module:
+                slot = module.getSlotList()[0]
+                session = module.openSession(slot, PyKCS11.CKF_RW_SESSION)
+                pins = ["app:1234", "1234\n", *["wrong"] * 12, "1234"]
+                seen = [(result(session.login, pin), module.getTokenInfo(slot).flags) for pin in pins]
+                session.setPin("1234", "app:line\n")
+                session.logout()
+                return seen + [result(session.login, pin) for pin in ("app:line", "line\n", "app:line\n")]
+
+        self.assertEqual(self.same(observe)[-1], "CKR_OK")
+
+    def test_public_objects_need_no_login_and_so_sees_only_them(self):
+        printed = self.same_output("""
+            init a; keygen a 01
+            public a --session-rw --login --login-type so --so-pin 123456 -O | grep -o '.* Key Object'
+            public a --session-rw --delete-object --type pubkey --id 01
+            user a -O | grep -o '.* Key Object'
+        """)
+        self.assertEqual(re.findall(r"(\w+) Key Object", printed), ["Public", "Private"])
+
+    def test_defaults_handles_and_codes_are_softhsms(self):
+        p = PyKCS11
+        protection = [p.CKA_SENSITIVE, p.CKA_EXTRACTABLE]
+        secret = [(p.CKA_CLASS, p.CKO_SECRET_KEY), (p.CKA_KEY_TYPE, p.CKK_GENERIC_SECRET)]
+
+        def observe(library):
+            self.sh(f"LIB={library} init a")
+            with self.loaded(library) as module:
+                slot = module.getSlotList()[0]
+                session = module.openSession(slot)
+                seen = [result(session.logout), mechanisms(module).count("CKM_ML_DSA")]
+                session.login("1234")
+                x25519 = [(p.CKA_EC_PARAMS, bytes.fromhex("06032b656e"))]
+                edwards = p.Mechanism(p.CKM_EC_EDWARDS_KEY_PAIR_GEN)
+                public, private = session.generateKeyPair(x25519, [(p.CKA_DERIVE, True)], edwards)
+                agreement = p.ECDH1_DERIVE_Mechanism(bytes(*session.getAttributeValue(public, [p.CKA_EC_POINT])))
+                whole = [*secret, (p.CKA_VALUE_LEN, 0), (p.CKA_EXTRACTABLE, True)]
+                shared = session.deriveKey(private, whole, agreement)
+                aes, wrap = session.generateKey([(p.CKA_VALUE_LEN, 16)]), p.Mechanism(p.CKM_AES_KEY_WRAP)
+                wrapped = session.wrapKey(aes, shared, wrap)
+                keys = [private, session.unwrapKey(aes, wrapped, secret, wrap)]
+                seen += [len(wrapped), private.value() >> 32]
+                return seen + [session.getAttributeValue(key, protection) for key in keys]
+
+        self.assertEqual(self.same(observe), ["CKR_OK", 0, 40, 0, [False, False], [False, False]])
+        self.configure("slots.mechanisms = CKM_ML_DSA")
+        with self.loaded() as module:
+            self.assertEqual(mechanisms(module), ["CKM_ML_DSA"])
+
+    def test_slots_mechanisms_limits_the_list_and_the_use_of_keys(self):
+        def observe(library):
+            self.configure()
+            self.sh(f"LIB={library}; init a; keygen a 01")
+            self.configure("slots.mechanisms = CKM_RSA_PKCS,CKM_SHA_1\nunknown.setting = 1")
+            with self.loaded(library) as module:
+                slot = module.getSlotList()[0]
+                session = module.openSession(slot)
+                session.login("1234")
+                [key] = session.findObjects([(PyKCS11.CKA_CLASS, PyKCS11.CKO_PRIVATE_KEY)])
+                signed = result(session.sign, key, b"data", PyKCS11.Mechanism(PyKCS11.CKM_ECDSA))
+                digested = result(session.digest, b"data", PyKCS11.Mechanism(PyKCS11.CKM_SHA256))
+                return mechanisms(module), signed, digested
+
+        self.assertEqual(self.same(observe), (["CKM_RSA_PKCS", "CKM_SHA_1"], "CKR_MECHANISM_INVALID", "CKR_OK"))
+
+
+class OfSoftHsm(Project):
+    """Tokens that the real SoftHSM has written."""
+
+    def test_token_works_with_its_pins_and_its_files_stay(self):
+        self.sh("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
+        self.sh("LIB=$SOFTHSM; init a; util --import key.pem --token a --label k --id 01 --pin 1234")
+        slots = self.sh("LIB=$SOFTHSM util --show-slots")
+        self.sh("sha256sum tokens/*/* >sums; LIB=$SOFTHSM public a -O | grep EC_POINT >point")
+        self.assertEqual(self.sh("util --show-slots"), slots)
+        self.sh("public a -O | grep EC_POINT | cmp point")
+        self.assertIn("CKR_PIN_INCORRECT", self.sh("public a --pin 4321 -O", ok=False))
+        self.sh("user a --sign -m ECDSA-SHA256 -f openssl -d 01 -i sums -o signature; keygen a 02")
+        self.sh("openssl dgst -sha256 -prverify key.pem -signature signature sums")
+        self.stop_daemons()
+        self.assertEqual(self.keys(), ["01", "02"])
+        self.sh("user a --change-pin --new-pin 5678; sha256sum --check sums")
+        self.assertIn("CKR_PIN_INCORRECT", self.sh("sign a", ok=False))
+
+    def test_so_resets_the_user_pin_and_keeps_the_keys(self):
+        self.sh("LIB=$SOFTHSM; init a; keygen a 01; user a --change-pin --new-pin forgotten")
+        self.sh("public a --login --login-type so --so-pin 123456 --init-pin --new-pin 1234; sign a")
+        self.sh("public a --pin forgotten -O", ok=False)
+        self.assertEqual(self.keys(), ["01"])
+
+    def test_later_changes_by_softhsm_are_reported(self):
+        self.sh("(LIB=$SOFTHSM; init a; keygen a 01); sign a")
+        self.stop_daemons()
+        self.assertIn("delete the files strongroom.*", self.complaint("LIB=$SOFTHSM keygen a 02; sign a"))
+        self.sh("rm tokens/*/strongroom.*; sign a 02")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,117 @@
+"""Other users, read-only mounts and Debian's package. These need root, and change only a mount namespace."""
+
+import shlex
+import subprocess
+
+from project import Project, main, wait_until
+
+ALICE, BOB, EVE = (
+    f"AS='setpriv --reuid {user} --regid {user} --groups {group}'"
+    for user, group in [(61301, 61300), (61302, 61300), (61303, 61303)]
+)
+# Listens at a path, and never answers. The lock keeps the daemons of other tests from deleting its directory.
+IMPOSTOR = """import fcntl, os, socket, sys
+os.makedirs(os.path.dirname(sys.argv[1]))
+fcntl.flock(os.open(os.path.dirname(sys.argv[1]) + "/..", os.O_RDONLY), fcntl.LOCK_EX)
+listener = socket.socket(socket.AF_UNIX)
+listener.bind(sys.argv[1])
+listener.listen()
+sys.stdin.read()
+listener.settimeout(1)
+print(listener.accept()[0].recv(99))"""
+CONNECT = "import socket, sys; s = socket.socket(socket.AF_UNIX); s.connect(sys.argv[1]); print(s.recv(999))"
+OVERLAYS = """mkdir -p changes; mount -t tmpfs none changes
+for path in /etc /usr /var; do
+    mkdir changes$path changes$path.work
+    mount -t overlay none -o lowerdir=$path,upperdir=$PWD/changes$path,workdir=$PWD/changes$path.work $path
+done
+rm -rf /var/lib/softhsm/tokens/*
+"""
+
+
+class Root(Project):
+    @classmethod
+    def install(cls):
+        return cls.copy_binaries()
+
+    def in_namespace(self, text):
+        self.script("inside", text)
+        return self.sh("unshare --mount ./inside")
+
+    def test_group_shares_a_token_and_others_cannot_connect(self):
+        self.sh(f"chmod 777 tokens; {ALICE}; init a; keygen a 01; chgrp -R 61300 tokens; chmod -R g+rwX tokens")
+        with self.logged_in():
+            self.sh(f"{BOB}; keygen a 02; sign a")
+            [home] = set(self.daemons().values())
+            refusal = self.sh(f"{EVE}; $AS python3 -c {shlex.quote(CONNECT)} {home}/s/token-0.sock")
+            self.assertIn("can read the token", refusal)
+            self.assertIn("No slot with token named", self.sh(f"{EVE}; sign a", ok=False))
+        self.sh(f"chown -R 61303:61303 tokens; {EVE}; keygen a 03")
+        self.assertEqual(self.keys(), ["01", "02", "03"])
+
+    def test_reader_signs_but_cannot_write_and_sees_changes(self):
+        self.sh(f"init a; keygen a 01; chmod -R a+rX tokens; {EVE} sign a; keygen a 02; {EVE} sign a 02")
+        self.assertIn("CKR_TOKEN_WRITE_PROTECTED", self.sh(f"{EVE} keygen a 03", ok=False))
+
+    def test_read_only_mount_works_and_can_be_unmounted_at_once(self):
+        self.sh("(LIB=$SOFTHSM; init b; keygen b 01); init a; keygen a 01; sha256sum tokens/*/* >sums")
+        printed = self.in_namespace("""mount --bind -o ro tokens tokens
+            for token in a b; do sign $token; sign $token; keygen $token 02 || true; done
+            umount tokens; sha256sum tokens/*/* | cmp sums""")
+        self.assertEqual(printed.count("CKR_TOKEN_WRITE_PROTECTED"), 2, printed)
+
+    def test_plan_meets_the_first_call_of_another_user(self):
+        (self.folder / "plan").write_text('[[fault]]\nfunction = "C_Initialize"\nreturn = "CKR_GENERAL_ERROR"\n')
+        self.sh(f"chmod 777 tokens; {ALICE} init a")
+        for library in ("$LIB", "$PKCS11_MODULE"):
+            self.script("tests", f"{ALICE}; $AS pkcs11-tool --module {library} -L")
+            printed = self.sh("strongroom run --faults plan -- ./tests", ok=False)
+            self.assertIn("CKR_GENERAL_ERROR", printed)
+            self.assertNotIn("strongroom", printed)
+
+    def test_planted_socket_or_directory_gets_nothing(self):
+        self.sh(f"chmod 777 tokens; {ALICE}; init a; keygen a 01")
+        with self.logged_in():
+            [home] = set(self.daemons().values())
+        self.stop_daemons()
+        self.addCleanup(self.sh, f"rm -rf {home}")
+        gate = home / "s/gate.sock"
+        line = ["/usr/bin/python3", "-c", IMPOSTOR, gate]
+        with subprocess.Popen(line, user=61303, umask=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as impostor:
+            wait_until(gate.exists, lambda: "no socket")
+            self.assertIn("belongs to the user with id 61303", self.complaint(f"{ALICE} sign a"))
+            self.sh(f"{ALICE}; init b; keygen b 01; chmod 700 {home}")
+            self.assertIn("belongs to the user with id 61303", self.complaint(f"{ALICE} sign a"))
+            self.assertEqual(impostor.communicate()[0], b"b''\n")
+
+    def test_privileged_program_starts_nothing(self):
+        self.sh("init a; keygen a 01")
+        self.stop_daemons()
+        printed = self.in_namespace(f"""{OVERLAYS}
+            echo "directories.tokendir = $PWD/tokens" >/etc/softhsm/softhsm2.conf
+            SOFTHSM2_CONF=ignored AS='setpriv --ruid 61301' sign a || true""")
+        self.assertIn("a setuid or setgid program doesn't start one", printed)
+        self.assertEqual(self.daemons(), {})
+
+    def test_on_survives_the_package_and_off_restores_it(self):
+        printed = self.in_namespace(f"""{OVERLAYS}
+            LIB=$SOFTHSM real=$(realpath $SOFTHSM) diversions=$(dpkg-divert --list | sort)
+            answers() {{ pkcs11-tool --module $LIB -I 2>&1 | grep ^Library; }}
+            mkdir -p package/DEBIAN; tar -c $LIB $real | tar -xC package; echo newer >>package$real
+            dpkg -s libsofthsm2 | grep -v ^Status >package/DEBIAN/control; dpkg-deb -Znone -b package new.deb
+            (unset SOFTHSM2_CONF; init real; strongroom softhsm on || true; softhsm2-util --delete-token --token real)
+            strongroom softhsm on; answers
+            softhsm2-util --init-token --free --label a --pin 1234 --so-pin 123456; ls tokens/*/strongroom.key
+            p11tool --list-token-urls | grep token=a
+            dpkg --no-triggers -i new.deb; answers
+            strongroom softhsm off; answers; cmp $real package$real
+            dpkg --no-triggers --force-depends -P libsofthsm2; strongroom softhsm on; dpkg --no-triggers -i new.deb
+            answers; strongroom softhsm off; diff -r $(dirname $real) package$(dirname $real)
+            test "$diversions" = "$(dpkg-divert --list | sort)" """)
+        self.assertIn("add --force", printed)
+        answers = [line.split()[1] for line in printed.splitlines() if line.startswith("Library")]
+        self.assertEqual(answers, ["Strongroom", "Strongroom", "Implementation", "Strongroom"])
+
+
+if __name__ == "__main__":
+    main()

@@ -31,7 +31,7 @@ const CONFIGURATION: [(&str, &str); 12] = [
 ];
 
 /// Crates that read environment variables.
-const READERS: [&str; 8] = [
+const READERS: [&str; 9] = [
     "crates/client",
     "crates/daemon",
     "crates/daemon-backups",
@@ -39,6 +39,7 @@ const READERS: [&str; 8] = [
     "crates/os",
     "crates/strongroom",
     "crates/testkit",
+    "crates/wire",
     "pkcs11-shim",
 ];
 

@@ -11,7 +11,7 @@ use super::groups::COMMANDS;
 use crate::args;
 
 /// The page that explains a command, if that isn't `docs/reference/command-line.md` itself.
-const PAGES: [(&str, &str); 20] = [
+const PAGES: [(&str, &str); 21] = [
     ("audit", "reference/audit-log.md"),
     ("backup", "guides/backups.md"),
     ("clock", "guides/backups.md"),

@@ -162,8 +162,8 @@ impl Slot {
         self.softhsm.is_some() && self.twin().is_none()
     }
 
-    /// Reports whether the token counts as present without a request. In SoftHSM's place only a fault plan can
-    /// remove it, and a request would start a daemon.
+    /// Reports whether the token counts as present without a request. In SoftHSM's place only a fault plan
+    /// can remove it, and a request would start a daemon.
     pub(crate) fn is_always_present(&self) -> bool {
         self.softhsm.is_some() && !self.connected().is_some_and(|client| client.has_plan())
     }

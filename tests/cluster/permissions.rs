@@ -205,14 +205,14 @@ type Attempt = fn(&Session<'_>, &Keys) -> Rv<()>;
 const BOTH: [CK_ATTRIBUTE_TYPE; 3] = [CKA_PRIVATE, CKA_SIGN, CKA_VERIFY];
 
 /// Calls, and who may make them: nobody, an officer, a crypto user. `Y` under every profile, `-` under none, `S` under `standard`,
-/// `L` under `standard` and `strict`.
+/// `L` under `standard` and `strict`, `N` under all but `standard`.
 const CALLS: &[(&str, &str, Attempt)] = &[
     // No key and no node is asked: an application could as well hash by itself.
     ("YYY", "C_Digest", |session, _| {
         session.digest_init(&Mechanism::plain(CKM_SHA256))?;
         session.digest(b"data").map(drop)
     }),
-    ("-YY", "C_FindObjects", |session, keys| {
+    ("-NY", "C_FindObjects", |session, keys| {
         let found = session.find(&Template::new().bytes(CKA_LABEL, "aes"))?;
         if found == [keys.aes] { Ok(()) } else { Err(ReturnCode::OBJECT_HANDLE_INVALID) }
     }),
@@ -301,6 +301,7 @@ fn through_the_module(profile: &str) {
                 b'Y' => true,
                 b'L' => profile != "cloudhsm",
                 b'S' => profile == "standard",
+                b'N' => profile != "standard",
                 _ => false,
             };
             let outcome = make(&session, &keys);

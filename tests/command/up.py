@@ -66,7 +66,8 @@ class Up(DaemonCase):
 
     def test_run_names_the_faults_that_never_happened(self):
         plan = self.cluster.file('[[fault]]\nstop = 1\n[[fault]]\nfunction = "C_Sign"\nreturn = "CKR_DEVICE_ERROR"')
-        (line,) = self.cluster.run("strongroom", "run", "--faults", plan, "true").stderr.splitlines()
+        unused, line = self.cluster.run("strongroom", "run", "--faults", plan, "true").stderr.splitlines()
+        self.assertIn("no program has used the cluster", unused)
         self.assertRegex(line, f"line 3 of {plan} never happened.*C_Sign")
 
     def test_volume_of_another_user_gets_advice_that_works(self):

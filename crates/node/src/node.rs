@@ -113,7 +113,8 @@ impl Node {
     }
 
     /// Applies SoftHSM's rules for a token with one user: wrong PINs never lock, and every session can change
-    /// the public objects. Also skips some handles of session objects, for a token that can't count its starts.
+    /// the public objects. Also skips some handles of session objects, for a token that can't count its
+    /// starts.
     pub fn replace_softhsm(&self, skipped_handles: u32) {
         self.replaces_softhsm.store(true, Ordering::Relaxed);
         self.next_session_object.fetch_add(skipped_handles.into(), Ordering::Relaxed);

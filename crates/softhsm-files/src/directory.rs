@@ -58,7 +58,8 @@ impl TokenDirectory {
         Ok((Self(path), std::array::from_fn(|at| digits.as_bytes()[16 + at])))
     }
 
-    /// Returns the tokens in a directory, in the order of their slots. `unreadable` gets the errors of others.
+    /// Returns the tokens in a directory, in the order of their slots. `unreadable` gets the errors of
+    /// others.
     pub fn list(
         tokens: &Path,
         mut unreadable: impl FnMut(TokenError),
@@ -163,8 +164,8 @@ impl TokenDirectory {
         Some(AccessSecret(Blob::from(&secret[..])))
     }
 
-    /// Joins without a reallocation. Many of those fill one of glibc's caches of free chunks, and then a common
-    /// client that reads memory after freeing it fails for some lengths of the path.
+    /// Joins without a reallocation. Many of those fill one of glibc's caches of free chunks, and then a
+    /// common client that reads memory after freeing it fails for some lengths of the path.
     fn file(&self, name: &str) -> PathBuf {
         let mut path = PathBuf::with_capacity(self.0.as_os_str().len() + 1 + name.len());
         path.extend([self.0.as_path(), Path::new(name)]);

@@ -105,7 +105,8 @@ pub enum StoreError {
     /// The store can only be read. Nothing has changed.
     #[error("the token's files are read-only for this user; copy the token to a writable directory")]
     ReadOnly,
-    /// Somebody has deleted or overwritten the file of a [`FileStore`](crate::FileStore). Nothing has changed.
+    /// Somebody has deleted or overwritten the file of a [`FileStore`](crate::FileStore). Nothing has
+    /// changed.
     #[error("the token's files were deleted or replaced; call C_Finalize and C_Initialize")]
     Replaced,
     /// An earlier error left the content of the disk unknown. The store accepts no more calls.

@@ -36,8 +36,8 @@ pub(crate) fn slot(slot: &SoftHsmSlot, flags: CK_FLAGS) -> CK_SLOT_INFO {
     }
 }
 
-/// Returns the result of `C_GetTokenInfo`. Programs stop searching for their token at the first error, so this
-/// also works for a token whose daemon can't start.
+/// Returns the result of `C_GetTokenInfo`. Programs stop searching for their token at the first error, so
+/// this also works for a token whose daemon can't start.
 pub(crate) fn token(slot: &Slot) -> Result<CK_TOKEN_INFO> {
     if !slot.is_always_present() {
         slot.find()?;

@@ -17,7 +17,8 @@ pub(crate) fn filter(module: &Module) -> Option<&MechanismFilter> {
     module.slots().first()?.softhsm.as_ref()?.filter()
 }
 
-/// Refuses a call with a mechanism that the filter excludes. As in SoftHSM, that only concerns the use of keys.
+/// Refuses a call with a mechanism that the filter excludes. As in SoftHSM, that only concerns the use of
+/// keys.
 #[cold]
 pub(crate) fn check(
     filter: &MechanismFilter,
@@ -37,7 +38,8 @@ pub(crate) fn check(
 /// Returns whether `C_GetMechanismList` has a mechanism of the slot's profile.
 pub(crate) fn is_listed(slot: &Slot, kind: MechanismType) -> bool {
     let filter = slot.softhsm.as_ref().and_then(|softhsm| softhsm.filter());
-    // Test suites take these for the sign of a later SoftHSM, and then need keys that their setup hasn't made.
+    // Test suites take these for the sign of a later SoftHSM, and then need keys that their setup hasn't
+    // made.
     let is_post_quantum = kind.spec().is_some_and(|spec| {
         matches!(spec.algorithm.family(), Family::MlKem | Family::MlDsa | Family::SlhDsa | Family::HashBased)
     });

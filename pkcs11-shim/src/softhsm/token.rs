@@ -83,7 +83,8 @@ fn create(slot: &Slot, softhsm: &SoftHsmSlot, header: Header, request: &Request)
         let config = TokenDaemon::new(directory.clone(), header.slot(), settings.command)
             .map_err(failed)?
             .client_config()?;
-        // The slot must stay a spare one if this fails. The connection keeps the daemon until there is a header.
+        // The slot must stay a spare one if this fails. The connection keeps the daemon until there is a
+        // header.
         let client = Client::new(config.clone());
         client.send(request, SendOptions::default())?;
         directory.write_header(&header).map_err(failed)?;

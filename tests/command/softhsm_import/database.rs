@@ -60,7 +60,7 @@ fn a_token_in_a_database_has_the_same_objects() {
 
     // The token also works in SoftHSM's place.
     let library = cluster.folder().join("libsofthsm2.so");
-    run(cluster.strongroom(&["softhsm", "on", "--force", "--path"]).arg(&library));
+    run(Command::new(strongroom()).args(["softhsm", "on", "--force", "--path"]).arg(&library));
     let mut list = Command::new(program("pkcs11-tool", "opensc"));
     list.arg("--module").arg(&library).args(["--token-label", "files", "--pin", PIN, "--list-objects"]);
     assert_eq!(run(list.env("SOFTHSM2_CONF", softhsm.config())).stdout().matches(" Key Object").count(), 5);

@@ -17,8 +17,8 @@ This is only for tests: whoever can read a token's directory has its keys, witho
 pub(crate) enum SoftHsmCommand {
     /// Replace SoftHSM's library with Strongroom's module
     ///
-    /// Scripts, softhsm2.conf and softhsm2-util stay as they are. Each token gets a daemon that starts on demand
-    /// and ends by itself. The system's library needs root. Run the command again after an upgrade.
+    /// Scripts, softhsm2.conf and softhsm2-util stay as they are. Each token gets a daemon that starts on
+    /// demand and ends by itself. The system's library needs root. Run the command again after an upgrade.
     On {
         #[command(flatten)]
         library: SoftHsmLibrary,
@@ -34,7 +34,8 @@ pub(crate) enum SoftHsmCommand {
     Status(SoftHsmLibrary),
     /// Run a command of strongroom with a token's daemon
     ///
-    /// This is for console, fault, trace, key, audit, status and down. SOFTHSM2_CONF says where the tokens are.
+    /// This is for console, fault, trace, key, audit, status and down. SOFTHSM2_CONF says where the tokens
+    /// are.
     With {
         /// Label or serial number of the token
         #[arg(value_name = "TOKEN")]

@@ -126,7 +126,7 @@ pub(super) const GROUPS: &[Group] = &[
         tests: &["softhsm"],
         needs: &[BASICS, Python, SOFTHSM, Debian(&["gnutls-bin"])],
         paths: &[
-            "crates/client/src/token_daemon.rs", "crates/daemon/src/token/", "crates/os/src/on_demand/",
+            "crates/client/src/token_daemon.rs", "crates/daemon/src/token_", "crates/os/src/on_demand/",
             "crates/softhsm/", "crates/softhsm-files/", "crates/store/src/file_store/",
             "crates/strongroom/src/commands/explore/", "crates/strongroom/src/commands/import/",
             "crates/strongroom/src/commands/softhsm/", "pkcs11-shim/",

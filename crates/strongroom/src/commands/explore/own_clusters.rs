@@ -40,8 +40,8 @@ pub(crate) fn adopt(home: &Home, cluster: &str) -> Result<(), CliError> {
     load_next(&folder, home, cluster, false)
 }
 
-/// Gives a cluster the next number, and loads its plan. A SoftHSM token stands for the run's own cluster, so it
-/// also `has_base` faults.
+/// Gives a cluster the next number, and loads its plan. A SoftHSM token stands for the run's own cluster, so
+/// it also `has_base` faults.
 pub(crate) fn load_next(folder: &Path, home: &Home, cluster: &str, has_base: bool) -> Result<(), CliError> {
     let mut number = 1;
     while let Err(error) = File::create_new(folder.join(number.to_string())) {

@@ -182,7 +182,8 @@ impl Workdir {
     /// Returns what runs have done to the files since the last restore, and whether anything has changed.
     pub(super) fn written(&self) -> (State, bool) {
         let (mut changed, mut deleted) = self.compare();
-        // Tokens have random names, and their stores change at each login. Their objects are compared instead.
+        // Tokens have random names, and their stores change at each login. Their objects are compared
+        // instead.
         let known = self.tokens();
         let used = tokens::among(&changed);
         let has_new_token = used.iter().any(|token| !known.contains(token));

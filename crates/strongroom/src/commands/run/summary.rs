@@ -1,5 +1,5 @@
-//! What `run` says after its command. A test that never reaches the cluster, or whose fault never happens, can
-//! pass without having tested anything.
+//! What `run` says after its command. A test that never reaches the cluster, or whose fault never happens,
+//! can pass without having tested anything.
 
 use strongroom_daemon_control::{ControlRequest, FaultPlanCommand, FaultPlanStatus, Status, call};
 use strongroom_daemon_home::Home;

@@ -1,4 +1,5 @@
-//! `strongroom softhsm ...`, and the daemons of the tokens. `docs/internals/softhsm-mode.md` explains the mode.
+//! `strongroom softhsm ...`, and the daemons of the tokens. `docs/internals/softhsm-mode.md` explains the
+//! mode.
 
 pub(super) mod daemon;
 mod dpkg;

@@ -65,8 +65,11 @@ impl RunFolder {
     /// write there, but only those with the variable know its name.
     pub(crate) fn create(home: &Home, options: &Options) -> Result<Self, CliError> {
         let folder = home.path().join(format!("softhsm-{}", hex(&random::bytes::<12>())));
-        make_directory(&folder, 0o1733)?;
-        write(&folder.join(OPTIONS_FILE), options).map(|()| Self(folder))
+        if strongroom_os::IS_LINUX {
+            make_directory(&folder, 0o1733)?;
+            write(&folder.join(OPTIONS_FILE), options)?;
+        }
+        Ok(Self(folder))
     }
 
     /// Returns the options; `None` after the run's end.

@@ -6,11 +6,11 @@ use strongroom_cluster::is_bookkeeping;
 use strongroom_store::{FileStore, Revision, Snapshot, Store, StoreError, Write};
 
 /// Keeps in memory what a cluster commits although nobody changes the token, if the file can't take it.
-pub(super) struct TokenStore {
-    pub(super) file: FileStore,
-    pub(super) is_writable: bool,
+pub(crate) struct TokenStore {
+    pub(crate) file: FileStore,
+    pub(crate) is_writable: bool,
     /// While this is set, a read-only token keeps all changes in memory.
-    pub(super) is_importing: AtomicBool,
+    pub(crate) is_importing: AtomicBool,
 }
 
 impl Store for TokenStore {

@@ -1,9 +1,6 @@
 //! Serves one token in SoftHSM's place: a cluster whose records and root key are in the token's directory.
 //! Everything else is in a temporary home directory.
 
-mod control;
-mod store;
-
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,11 +20,11 @@ use strongroom_softhsm_files::{TokenDirectory, TokenError};
 use strongroom_store::{FileStore, MemoryStore, Store, StoreError};
 use strongroom_wire::token_gate::{CLUSTER, NODES};
 
-use self::control::TokenControl;
-use self::store::TokenStore;
 use crate::manager::inspection::summary;
 use crate::monitoring::{Monitors, keep_timelines};
 use crate::requests::RequestHandler;
+use crate::token_control::TokenControl;
+use crate::token_store::TokenStore;
 use crate::{ClusterManager, ManagerError, Network, StartError, logging};
 
 /// The running cluster of a token.

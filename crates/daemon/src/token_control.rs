@@ -4,8 +4,9 @@ use strongroom_daemon_control::{ControlRequest, ControlResponse, Handler, Reques
 
 use crate::requests::RequestHandler;
 
-/// Refuses what would be lost with the temporary home directory, or seal the token under that directory's key.
-pub(super) struct TokenControl(pub(super) RequestHandler);
+/// Refuses what would be lost with the temporary home directory, or seal the token under that directory's
+/// key.
+pub(crate) struct TokenControl(pub(crate) RequestHandler);
 
 impl Handler for TokenControl {
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {

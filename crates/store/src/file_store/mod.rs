@@ -7,7 +7,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
-use strongroom_os::files::{self, IfExists, PRIVATE};
+use strongroom_os::files::{self, IfExists};
 
 use self::entry::{Checksum, Content, End, MAGIC};
 use crate::plan::{Plan, plan};
@@ -124,7 +124,7 @@ impl FileStore {
     }
 
     fn compact(&self, state: &mut State, draft: &Path) -> io::Result<()> {
-        let mut file = files::create(draft, PRIVATE, IfExists::Fail)?;
+        let mut file = files::create(draft, files::access(&self.path)?.mode, IfExists::Fail)?;
         if !files::copy_access(&self.path, &file)? {
             return Err(io::Error::other("it would get another owner"));
         }

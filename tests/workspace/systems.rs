@@ -28,9 +28,9 @@ const EXCEPTIONS: &[&str] = &[
     "crates/ksp/src/abi/",
     // These run only on Linux.
     "crates/etcd/",
+    "crates/explore-runner/",
     "crates/openssl/",
     "crates/stacks/",
-    "crates/strongroom/src/commands/explore/",
     "crates/strongroom/src/commands/run/openssl.rs",
     // These leave out `explore` and the fuzz targets.
     "crates/strongroom/src/commands/mod.rs",

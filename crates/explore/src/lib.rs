@@ -1,8 +1,8 @@
 //! What `strongroom explore` decides: which calls fail, what a run shows, and what the reports say.
 //!
 //! A [`Planner`] makes plans from a [`Recording`]. A [`Baseline`] learns from runs without faults, and [`judge`] compares a run with
-//! it. [`findings`] groups the runs. This crate starts no process and reads no file. The command does that, in
-//! `crates/strongroom/src/commands/explore/`.
+//! it. [`findings`] groups the runs. This crate starts no process and reads no file.
+//! `crates/explore-runner` does that.
 
 #![forbid(unsafe_code)]
 
@@ -36,8 +36,8 @@ pub use observation::{
     Crash, Ended, Exit, FileState, Limit, Object, Observation, Recovery, SecondRun, ServerRun, State,
 };
 pub use plan::Plan;
-pub use planner::{MAX_CALLS, Planned, Planner, Plans, Test};
-pub use recording::{Recording, plan_source};
+pub use planner::{Planned, Planner, Plans, Test};
+pub use recording::{MAX_RECORDING, Recording, plan_source};
 pub use result::RunResult;
 pub use selection::{Selection, function_pattern, matches};
 pub use stack::{Frame, Stack};

@@ -31,7 +31,8 @@ const CONFIGURATION: [(&str, &str); 12] = [
 ];
 
 /// Crates that read environment variables.
-const READERS: [&str; 9] = [
+const READERS: [&str; 10] = [
+    "crates/explore-runner",
     "crates/client",
     "crates/daemon",
     "crates/daemon-backups",

@@ -11,7 +11,7 @@ use crate::recording::{RecordedCall, Recording};
 use crate::{FailureKind, Plan, Selection, digest, functions};
 
 /// The most calls that get plans.
-pub const MAX_CALLS: usize = 10_000;
+const MAX_CALLS: usize = 10_000;
 /// The most calls that get spare plans.
 const MAX_SPARE_CALLS: usize = 2000;
 /// The number of calls that show whether the command looks at return codes.
@@ -64,7 +64,7 @@ pub struct Plans {
     pub optional: Vec<Plan>,
     /// Plans for the other calls of each group. They get the rest of the budget.
     pub spare: Vec<Plan>,
-    /// Whether calls got no plan, because there are more than [`MAX_CALLS`].
+    /// Whether calls got no plan, because there are too many.
     pub is_cut: bool,
 }
 
@@ -88,6 +88,22 @@ struct Group {
 /// The round, the function's turn, its priority, and the place of the call. So a short budget covers all
 /// functions.
 type Rank = (u8, usize, u8, usize);
+
+impl Plans {
+    /// Checks that no call was left out.
+    ///
+    /// # Errors
+    ///
+    /// A message, if there were too many calls.
+    pub fn check_limit(&self) -> Result<(), String> {
+        if self.is_cut {
+            return Err(format!(
+                "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
+            ));
+        }
+        Ok(())
+    }
+}
 
 impl<'a> Planner<'a> {
     /// Begins with no plans.

@@ -12,6 +12,8 @@ use self::call::Outline;
 pub(crate) use self::call::{RecordedCall, is_failure};
 use crate::Stack;
 
+/// The longest recording from which plans are made, in bytes.
+pub const MAX_RECORDING: u64 = 128 << 20;
 /// The `source` of the plan in the run's own cluster.
 const SOURCE: &str = "explore";
 

@@ -1,7 +1,6 @@
 //! `strongroom explore`.
 
 use std::ffi::OsString;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -142,13 +141,6 @@ pub(crate) enum Expect {
     Clean,
     /// It must succeed, unless the HSM stays unreachable
     Success,
-}
-
-impl Explore {
-    /// Returns the address for the AWS APIs, if they are wanted.
-    pub(crate) fn aws_address(&self) -> Option<SocketAddr> {
-        self.aws.then(|| SocketAddr::from(([127, 0, 0, 1], 0)))
-    }
 }
 
 impl Choice {

@@ -131,14 +131,6 @@ pub(crate) fn matched(matches: &ArgMatches) -> Result<(Form, Command), clap::Err
     Ok((Form::of(matches)?, command))
 }
 
-/// Parses the saved command line of an exploration.
-pub(crate) fn explore(words: &[OsString]) -> Option<Explore> {
-    match Arguments::try_parse_from(words).ok()?.command {
-        Command::Explore(arguments) => Some(*arguments),
-        _ => None,
-    }
-}
-
 /// Returns the names of the commands among the words: `user create` for `user create --rloe x`.
 pub(crate) fn names_in<'w>(mut command: &clap::Command, words: impl Iterator<Item = &'w str>) -> String {
     let mut names = Vec::new();

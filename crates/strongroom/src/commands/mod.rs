@@ -50,7 +50,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
     match command {
         Command::Up(arguments) => up::run(&arguments, printer),
         Command::Run(arguments) if arguments.supervise => {
-            explore::supervisor::serve();
+            explore::supervise();
             Ok(Output::Nothing)
         }
         Command::Explore(arguments) => Ok(explore::run(*arguments, printer)),

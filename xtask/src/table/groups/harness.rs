@@ -49,7 +49,7 @@ pub(super) const GROUPS: &[Group] = &[
         needs: &[BASICS, JAVA, Python],
         paths: &[
             "crates/explore/", "crates/faults/", "crates/strongroom/src/args/explore.rs",
-            "crates/strongroom/src/commands/explore/", "tests/explore/",
+            "crates/explore-runner/", "crates/strongroom/src/commands/explore/", "tests/explore/",
         ],
     },
     Group {
@@ -86,13 +86,13 @@ pub(super) const GROUPS: &[Group] = &[
         subject: "explore", level: Level::Larger("twelve corrected programs, instead of three"),
         tests: &["explore::corrected"],
         needs: &[],
-        paths: &["crates/explore/", "crates/strongroom/src/commands/explore/", "tests/explore/"],
+        paths: &["crates/explore/", "crates/explore-runner/", "tests/explore/"],
     },
     Group {
         subject: "explore", level: Level::Larger("ten more planted mistakes, instead of five"),
         tests: &["explore::planted"],
         needs: &[],
-        paths: &["crates/explore/", "crates/strongroom/src/commands/explore/", "tests/explore/"],
+        paths: &["crates/explore/", "crates/explore-runner/", "tests/explore/"],
     },
     Group {
         subject: "explore", level: Level::Larger("all failures on the manual's sound programs"),

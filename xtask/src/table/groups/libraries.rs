@@ -128,6 +128,7 @@ pub(super) const GROUPS: &[Group] = &[
         paths: &[
             "crates/client/src/token_daemon.rs", "crates/daemon/src/token_", "crates/os/src/on_demand/",
             "crates/softhsm/", "crates/softhsm-files/", "crates/store/src/file_store/",
+            "crates/explore-runner/",
             "crates/strongroom/src/commands/explore/", "crates/strongroom/src/commands/import/",
             "crates/strongroom/src/commands/softhsm/", "pkcs11-shim/",
             "tests/softhsm/",

@@ -1,63 +1,15 @@
-//! Brings the plan of a run to the clusters that the command starts itself, as tests with the kits do.
-//!
-//! `STRONGROOM_EXPLORE` names a folder. Each new cluster takes the next number by creating a file in it, and loads the plan for that
-//! number.
+//! Lets a new cluster take part in the exploration that runs this process.
 
-use std::env;
-use std::fs::{self, File};
-use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
-
-use strongroom_daemon_control::FaultPlanCommand;
 use strongroom_daemon_home::Home;
-use strongroom_explore::plan_source;
-pub(super) use strongroom_wire::token_gate::EXPLORE_VARIABLE as VARIABLE;
+use strongroom_explore_runner::own_clusters::folder;
+pub(crate) use strongroom_explore_runner::own_clusters::load_next;
 
-use super::{file_failure, tree};
-use crate::commands::{fault, trace};
+use crate::commands::trace;
 use crate::error::CliError;
-
-/// The file with the plan of `--faults`.
-const BASE_FILE: &str = "base.toml";
-
-/// Prepares the folder for a run in which this cluster gets this plan. `base` is the plan of `--faults`.
-pub(super) fn prepare(folder: &Path, base: &str, plan: Option<(u32, &str)>) -> Result<(), CliError> {
-    let write = || -> io::Result<()> {
-        tree::remove(folder)?;
-        fs::create_dir(folder)?;
-        fs::write(folder.join(BASE_FILE), base)?;
-        plan.map_or(Ok(()), |(cluster, text)| fs::write(plan_file(folder, cluster), text))
-    };
-    write().map_err(file_failure("written", folder))
-}
 
 /// Loads the plan for a cluster that was just created, if this process belongs to a run.
 pub(crate) fn adopt(home: &Home, cluster: &str) -> Result<(), CliError> {
-    let Some(folder) = env::var_os(VARIABLE).map(PathBuf::from).filter(|folder| folder.is_dir()) else {
-        return Ok(());
-    };
+    let Some(folder) = folder() else { return Ok(()) };
     trace::record_aws_calls(home)?;
-    load_next(&folder, home, cluster, false)
-}
-
-/// Gives a cluster the next number, and loads its plan. A SoftHSM token stands for the run's own cluster, so
-/// it also `has_base` faults.
-pub(crate) fn load_next(folder: &Path, home: &Home, cluster: &str, has_base: bool) -> Result<(), CliError> {
-    let mut number = 1;
-    while let Err(error) = File::create_new(folder.join(number.to_string())) {
-        if error.kind() != ErrorKind::AlreadyExists {
-            return Err(file_failure("written", folder)(error));
-        }
-        number += 1;
-    }
-    // The other clusters get a plan without faults, whose name marks their calls in the recording.
-    let mut text = fs::read(folder.join(BASE_FILE)).unwrap_or_default();
-    // Our fault has the same line in all clusters.
-    text.retain(|byte| has_base || *byte == b'\n');
-    text.extend(fs::read(plan_file(folder, number)).unwrap_or_default());
-    fault::send(home, cluster, FaultPlanCommand::Load { source: plan_source(number), text }).map(drop)
-}
-
-fn plan_file(folder: &Path, cluster: u32) -> PathBuf {
-    folder.join(format!("{cluster}.toml"))
+    Ok(load_next(&folder, home, cluster, false)?)
 }

@@ -11,10 +11,8 @@ pub(crate) fn run(_: Explore, printer: Printer) -> Output {
     Output::Exit(1)
 }
 
-pub(super) mod supervisor {
-    /// Ends at once, because no exploration has started this process.
-    pub(crate) fn serve() {}
-}
+/// Ends at once, because no exploration has started this process.
+pub(crate) fn supervise() {}
 
 pub(super) mod own_clusters {
     use strongroom_daemon_home::Home;

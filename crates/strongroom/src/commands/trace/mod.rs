@@ -14,7 +14,6 @@ use std::time::Duration;
 use strongroom_daemon_control::{ControlRequest, RecordedCalls, call};
 use strongroom_daemon_home::Home;
 
-pub(super) use self::plans::check_plan_limit;
 use super::node::select;
 use crate::args::TraceCommand;
 use crate::daemon::refused;
@@ -24,8 +23,6 @@ use summary::Summary;
 
 /// The variable that names the file of a recording.
 pub(super) const VARIABLE: &str = "STRONGROOM_TRACE";
-/// The size limit of a recording from which plans are made, in bytes.
-pub(super) const MAX_RECORDING: u64 = 128 << 20;
 
 /// How often the daemon is asked for calls.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -8,10 +8,10 @@ use std::thread;
 use serde_json::json;
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
-use strongroom_explore::{FailureKind, MAX_CALLS, Plan, Planner, Plans, Recording, Selection};
+use strongroom_explore::{FailureKind, MAX_RECORDING, Plan, Planner, Recording, Selection};
 use strongroom_os::terminal::END_OF_INPUT;
 
-use super::{MAX_RECORDING, PAUSE, fetch};
+use super::{PAUSE, fetch};
 use crate::args::Choice;
 use crate::daemon;
 use crate::error::{CliError, ErrorCode};
@@ -101,7 +101,7 @@ fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError
     let mut planner = Planner::new(&selection);
     planner.add(&[recording], None, nodes);
     let plans = planner.finish();
-    check_plan_limit(&plans)?;
+    plans.check_limit().map_err(|message| CliError::new(ErrorCode::Explore, message))?;
     let total = format!("{} for {}", count(plans.required.len(), "plan"), count(calls, "call"));
     Ok(table(Text::new(), &plans.required)
         .gap()
@@ -128,15 +128,4 @@ fn check_length(bytes: &[u8]) -> Result<(), CliError> {
         )),
         false => Ok(()),
     }
-}
-
-/// Refuses plans that leave out calls, because there were too many.
-pub(in crate::commands) fn check_plan_limit(plans: &Plans) -> Result<(), CliError> {
-    if plans.is_cut {
-        let message = format!(
-            "more than {MAX_CALLS} calls would get plans: leave out --thorough, or choose functions with --calls"
-        );
-        return Err(CliError::new(ErrorCode::Explore, message));
-    }
-    Ok(())
 }

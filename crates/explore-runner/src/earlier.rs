@@ -1,0 +1,65 @@
+//! What `--replay` and `--failed` take from the last exploration.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use strongroom_explore::Plan;
+use strongroom_explore::report::{Finding, Report};
+
+use crate::error::RunnerError;
+use crate::out::Out;
+
+/// The last exploration.
+#[derive(Debug)]
+pub struct Earlier {
+    /// The plans to run again.
+    pub(crate) plans: Vec<Plan>,
+    /// The finding of `--replay`.
+    pub(crate) finding: Option<Finding>,
+    /// Its working directory.
+    pub directory: PathBuf,
+    /// Its command line.
+    pub command_line: Vec<OsString>,
+}
+
+impl Earlier {
+    /// Reads one finding, or else all, from a folder with results.
+    ///
+    /// # Errors
+    ///
+    /// The folder lacks its files, or the finding.
+    pub fn read(folder: &Path, finding: Option<&str>) -> Result<Self, RunnerError> {
+        let out = Out::at(folder);
+        let report = out.report()?;
+        let finding = finding.map(|name| find(&report, name)).transpose()?;
+        let started = out.started().ok_or_else(|| {
+            RunnerError::refused(format!(
+                "{} no longer has the command and its options: explore the command again",
+                folder.display()
+            ))
+        })?;
+        let runs: Vec<_> = match &finding {
+            Some(finding) => finding.runs.first().and_then(|at| report.runs.get(*at)).into_iter().collect(),
+            None => report.runs.iter().filter(|run| run.finding.is_some()).collect(),
+        };
+        let plans: Vec<Plan> = runs.into_iter().map(|run| run.plan.clone()).collect();
+        if plans.is_empty() {
+            return Err(RunnerError::refused(format!(
+                "the report in {} has no finding to repeat",
+                folder.display()
+            )));
+        }
+        Ok(Self { plans, finding, directory: started.directory.into(), command_line: started.words })
+    }
+}
+
+fn find(report: &Report, name: &str) -> Result<Finding, RunnerError> {
+    let is_meant = |finding: &&Finding| {
+        [&finding.name, &finding.id].iter().any(|has| has.eq_ignore_ascii_case(name.trim()))
+    };
+    report.findings.iter().find(is_meant).cloned().ok_or_else(|| {
+        let names: Vec<&str> = report.findings.iter().map(|finding| finding.name.as_str()).collect();
+        let has = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+        RunnerError::refused(format!("the report in {} has no finding {name}; it has {has}", report.out))
+    })
+}

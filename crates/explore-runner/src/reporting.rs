@@ -1,0 +1,113 @@
+//! Puts the results of an exploration together.
+
+use std::collections::HashSet;
+use std::path::Path;
+
+use strongroom_explore::report::{BaselineReport, Counts, Report, count};
+use strongroom_explore::{Judged, Plan, RunResult, coverage, findings, hints};
+use strongroom_os::terminal::quoted_path as quoted;
+
+use crate::agenda::Need;
+use crate::exploration::Exploration;
+use crate::schedule::Results;
+use crate::{Context, Listing, Outcome, RunnerError, diagnosis};
+
+/// Makes the report, and saves it with the files of its findings.
+pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
+    let Exploration { context, agenda, results, .. } = this;
+    let Results { runs: judged, examples, .. } = results;
+    // A finding that a stop has left unconfirmed runs again.
+    let is_settled =
+        |judged: &Judged| judged.cause.is_none() || judged.confirmed || context.stop.reason().is_none();
+    let is_settled = judged.values().all(is_settled);
+    let plans = agenda.with(Need::Required);
+    let left: Vec<Plan> =
+        plans.filter(|(place, _)| !judged.contains_key(place)).map(|(_, plan)| plan.clone()).collect();
+    let judged: Vec<Judged> = judged.values().cloned().collect();
+    let (runs, mut findings) = findings(&judged, &context.options.known, &context.command());
+
+    context.out.remove_reports()?;
+    for finding in &mut findings {
+        let first = finding.runs[0];
+        let observed =
+            judged[first].cause.as_ref().and_then(|cause| examples.get(cause)).map(|(_, observed)| observed);
+        let differences = [std::slice::from_ref(&finding.reason), &runs[first].detail.differences].concat();
+        finding.files = context.out.save_finding(finding, &differences, observed)?;
+    }
+    let reached = runs.iter().filter(|run| run.result != RunResult::NotReached);
+    let tried: HashSet<_> = reached.map(|run| run.plan.place).collect();
+    let calls = agenda.planned.calls + agenda.tests.iter().map(|test| test.calls).sum::<usize>();
+    let mut counts = Counts {
+        plans: runs.len() + left.len(),
+        runs: runs.len(),
+        left: left.len(),
+        findings: findings.iter().filter(|finding| finding.is_new()).count(),
+        known: findings.iter().filter(|finding| finding.known.is_some()).count(),
+        ..Counts::default()
+    };
+    runs.iter().for_each(|run| *counts.results.entry(run.result).or_default() += 1);
+    // Later baselines can show more that varies.
+    this.subjects.iter().for_each(|subject| diagnosis::add_notes(context, subject));
+    let out = &context.out.path;
+    let named_out =
+        if out == Path::new("explore.out") { String::new() } else { format!(" --out {}", quoted(out)) };
+    let report = Report {
+        complete: left.is_empty() && is_settled && agenda.tests_left() == 0,
+        server: context.options.server.clone(),
+        command: context.command(),
+        out: out.display().to_string(),
+        replay: format!("strongroom explore{named_out} --replay"),
+        known_file: context.options.known_file.display().to_string(),
+        seconds: context.begun.elapsed().as_secs_f64(),
+        baseline: baseline(this),
+        hints: hints(&judged),
+        notes: context.notes.lock().clone(),
+        advice: context.host.advice(&this.whole().calls),
+        coverage: coverage(&this.whole().run.recording, &runs),
+        counts,
+        findings,
+        runs,
+        left,
+        tests_left: agenda.tests_left(),
+        untried_calls: calls.saturating_sub(tried.len()),
+    };
+    context.out.save_report(&report)?;
+    Ok(report)
+}
+
+/// Fails if no fault has happened, since an empty report would look like a good one.
+pub(crate) fn outcome(context: &Context, report: Report) -> Result<Outcome, RunnerError> {
+    if report.counts.plans > 0 && report.runs.iter().all(|run| run.result == RunResult::NotReached) {
+        if report.runs.is_empty() {
+            context.stop.check()?;
+        }
+        let message = format!(
+            "no fault happened in {}, because the command didn't repeat the calls of its baseline: give it fixed input, or explore \
+             it again without --failed",
+            count(report.runs.len(), "run")
+        );
+        return Err(RunnerError::refused(message));
+    }
+    Ok(Outcome::Explored(Box::new(report)))
+}
+
+/// Returns what `--list` prints.
+pub(crate) fn list(this: &Exploration<'_>, expected_seconds: f64) -> Outcome {
+    let plans = this.agenda.with(Need::Required).map(|(_, plan)| plan.clone()).collect();
+    let notes = this.context.notes.lock().clone();
+    Outcome::Listed(Listing { baseline: baseline(this), plans, expected_seconds, notes })
+}
+
+fn baseline(this: &Exploration<'_>) -> BaselineReport {
+    let run = &this.whole().run;
+    let printed = this
+        .subjects
+        .iter()
+        .map(|subject| (subject.test.clone().unwrap_or_default(), subject.baseline.read().printed.clone()));
+    BaselineReport {
+        seconds: run.ended.seconds,
+        calls: run.recording.len(),
+        same_calls: this.has_same_calls(),
+        printed: printed.collect(),
+    }
+}

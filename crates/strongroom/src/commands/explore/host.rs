@@ -1,0 +1,124 @@
+//! Gives the runner its clusters, as `up` and `run` create them.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+use strongroom_daemon_control::{ClusterStatus, ObjectSummary, Status};
+use strongroom_daemon_home::Home;
+use strongroom_explore_runner::supervisor::{self, Daemons};
+use strongroom_explore_runner::{Environment, Host, RunnerError, TokenDaemon};
+use strongroom_softhsm_files::TokenDirectory;
+use strongroom_wire::token_gate::RUN_VARIABLE;
+
+use crate::args::NewCluster;
+use crate::commands::softhsm::homes;
+use crate::commands::softhsm::run_folder::{Options, Report, RunFolder, ignored_options};
+use crate::commands::{run, trace, up};
+use crate::daemon::{self, StartOptions};
+use crate::error::{CliError, ErrorCode};
+use crate::secrets::Secrets;
+
+/// The options for the cluster of each run, and for its clients.
+pub(super) struct Clusters {
+    pub(super) module: PathBuf,
+    pub(super) new: NewCluster,
+    pub(super) client: Vec<(String, toml::Value)>,
+    pub(super) openssl: bool,
+    pub(super) jce: bool,
+}
+
+/// Supervises the runs of a job.
+pub(crate) fn supervise() {
+    supervisor::serve(Daemons {
+        launch: |home, serves_aws, is_temporary| {
+            let aws = serves_aws.then(|| Some(SocketAddr::from(([127, 0, 0, 1], 0))));
+            Ok(daemon::launch(home, StartOptions { aws, ..StartOptions::default() }, is_temporary)?)
+        },
+        clean_up_tokens: homes::remove_abandoned,
+    });
+}
+
+impl Clusters {
+    /// Returns the variables for a cluster that `up` has described.
+    fn environment(&self, home: &Home, folder: &Path, described: &Value) -> Result<Environment, RunnerError> {
+        let mut variables = run::environment(home, described)?;
+        if self.openssl {
+            variables.extend(run::openssl::environment(folder, described)?);
+        }
+        if self.jce {
+            variables.extend(run::implicit_login(described));
+        }
+        let tokens = RunFolder::create(home, &Options::of(&self.new, home, !self.client.is_empty()))?;
+        let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
+        Ok(variables.chain([(RUN_VARIABLE, tokens.0.into())]).collect())
+    }
+}
+
+impl Host for Clusters {
+    fn supervisor_arguments(&self) -> &[&str] {
+        &["run", "--supervise"]
+    }
+
+    fn prepare_home(&self, home: &Home) -> Result<(), RunnerError> {
+        Ok(daemon::configure_fast_password_hashes(home)?)
+    }
+
+    fn create_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError> {
+        let described = up::bring_up(home, &self.module, &self.new, status)?;
+        run::configure(home, &self.new.cluster, &self.client)?;
+        self.environment(home, folder, &described)
+    }
+
+    fn open_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError> {
+        let described = up::activate(home, &self.module, &self.new, &Secrets::load(home)?, status)?;
+        self.environment(home, folder, &described)
+    }
+
+    fn stop_daemon(&self, home: &Home) -> Result<(), RunnerError> {
+        Ok(daemon::end(home).map(drop)?)
+    }
+
+    fn fingerprint(&self) -> String {
+        format!("{:?}", (&self.new, &self.client, self.openssl, self.jce))
+    }
+
+    fn token_daemons(&self, environment: &Environment) -> Vec<TokenDaemon> {
+        let reports = environment.get(RUN_VARIABLE).map(|folder| RunFolder(folder.into()).reports());
+        let daemon = |report: Report| TokenDaemon {
+            directory: report.directory.into(),
+            home: report.plan.is_none().then(|| Home::new(report.home)),
+        };
+        reports.into_iter().flatten().map(daemon).collect()
+    }
+
+    fn token_objects(&self, directory: &TokenDirectory) -> Vec<ObjectSummary> {
+        strongroom_daemon::token_objects(directory).unwrap_or_default()
+    }
+
+    fn token_warning(&self, cluster: &ClusterStatus) -> Option<&'static str> {
+        ignored_options(cluster.profile, cluster.nodes.len())
+    }
+
+    fn advice(&self, recording: &[u8]) -> Vec<String> {
+        trace::advice_for(recording)
+    }
+}
+
+impl From<CliError> for RunnerError {
+    fn from(error: CliError) -> Self {
+        Self::Host(error.to_string())
+    }
+}
+
+impl From<RunnerError> for CliError {
+    fn from(error: RunnerError) -> Self {
+        match error {
+            RunnerError::Refused(message) => Self::new(ErrorCode::Explore, message),
+            RunnerError::File(message) => Self::new(ErrorCode::File, message),
+            RunnerError::FaultPlan(message) => Self::new(ErrorCode::FaultPlan, message),
+            RunnerError::Control(error) => daemon::refused(ErrorCode::Cluster)(error),
+            RunnerError::Host(message) => Self::printed(message),
+        }
+    }
+}

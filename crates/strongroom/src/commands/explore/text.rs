@@ -1,0 +1,93 @@
+//! What `explore` prints, and its exit code.
+
+use std::io;
+
+use serde_json::json;
+use strongroom_explore::report::{self, Layout, Report, count, duration};
+use strongroom_explore_runner::{Listing, Outcome, Replay, stack_lines};
+
+use crate::commands::trace::plans::table;
+use crate::output::{Output, beside, say, visible};
+
+/// The exit code if there are new findings.
+const FOUND: u8 = 2;
+/// The exit code if `--require-complete` isn't met.
+const INCOMPLETE: u8 = 3;
+/// The most differences that a replay prints.
+const SHOWN_DIFFERENCES: usize = 20;
+const LAYOUT: Layout = |heading, text| beside(&io::stdout(), heading, text);
+
+/// Returns what to print, and the exit code.
+pub(super) fn of(outcome: Outcome, require_complete: bool) -> (Output, u8) {
+    match outcome {
+        Outcome::Explored(report) => explored(*report, require_complete),
+        Outcome::Listed(listing) => (listed(&listing), 0),
+        Outcome::Replayed(replay) => replayed(&replay),
+    }
+}
+
+/// Formats a line of the progress.
+pub(super) fn progress(heading: &str, text: &str) -> String {
+    beside(&io::stderr(), &format!("{heading:12}"), text)
+}
+
+fn explored(mut report: Report, require_complete: bool) -> (Output, u8) {
+    let data = json!(report);
+    // The progress has shown them.
+    report.notes.clear();
+    let code = match report.counts.findings {
+        0 if require_complete && !report.complete => INCOMPLETE,
+        0 => 0,
+        _ => FOUND,
+    };
+    (Output::Both(data, format!("\n{}", report::text(&report, LAYOUT))), code)
+}
+
+fn listed(listing: &Listing) -> Output {
+    let total =
+        format!("{}, about {}", count(listing.plans.len(), "plan"), duration(listing.expected_seconds));
+    // The empty line ends the progress.
+    table(say(""), &listing.plans).gap().say(total).with(json!(listing))
+}
+
+fn replayed(Replay { finding, plan, run, verdict }: &Replay) -> (Output, u8) {
+    let ended = &run.ended;
+    let is_same = verdict.result == finding.result && verdict.cause.is_some();
+    let data = json!({
+        "finding": finding.name, "plan": plan.text, "result": verdict.result, "reason": verdict.reason, "same": is_same,
+        "stdout": ended.stdout, "stderr": ended.stderr,
+    });
+    let second = run.second.as_ref().filter(|second| !second.ended.is_success());
+    let check = run.check.as_ref().filter(|check| !check.is_success());
+    let sections = [
+        ("Plan", Some(plan.text.clone())),
+        ("Standard output", Some(ended.stdout.clone())),
+        ("Standard error", Some(ended.stderr.clone())),
+        (
+            "Further differences",
+            Some(
+                verdict.differences.iter().take(SHOWN_DIFFERENCES).map(|line| format!("{line}\n")).collect(),
+            ),
+        ),
+        ("Stack", Some(stack_lines(&verdict.stack, &verdict.crash_stack))),
+        ("--check", check.map(|check| format!("{}{}", check.stdout, check.stderr))),
+        (
+            "The next run, without a fault",
+            second.map(|second| format!("{}{}", second.ended.stdout, second.ended.stderr)),
+        ),
+    ];
+    let mut text = String::new();
+    for (heading, content) in sections {
+        if let Some(content) = content.filter(|content| !content.trim().is_empty()) {
+            let lines: String = content
+                .lines()
+                .map(|line| format!("    {}\n", visible(&line.replace('\t', "    "))))
+                .collect();
+            text += &format!("{heading}:\n{lines}\n");
+        }
+    }
+    let reason = if verdict.reason.is_empty() { verdict.result.meaning() } else { &verdict.reason };
+    text += &report::finding_lines(&finding.name, verdict.result, reason, &plan.name, LAYOUT);
+    text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
+    (Output::Both(data, text), if verdict.cause.is_some() { FOUND } else { 0 })
+}

@@ -22,7 +22,7 @@ use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::sync::lock;
-use crate::{operations, state};
+use crate::{login, objects, operations, state};
 
 thread_local! {
     /// What a twin has refused in this thread's call, while that is recorded. It has no destructor, since a thread may
@@ -78,12 +78,32 @@ impl WatchedCall {
         }
         result.inspect_err(|error| {
             self.leave_removed_token(error.code);
-            if let Some(session) = &self.session
-                && error.code != ReturnCode::BUFFER_TOO_SMALL
-            {
-                operations::end_after_failure(session, self.function);
+            if error.code != ReturnCode::BUFFER_TOO_SMALL {
+                // There may be nothing to end.
+                let _ = self.end_after_failure(&module);
             }
         })
+    }
+
+    /// Ends what the call would end if no node answered. A search or a session that outlived its closing call
+    /// would fail applications that survive a real outage.
+    fn end_after_failure(&self, module: &Module) -> Result<()> {
+        let number = |name| number(&self.arguments, name).unwrap_or_default();
+        match self.function {
+            "C_FindObjectsFinal" => objects::find_final(module, number("session")),
+            "C_SessionCancel" => operations::cancel(module, number("session"), number("flags")),
+            "C_Logout" => login::logout(module, number("session")),
+            "C_CloseSession" => module.close_session(number("session")),
+            "C_CloseAllSessions" => module.close_all_sessions(number("slot")),
+            function => {
+                // Without a mechanism, an `Init` function cancels its operation.
+                let canceled = function.strip_suffix("Init").filter(|_| mechanism(&self.arguments).is_none());
+                if let Some(session) = &self.session {
+                    operations::end_after_failure(session, canceled.unwrap_or(function));
+                }
+                Ok(())
+            }
+        }
     }
 
     /// Finds the session of the call, and returns its slot.

@@ -275,7 +275,7 @@ pub(crate) fn end_after_failure(session: &Session, function: &str) {
 /// parts (section 5.9).
 fn fail<T: Running>(slot: &mut Option<T>, nodes: &dyn Nodes, function: &str) {
     let Some(running) = slot else { return };
-    if !function.contains("Message") {
+    if !function.contains("Message") || function.ends_with("Final") {
         running.abandon(nodes);
         *slot = None;
     } else if function.ends_with("Next") {

@@ -8,15 +8,20 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use strongroom_aws::ApiCall;
 use strongroom_daemon_listener::RunningPlan;
-use strongroom_faults::{Outcome, Verdict};
+use strongroom_faults::{AwsException, Break, Outcome, Verdict};
 use strongroom_model::AWS_THROTTLING;
 
 /// The most calls that are remembered.
 const MAX_CALLS: usize = 1024;
-/// How the user agents of the SDKs without invocation IDs begin.
-const OLD_SDKS: [&str; 2] = ["aws-sdk-go/1.", "aws-sdk-nodejs/2."];
+/// The SDKs that don't number their attempts: a part of the user agent, and the exceptions with status 400
+/// that it retries beside throttling.
+const UNNUMBERED_SDKS: [(&str, &[&str]); 3] = [
+    ("aws-sdk-go/1.", &["ExpiredTokenException"]),
+    ("aws-sdk-nodejs/2.", &["ExpiredTokenException"]),
+    ("aws-sdk-ruby", &["LimitExceededException"]),
+];
 /// How many attempts these SDKs make by default.
-const OLD_ATTEMPTS: u32 = 4;
+const DEFAULT_ATTEMPTS: u32 = 4;
 
 /// The decisions about recent calls.
 #[derive(Default)]
@@ -64,15 +69,21 @@ impl Retries {
 
 impl Decided {
     fn is_retried_by(&self, call: &ApiCall<'_>) -> bool {
-        if call.invocation_id().is_some() {
+        let headers = call.request.headers;
+        let agent = headers.get("user-agent").and_then(|agent| agent.to_str().ok()).unwrap_or_default();
+        let sdk = UNNUMBERED_SDKS.iter().find(|(name, _)| agent.contains(name));
+        let Some((_, retried)) = sdk.filter(|_| !headers.contains_key("amz-sdk-request")) else {
             return call.is_retry();
-        }
-        let agent = call.request.headers.get("user-agent").and_then(|agent| agent.to_str().ok());
-        let attempts = match self.outcome.verdict {
-            Verdict::Throw(thrown) if thrown.status >= 500 || thrown.name == AWS_THROTTLING => OLD_ATTEMPTS,
-            Verdict::Drop(_) => 2,
-            _ => 1,
         };
-        self.attempts < attempts && agent.is_some_and(|agent| OLD_SDKS.iter().any(|sdk| agent.contains(sdk)))
+        let has_attempts_left = call.invocation_id().is_some() || self.attempts < DEFAULT_ATTEMPTS;
+        match self.outcome.verdict {
+            Verdict::Throw(AwsException { name, status }) => {
+                has_attempts_left && (status >= 500 || name == AWS_THROTTLING || retried.contains(&name))
+            }
+            Verdict::Drop(Break::Before) => has_attempts_left,
+            // The second attempt gets through.
+            Verdict::Drop(Break::After) => self.attempts == 1,
+            _ => false,
+        }
     }
 }

@@ -65,7 +65,7 @@ class Terminal:
         start = position = self._enter(last)
         left, given = list(answers), []
         while True:
-            question = rf"|(?P<question>^.*(?i:{left[0][0]}).*[:>] ?\Z)" if left else ""
+            question = rf"|(?P<question>^.*(?i:{left[0][0]}).*[:>)] ?\Z)" if left else ""
             found = self._wait(rf"{PROMPT}{question}|(?P<password>{PASSWORD}\Z)", position)
             if found.lastgroup == "question":
                 answer = left.pop(0)[1]

@@ -17,10 +17,13 @@ class Explore(Reader):
         self.type("test $? = 2 && test -s explore.out/report.html")
         self.through("--replay", "(?i)crash", ok=False)
         self.type("test $? = 2")
+        self.through("--under gdb", "SIGTRAP", r"sign\.c:73", answers=[(r"\(gdb", "with confirm off -- quit")])
         self.through("--failed", r"^([1-9]\d*) of \1 runs .*: no findings, \1 clean errors")
         self.placeholders["-- ./one-task"] = "--setup ./setup -- ./sign contract.txt"
-        self.through("--junit")
-        self.type("cat explore.xml", "<testcase")
+        self.through("--require-complete")
+        self.type("cat explore.out/junit.xml", "<testcase")
+        guides = "".join(page.read_text() for page in (pages.ROOT / "docs").rglob("*.md"))
+        self.assertEqual(len(set(re.findall(r"strongroom explore .* \./one-task", guides))), 1)
 
 
 if __name__ == "__main__":

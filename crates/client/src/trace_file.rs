@@ -48,6 +48,13 @@ pub fn write(record: &CallRecord) {
             ));
         });
     }
+    if record.facts.fault.is_some_and(strongroom_stacks::take_breakpoint) {
+        process_log::tell_user(format_args!(
+            "the fault hits {}, which returns {}",
+            record.function, record.result
+        ));
+        strongroom_stacks::trap();
+    }
 }
 
 /// Appends a line to a recording.

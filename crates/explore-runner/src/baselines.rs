@@ -5,8 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
-use strongroom_explore::{Baseline, MAX_RECORDING, Recording};
-use strongroom_os::terminal::quoted_path as quoted;
+use strongroom_explore::{Baseline, Recording};
 
 use crate::Context;
 use crate::diagnosis::problem;
@@ -53,10 +52,8 @@ impl Baselines<'_> {
         test: Option<&str>,
         survey: Option<&Observed>,
     ) -> Result<(Subject, Vec<Recording>), RunnerError> {
-        let (words, name) = match (test, &self.context.options.test) {
-            (Some(test), Some(line)) => (job::shell(&with_test(line, test)), format!("the test {test}")),
-            _ => (self.context.words.clone(), "the command".to_owned()),
-        };
+        let words = self.context.words_for(test);
+        let name = test.map_or_else(|| "the command".to_owned(), |test| format!("the test {test}"));
         let first = self.first(&mut jobs[0], &words, &name, Again::AfterSuccess, survey)?;
         if !self.context.options.in_place && crate::tokens::are_shared(self.context, &jobs[0]) {
             jobs.truncate(1);
@@ -90,15 +87,7 @@ impl Baselines<'_> {
         };
         let timeout = context.options.timeout.or(context.options.server.as_ref().map(|_| START_LIMIT));
         let time_limit = timeout.map_or(part, |timeout| timeout.min(part));
-        let trial = Trial {
-            words,
-            plan: None,
-            time_limit,
-            check_limit: part,
-            recording_limit: MAX_RECORDING,
-            again,
-            server_times: None,
-        };
+        let trial = Trial { check_limit: part, again, ..Trial::new(words, time_limit) };
         let observed = trial::observe(context, self.template, job, trial)?;
         let Some(problem) = problem(context, &observed, name) else { return Ok(observed) };
         Err(self.refuse(&observed, problem))
@@ -156,10 +145,4 @@ impl Baselines<'_> {
             Ok(None) | Err(_) => problem,
         })
     }
-}
-
-/// Puts the name of a test into the line of `--test`.
-fn with_test(line: &str, test: &str) -> String {
-    // The name gets quotes here, so the user's must go.
-    line.replace("'{}'", "{}").replace("\"{}\"", "{}").replace("{}", &quoted(test))
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{env, thread};
@@ -15,7 +15,7 @@ use strongroom_os::terminal::quoted_path;
 use crate::out::Out;
 use crate::progress::Progress;
 use crate::stop::{Reason, Stop};
-use crate::{Host, Options, Outcome, RunnerError, exploration, links, stacks};
+use crate::{Host, Options, Outcome, RunnerError, exploration, job, links, stacks};
 
 /// How often signals, the budget and the progress are looked at.
 const TICK: Duration = Duration::from_millis(50);
@@ -36,6 +36,8 @@ pub(crate) struct Context {
     pub(crate) symbols: stacks::SymbolCache,
     /// Whether a baseline has shown that waiting for the server's end is in vain.
     pub(crate) server_ignores_sigterm: AtomicBool,
+    /// Whether a debugger or a shell has the terminal.
+    pub(crate) is_debugging: AtomicBool,
 }
 
 /// Runs an exploration. Also returns the signal that has interrupted it, if one has.
@@ -83,6 +85,7 @@ impl Context {
             notes: Mutex::default(),
             symbols: Mutex::default(),
             server_ignores_sigterm: AtomicBool::new(false),
+            is_debugging: AtomicBool::new(false),
             options,
             host,
             words,
@@ -110,14 +113,23 @@ impl Context {
         self.options.command.iter().map(quoted_path).collect::<Vec<_>>().join(" ")
     }
 
+    /// Returns the words that run the command, or only one of its tests.
+    pub(crate) fn words_for(&self, test: Option<&str>) -> Vec<OsString> {
+        let Some((test, line)) = test.zip(self.options.test.as_ref()) else { return self.words.clone() };
+        // The name gets quotes here, so the user's must go.
+        job::shell(&line.replace("'{}'", "{}").replace("\"{}\"", "{}").replace("{}", &quoted_path(test)))
+    }
+
     /// Stops the exploration at a signal or when its budget ends, and draws the progress, until the channel closes.
     fn watch(&self, mut signals: Signals, ended: &Receiver<()>) {
         // Cleaning up and writing the reports belong to the budget.
         let reserve = (self.options.budget / 20).min(Duration::from_secs(1));
         while ended.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
-            if let Some(signal) = signals.pending().next() {
+            // Ctrl-C belongs to the debugger, and its user has no time limit.
+            let is_debugging = self.is_debugging.load(Ordering::Relaxed);
+            if let Some(signal) = signals.pending().find(|signal| !is_debugging || *signal != SIGINT) {
                 self.stop.now(Reason::Signal(signal));
-            } else if self.time_left() <= reserve {
+            } else if self.time_left() <= reserve && !is_debugging {
                 self.stop.now(Reason::Budget);
             }
             self.progress.draw();

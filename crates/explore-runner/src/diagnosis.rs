@@ -25,10 +25,11 @@ pub(crate) fn add_notes(context: &Context, subject: &Subject) {
     }
     note_survivors(context, &run.ended, "The command", "Make it stop the servers that it starts.");
     if subject.first.has_changed_token && context.options.setup.is_none() {
-        context.note(
-            "The command changes the token, so many findings may be about that. If it only needs some keys, create them with \
+        let holder = if run.recording.changes_aws() { "AWS account" } else { "token" };
+        context.note(&format!(
+            "The command changes the {holder}, so many findings may be about that. If it only needs some keys, create them with \
              --setup.",
-        );
+        ));
     }
     let written: u64 = run.state.files.values().map(|file| file.size).sum();
     if written > MAX_WRITTEN / 10 {
@@ -161,7 +162,14 @@ fn failed(context: &Context, name: &str, ended: &Ended) -> String {
 }
 
 fn server_problem(server: &ServerRun, ended: &Ended) -> String {
-    let (.., printed) = last_output(ended);
+    let (text, _, mut printed) = last_output(ended);
+    // A server goes on logging after the line that matters.
+    if let Some(line) = text.lines().find(|line| line.to_lowercase().contains("error")) {
+        let line = format!("{:?}", line.trim().chars().take(QUOTED).collect::<String>());
+        if !printed.contains(line.trim_matches('"')) {
+            printed += &format!(", and earlier {line}");
+        }
+    }
     let requests = count(server.requests, "request");
     match (server.exit, server.ready_after) {
         (Some(exit), _) => format!(
@@ -186,7 +194,10 @@ fn last_output(ended: &Ended) -> (String, String, String) {
     // Java prints the message of an exception before a long list of calls.
     let text = text.split_inclusive('\n').filter(|line| !line.starts_with("\tat ")).collect::<String>();
     let last: Vec<char> = text.trim().chars().rev().take(QUOTED).collect();
-    let last: String = last.into_iter().rev().collect();
+    let mut last: String = last.into_iter().rev().collect();
+    if last.len() < text.trim().len() {
+        last.replace_range(..last.find(char::is_whitespace).unwrap_or(0), "...");
+    }
     let printed = if last.is_empty() { String::new() } else { format!(" and printed {last:?}") };
     (text, last, printed)
 }

@@ -1,10 +1,11 @@
 //! What `--replay` and `--failed` take from the last exploration.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use strongroom_explore::Plan;
-use strongroom_explore::report::{Finding, Report};
+use strongroom_explore::report::{Finding, Report, Run};
+use strongroom_explore::{Plan, RunResult};
 
 use crate::error::RunnerError;
 use crate::out::Out;
@@ -14,6 +15,8 @@ use crate::out::Out;
 pub struct Earlier {
     /// The plans to run again.
     pub(crate) plans: Vec<Plan>,
+    /// The names of those plans, for each finding.
+    triggers: Vec<Vec<String>>,
     /// The finding of `--replay`.
     pub(crate) finding: Option<Finding>,
     /// Its working directory.
@@ -42,14 +45,41 @@ impl Earlier {
             Some(finding) => finding.runs.first().and_then(|at| report.runs.get(*at)).into_iter().collect(),
             None => report.runs.iter().filter(|run| run.finding.is_some()).collect(),
         };
-        let plans: Vec<Plan> = runs.into_iter().map(|run| run.plan.clone()).collect();
+        let mut plans: Vec<Plan> = runs.iter().map(|run| run.plan.clone()).collect();
+        let mut triggers = BTreeMap::<_, Vec<_>>::new();
+        for run in runs {
+            triggers.entry(&run.finding).or_default().push(run.plan.name.clone());
+        }
+        let mut triggers: Vec<_> = triggers.into_values().collect();
+        // What the last `--failed` hasn't tried is still open.
+        if started.is_rerun && finding.is_none() && !report.left.is_empty() {
+            plans.extend(report.left.iter().cloned());
+            triggers.push(report.left.iter().map(|plan| plan.name.clone()).collect());
+        }
         if plans.is_empty() {
             return Err(RunnerError::refused(format!(
                 "the report in {} has no finding to repeat",
                 folder.display()
             )));
         }
-        Ok(Self { plans, finding, directory: started.directory.into(), command_line: started.words })
+        Ok(Self {
+            plans,
+            triggers,
+            finding,
+            directory: started.directory.into(),
+            command_line: started.words,
+        })
+    }
+
+    /// Returns the names of the plans of those findings for which no fault has fired.
+    pub(crate) fn untried<'a>(&self, runs: impl Iterator<Item = &'a Run>) -> Vec<&String> {
+        let tried: Vec<_> =
+            runs.filter(|run| run.result != RunResult::NotReached).map(|run| &run.plan.name).collect();
+        self.triggers
+            .iter()
+            .filter(|names| !names.iter().any(|name| tried.contains(&name)))
+            .flatten()
+            .collect()
     }
 }
 
@@ -57,7 +87,12 @@ fn find(report: &Report, name: &str) -> Result<Finding, RunnerError> {
     let is_meant = |finding: &&Finding| {
         [&finding.name, &finding.id].iter().any(|has| has.eq_ignore_ascii_case(name.trim()))
     };
-    report.findings.iter().find(is_meant).cloned().ok_or_else(|| {
+    // Up to version 0.4, a finding had the ID of a run.
+    let by_run = || {
+        let run = report.runs.iter().find(|run| run.id.eq_ignore_ascii_case(name.trim()))?;
+        report.findings.iter().find(|finding| run.finding.as_ref() == Some(&finding.name))
+    };
+    report.findings.iter().find(is_meant).or_else(by_run).cloned().ok_or_else(|| {
         let names: Vec<&str> = report.findings.iter().map(|finding| finding.name.as_str()).collect();
         let has = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
         RunnerError::refused(format!("the report in {} has no finding {name}; it has {has}", report.out))

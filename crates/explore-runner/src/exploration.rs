@@ -5,7 +5,7 @@ use std::num::NonZero;
 use std::thread;
 
 use strongroom_explore::report::{count, duration};
-use strongroom_explore::{FailureKind, Planner, Plans, Recording, Test};
+use strongroom_explore::{FailureKind, History, Planner, Plans, Recording, RunResult, Test};
 
 use crate::agenda::{Agenda, Need};
 use crate::baselines::Baselines;
@@ -13,7 +13,8 @@ use crate::earlier::Earlier;
 use crate::error::RunnerError;
 use crate::job::Job;
 use crate::out::Started;
-use crate::schedule::{Results, Schedule};
+use crate::results::Results;
+use crate::schedule::Schedule;
 use crate::stop::Reason;
 use crate::subject::{self, Subject};
 use crate::template::Template;
@@ -34,12 +35,16 @@ pub(crate) struct Exploration<'a> {
     skipped: Vec<Test>,
     pub(crate) results: Results,
     pub(crate) started: Started,
+    pub(crate) history: History,
 }
 
 /// Explores the command, lists the plans, or replays a finding.
 pub(crate) fn run(context: &Context) -> Result<Outcome, RunnerError> {
     let earlier = context.options.earlier.as_ref();
     supervisor::remove_abandoned();
+    if let Some((debugger, earlier)) = context.options.debugger.as_ref().zip(earlier) {
+        return trial::debug(context, debugger, &earlier.plans[0]).map(|()| Outcome::Debugged);
+    }
     if earlier.is_none() && !context.options.list {
         context.out.remove_reports()?;
     }
@@ -49,11 +54,19 @@ pub(crate) fn run(context: &Context) -> Result<Outcome, RunnerError> {
         context.progress.begin(0, &plan.name);
         let observed =
             trial::observe(context, &this.template, &mut this.jobs[0], subject.trial(context, Some(plan)))?;
-        let verdict = subject.judge(context, plan, &observed);
+        let verdict = subject.judge(context, plan, &observed.run);
+        if verdict.result == RunResult::NotReached {
+            return Err(reporting::not_tried(&plan.name));
+        }
         let replay = Replay { finding: finding.clone(), plan: plan.clone(), run: observed.run, verdict };
         return Ok(Outcome::Replayed(Box::new(replay)));
     }
     context.out.save_baseline(this.whole())?;
+    if earlier.is_some() {
+        context.note(
+            "Only the plans of earlier findings run, so this says nothing about other calls and failures.",
+        );
+    }
     let seconds = this.announce();
     if context.options.list {
         return Ok(reporting::list(&this, seconds));
@@ -97,7 +110,9 @@ impl<'a> Exploration<'a> {
             .collect::<Result<Vec<_>, _>>()?;
         let template = Template::create(context, &mut jobs[0])?;
         let (subjects, survey, agenda, skipped, results, started) = Default::default();
-        let mut this = Self { context, template, jobs, subjects, survey, agenda, skipped, results, started };
+        let history = History::new(&context.out.runs());
+        let mut this =
+            Self { history, context, template, jobs, subjects, survey, agenda, skipped, results, started };
         if let Some(earlier) = earlier {
             this.learn(earlier.plans[0].test.as_deref())?;
             this.agenda.add(context, Plans { required: earlier.plans.clone(), ..Plans::default() })?;
@@ -201,10 +216,16 @@ impl<'a> Exploration<'a> {
 
     /// Runs the plans with a need that haven't run, up to a round.
     fn run_waiting(&mut self, need: Need, last_round: u8) -> Result<(), RunnerError> {
-        let waiting = self.agenda.with(need).filter(|(place, _)| !self.results.runs.contains_key(place));
-        let ranked: BTreeSet<_> = waiting.map(|(place, plan)| (plan.failure.round(), place)).collect();
-        let due = ranked.into_iter().filter(|(round, _)| *round <= last_round);
-        self.run_plans(&due.map(|(_, place)| place).collect::<Vec<_>>())
+        self.run_plans(&self.waiting(need, last_round))
+    }
+
+    /// Returns the places of those plans, in the order in which they run.
+    pub(crate) fn waiting(&self, need: Need, last_round: u8) -> Vec<usize> {
+        let due = self.agenda.with(need).filter(|(_, plan)| plan.failure.round() <= last_round);
+        let mut places: Vec<_> =
+            due.map(|(place, _)| place).filter(|place| !self.results.runs.contains_key(place)).collect();
+        self.history.sort(&mut places, &self.agenda.plans, self.context.options.server.is_some());
+        places
     }
 
     /// Runs plans. A test gets its baselines when its first plan is due. Fails after a stop.
@@ -258,7 +279,14 @@ impl<'a> Exploration<'a> {
         let rounds =
             count(plans.iter().map(|plan| plan.failure.round()).collect::<BTreeSet<_>>().len(), "round");
         let budget = duration(context.options.budget.as_secs_f64());
-        let more = if self.agenda.tests_left() > 0 { ", and more for each further test" } else { "" };
+        let more = match context.options.server {
+            Some(_) => format!(
+                ", and {} for each state in which the server is stuck",
+                duration(context.options.recovery.as_secs_f64())
+            ),
+            None if self.agenda.tests_left() > 0 => ", and more for each further test".to_owned(),
+            None => String::new(),
+        };
         let text = format!(
             "{} in {rounds}, about {} with {}{more}; the budget is {budget}",
             plans.len(),

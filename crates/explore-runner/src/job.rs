@@ -28,6 +28,8 @@ pub(crate) struct Job {
     pub(crate) folder: PathBuf,
     pub(crate) home: Home,
     pub(crate) workdir: Workdir,
+    /// The free port of the present run.
+    pub(crate) port: u16,
     /// The variables of the present run.
     pub(crate) environment: Environment,
     supervisor: Child,
@@ -53,7 +55,16 @@ impl Job {
         let (supervisor, mut connection) = start().map_err(lost)?;
         let folder = PathBuf::from(receive::<OsString>(&mut connection)?);
         let (home, workdir) = (Home::new(folder.join("home")), Workdir::new(&folder));
-        Ok(Self { number, folder, home, workdir, environment: Environment::new(), supervisor, connection })
+        Ok(Self {
+            number,
+            folder,
+            home,
+            workdir,
+            port: 0,
+            environment: Environment::new(),
+            supervisor,
+            connection,
+        })
     }
 
     /// Sends a request to the supervisor, and waits for the answer.
@@ -80,7 +91,7 @@ impl Job {
         mut variables: Environment,
     ) -> Result<(), RunnerError> {
         let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|listener| listener.local_addr());
-        let port = port
+        self.port = port
             .map_err(|error| {
                 RunnerError::refused(format!("the loopback interface has no free port: {error}"))
             })?
@@ -90,7 +101,7 @@ impl Job {
             variables.insert("AWS_MAX_ATTEMPTS", "2".into());
         }
         let own = [
-            ("STRONGROOM_PORT", port.to_string().into()),
+            ("STRONGROOM_PORT", self.port.to_string().into()),
             ("TMPDIR", self.temporary().into()),
             ("PWD", self.directory(context).into()),
             ("PATH", context.path.clone()),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use strongroom_explore::report::Layout;
 use strongroom_explore::{Expect, Known, Selection};
 
-use crate::earlier::Earlier;
+use crate::{Debugger, Earlier};
 
 /// The options of an exploration.
 #[derive(Debug)]
@@ -50,6 +50,8 @@ pub struct Options {
     pub command_line: Vec<OsString>,
     /// What to repeat, instead of making plans.
     pub earlier: Option<Earlier>,
+    /// What the repeated finding is opened in.
+    pub debugger: Option<Debugger>,
     /// Formats a line of the progress.
     pub layout: Layout,
 }

@@ -52,6 +52,9 @@ pub(crate) struct Started {
     pub(crate) unfinished: Option<String>,
     /// With `--test`, the plans so far. The next start then needs no baselines for the finished tests.
     pub(crate) agenda: Option<Agenda>,
+    /// Whether it has only repeated the plans of earlier findings.
+    #[serde(default)]
+    pub(crate) is_rerun: bool,
 }
 
 /// Reports whether a folder has the results of an exploration.
@@ -143,6 +146,11 @@ impl Out {
 
     /// Deletes the reports of the last exploration, which would look like those of this one.
     pub(crate) fn remove_reports(&self) -> Result<(), RunnerError> {
+        // A copy can be a link or a device, or be mounted into a container.
+        for copy in self.copies().filter(|copy| fs::symlink_metadata(copy).is_ok_and(|found| found.is_file()))
+        {
+            fs::remove_file(copy).or_else(|_| fs::write(copy, "")).map_err(file_failure("deleted", copy))?;
+        }
         let mut paths = [REPORT, HTML, JUNIT, FINDINGS].map(|name| self.path.join(name)).into_iter();
         paths.try_for_each(|path| tree::remove(&path).map_err(file_failure("deleted", &path)))
     }

@@ -13,6 +13,8 @@ pub enum Outcome {
     Listed(Listing),
     /// The fault of one finding has happened again.
     Replayed(Box<Replay>),
+    /// It has done so in a debugger or a shell.
+    Debugged,
 }
 
 /// The plans that an exploration would run. Its members are those that `--list` prints.

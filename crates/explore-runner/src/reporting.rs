@@ -9,28 +9,32 @@ use strongroom_os::terminal::quoted_path as quoted;
 
 use crate::agenda::Need;
 use crate::exploration::Exploration;
-use crate::schedule::Results;
 use crate::{Context, Listing, Outcome, RunnerError, diagnosis};
 
 /// Makes the report, and saves it with the files of its findings.
 pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
     let Exploration { context, agenda, results, .. } = this;
-    let Results { runs: judged, examples, .. } = results;
+    let judged = &results.runs;
     // A finding that a stop has left unconfirmed runs again.
     let is_settled =
         |judged: &Judged| judged.cause.is_none() || judged.confirmed || context.stop.reason().is_none();
     let is_settled = judged.values().all(is_settled);
-    let plans = agenda.with(Need::Required);
-    let left: Vec<Plan> =
-        plans.filter(|(place, _)| !judged.contains_key(place)).map(|(_, plan)| plan.clone()).collect();
-    let judged: Vec<Judged> = judged.values().cloned().collect();
-    let (runs, mut findings) = findings(&judged, &context.options.known, &context.command());
+    let untried =
+        context.options.earlier.as_ref().map(|earlier| earlier.untried(judged.values().map(|one| &one.run)));
+    let is_untried = |plan: &Plan| untried.as_ref().is_some_and(|names| names.contains(&&plan.name));
+    let left =
+        agenda.with(Need::Required).filter(|(place, plan)| !judged.contains_key(place) || is_untried(plan));
+    let left: Vec<Plan> = left.map(|(_, plan)| plan.clone()).collect();
+    let judged: Vec<Judged> = judged.values().filter(|one| !is_untried(&one.run.plan)).cloned().collect();
+    let (runs, mut findings, notes) = findings(&judged, &context.options.known, &context.command());
+    for note in notes {
+        context.note(&note);
+    }
 
     context.out.remove_reports()?;
     for finding in &mut findings {
         let first = finding.runs[0];
-        let observed =
-            judged[first].cause.as_ref().and_then(|cause| examples.get(cause)).map(|(_, observed)| observed);
+        let observed = results.evidence(&judged[first]);
         let differences = [std::slice::from_ref(&finding.reason), &runs[first].detail.differences].concat();
         finding.files = context.out.save_finding(finding, &differences, observed)?;
     }
@@ -77,13 +81,19 @@ pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
 
 /// Fails if no fault has happened, since an empty report would look like a good one.
 pub(crate) fn outcome(context: &Context, report: Report) -> Result<Outcome, RunnerError> {
+    if context.options.earlier.is_some()
+        && let Some(plan) = report.left.first()
+        && report.counts.findings == 0
+        && context.stop.reason().is_none()
+    {
+        return Err(not_tried(&plan.name));
+    }
     if report.counts.plans > 0 && report.runs.iter().all(|run| run.result == RunResult::NotReached) {
         if report.runs.is_empty() {
             context.stop.check()?;
         }
         let message = format!(
-            "no fault happened in {}, because the command didn't repeat the calls of its baseline: give it fixed input, or explore \
-             it again without --failed",
+            "no fault happened in {}, because the command didn't repeat the calls of its baseline: give it fixed input",
             count(report.runs.len(), "run")
         );
         return Err(RunnerError::refused(message));
@@ -91,9 +101,18 @@ pub(crate) fn outcome(context: &Context, report: Report) -> Result<Outcome, Runn
     Ok(Outcome::Explored(Box::new(report)))
 }
 
+/// Returns the error for the plan of a finding whose fault didn't fire.
+pub(crate) fn not_tried(plan: &str) -> RunnerError {
+    RunnerError::refused(format!(
+        "the fault \"{plan}\" didn't fire at the finding's call, so the finding wasn't tried: if the program's calls have \
+         changed, explore it again without --replay or --failed"
+    ))
+}
+
 /// Returns what `--list` prints.
 pub(crate) fn list(this: &Exploration<'_>, expected_seconds: f64) -> Outcome {
-    let plans = this.agenda.with(Need::Required).map(|(_, plan)| plan.clone()).collect();
+    let plans =
+        this.waiting(Need::Required, u8::MAX).iter().map(|place| this.agenda.plans[*place].clone()).collect();
     let notes = this.context.notes.lock().clone();
     Outcome::Listed(Listing { baseline: baseline(this), plans, expected_seconds, notes })
 }

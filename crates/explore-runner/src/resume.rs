@@ -18,10 +18,15 @@ pub(crate) fn recognize(this: &mut Exploration<'_>) {
         directory: this.context.options.directory.clone().into(),
         unfinished: this.context.options.earlier.is_none().then(|| fingerprint(this)),
         agenda: None,
+        is_rerun: this.context.options.earlier.is_some(),
     };
     if let Some(agenda) = continued(this).and_then(|last| last.agenda).filter(|_| !this.context.options.list)
     {
         this.agenda = this.started.agenda.insert(agenda).clone();
+    } else if this.context.options.shard.is_none() {
+        // The order of the tests decides about the shards, which must agree.
+        let tests = this.agenda.tests.make_contiguous();
+        tests.sort_by_key(|test| (!test.is_required, !this.history.has_finding_in(&test.name)));
     }
 }
 
@@ -50,18 +55,17 @@ pub(crate) fn begin(this: &mut Exploration<'_>) -> Result<(), RunnerError> {
     let mut examples = HashMap::new();
     for (place, judged) in &kept {
         if let Some(cause) = &judged.cause {
-            let example = examples.entry(cause).or_insert(*place);
-            if judged.severity > kept[example].severity {
+            let example = examples.entry(&cause.key).or_insert(*place);
+            if judged.rank() < kept[example].rank() {
                 *example = *place;
             }
         }
     }
     let ran = this.run_plans(&examples.values().copied().collect::<Vec<_>>());
     let runs = &mut this.results.runs;
-    if examples
-        .iter()
-        .any(|(cause, place)| runs.get(place).is_some_and(|judged| judged.cause.as_ref() != Some(cause)))
-    {
+    if examples.iter().any(|(cause, place)| {
+        runs.get(place).is_some_and(|judged| judged.cause.as_ref().is_none_or(|now| now.key != **cause))
+    }) {
         context.note("A finding of the unfinished exploration is gone, so all plans run again.");
     } else {
         // A repetition that a stop has left unconfirmed must not replace its confirmed run.

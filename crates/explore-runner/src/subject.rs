@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use strongroom_explore::{Baseline, Plan, Verdict, judge};
+use strongroom_explore::{Baseline, Observation, Plan, RunResult, Verdict, has_missed_caller, judge};
 use strongroom_model::AwsService;
 
 use crate::Context;
@@ -12,6 +12,8 @@ use crate::trial::{Again, Observed, Trial};
 
 /// A run hangs after three times the baseline's time and this.
 const PATIENCE: Duration = Duration::from_secs(15);
+/// The same for a run that hangs where another has.
+const SHORT_PATIENCE: Duration = Duration::from_secs(1);
 /// An SDK that the program has configured itself may pause for this long during its retries.
 const SDK_RETRIES: Duration = Duration::from_secs(45);
 /// A run's recording may have four times the baseline's bytes and these.
@@ -50,6 +52,7 @@ impl Subject {
                 .server
                 .as_ref()
                 .and_then(|server| Some((server.ready_after?, server.request_seconds))),
+            can_stop: None,
             again: match plan {
                 None => Again::Never,
                 Some(_) if baseline.refuses_second_run => Again::AfterFailure,
@@ -58,8 +61,18 @@ impl Subject {
         }
     }
 
-    pub(crate) fn judge(&self, context: &Context, plan: &Plan, observed: &Observed) -> Verdict {
-        judge(&self.baseline.read(), plan, &observed.run, context.options.expect)
+    pub(crate) fn judge(&self, context: &Context, plan: &Plan, run: &Observation) -> Verdict {
+        let verdict = judge(&self.baseline.read(), plan, run, context.options.expect);
+        let seems_corrected = context.options.earlier.is_some() && verdict.cause.is_none();
+        if seems_corrected && has_missed_caller(plan, run, &self.first.run.recording) {
+            return Verdict::harmless(RunResult::NotReached, "the fault hit another caller".to_owned());
+        }
+        verdict
+    }
+
+    /// Returns the time after which a run is compared with a hang that is confirmed.
+    pub(crate) fn short_limit(&self) -> Duration {
+        limit(self.baseline.read().seconds) - PATIENCE + SHORT_PATIENCE
     }
 
     /// Returns how long a job needs for a plan.

@@ -85,6 +85,37 @@ impl FailureKind {
         if matches!(self, Self::Slow) { DELAY } else { Duration::ZERO }
     }
 
+    /// Returns how long the failure lasts, if it ends by itself.
+    pub const fn duration(self) -> Duration {
+        if matches!(self, Self::Removed) { REMOVAL } else { self.delay() }
+    }
+
+    /// Names what a program must restore after the failure. It's empty if a retry is enough.
+    pub(crate) const fn loss(self) -> &'static str {
+        match self {
+            Self::Logout => "its login",
+            Self::Restart | Self::Removed => "its sessions",
+            Self::Reinitialize => "the module's connection",
+            Self::NoSessionKeys => "its session keys",
+            _ => "",
+        }
+    }
+
+    /// Reports whether the failure ends the login.
+    pub(crate) const fn disconnects(self) -> bool {
+        matches!(self, Self::Logout | Self::Restart | Self::Removed | Self::Reinitialize)
+    }
+
+    /// Returns what an HSM's client does that never shows this failure, if there are such clients.
+    pub(crate) const fn hidden_by(self) -> Option<&'static str> {
+        match self {
+            Self::Logout | Self::Restart | Self::Removed => Some("restores sessions and logins by itself"),
+            Self::Reinitialize => Some("reconnects without C_Initialize"),
+            Self::Code => Some("never returns these codes for a session that still works"),
+            _ => None,
+        }
+    }
+
     /// Reports whether the failure lasts to the end of the run, so that no program can repair anything.
     pub const fn is_permanent(self) -> bool {
         matches!(self, Self::Outage | Self::Node | Self::Hang)

@@ -7,9 +7,11 @@ use std::hash::Hash;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::former_ids::run_id;
+use crate::ids::Ids;
 use crate::remedy::remedy;
 use crate::report::{Detail, Finding, Run, count};
-use crate::{Exit, Known, Observation, Plan, RunResult, Verdict, detail};
+use crate::{Cause, Exit, FailureKind, Known, Mistake, Observation, Plan, RunResult, Verdict, detail};
 
 /// The length of an id, in bytes.
 const ID_LENGTH: usize = 6;
@@ -21,13 +23,14 @@ pub struct Judged {
     #[serde(flatten)]
     pub run: Run,
     /// See [`Verdict::cause`].
-    pub cause: Option<String>,
-    /// Whether the run, or another with its cause, happened again alone.
+    pub cause: Option<Cause>,
+    /// Whether the run, or another with its cause, happened again.
     pub confirmed: bool,
     /// What an earlier run of this plan showed, if that didn't happen again.
     pub once: Option<String>,
     /// See [`Verdict::severity`].
-    pub severity: usize,
+    severity: usize,
+    pub(crate) reconnects: bool,
     hint: Option<String>,
     detail: Detail,
 }
@@ -37,7 +40,7 @@ impl Judged {
     pub fn new(plan: &Plan, observed: &Observation, verdict: &Verdict, confirmed: bool) -> Self {
         let recovery = observed.server.as_ref().and_then(|server| server.recovery);
         let run = Run {
-            id: digest(&format!("{} {} {}", plan.function, plan.failure, verdict.result)),
+            id: run_id(plan, verdict.result),
             plan: plan.clone(),
             result: verdict.result,
             reason: verdict.reason.clone(),
@@ -47,6 +50,7 @@ impl Judged {
             calls: observed.recording.len(),
             failed_tests: observed.failed_tests,
             recovery_seconds: recovery.filter(|recovery| recovery.works).map(|recovery| recovery.seconds),
+            cut_short: false,
             detail: Detail::default(),
         };
         Self {
@@ -55,9 +59,15 @@ impl Judged {
             confirmed,
             once: None,
             severity: verdict.severity(),
+            reconnects: verdict.reconnects,
             hint: verdict.hint.clone(),
             detail: detail::of(plan, observed, verdict),
         }
+    }
+
+    /// Orders the runs of a finding. The first is its example: the worst that was confirmed and waited for.
+    pub fn rank(&self) -> impl Ord + use<> {
+        (!self.confirmed, self.run.cut_short, self.run.result, Reverse(self.severity))
     }
 }
 
@@ -66,70 +76,80 @@ pub fn digest(text: &str) -> String {
     strongroom_model::hex(&Sha256::digest(text)[..ID_LENGTH])
 }
 
-/// Returns the runs for a report, and their findings, which have no files yet. The runs must be in the order of their plans.
-pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, Vec<Finding>) {
+/// Returns the runs for a report, their findings, and notes about the file of known findings. The runs must
+/// be in the order of their plans. The findings have no files yet.
+pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, Vec<Finding>, Vec<String>) {
     let mut runs: Vec<Run> =
         judged.iter().map(|one| Run { detail: one.detail.clone(), ..one.run.clone() }).collect();
-    let mut groups = HashMap::<&str, Vec<usize>>::new();
-    for (at, one) in judged.iter().enumerate() {
-        if let Some(cause) = &one.cause {
-            groups.entry(cause).or_default().push(at);
-        }
-    }
-    let mut groups: Vec<Vec<usize>> = groups.into_values().collect();
-    // The example must be a run that happened again.
-    groups.iter_mut().for_each(|members| members.sort_by_key(|at| !judged[*at].confirmed));
-    groups.sort_by_key(|members| (runs[members[0]].result, members[0]));
-    let mut ids = HashSet::new();
+    let ids = Ids::new(judged);
     let mut findings = Vec::new();
-    for mut members in groups {
+    let mut notes = Vec::new();
+    for mut members in groups(judged.len(), |at| ids.of(at)) {
+        members.sort_by_key(|at| judged[*at].rank());
+        let example = &judged[members[0]];
+        let (Some(cause), Some(id)) = (&example.cause, ids.of(members[0])) else { continue };
+        let accepted = ids.acceptance(&members, known);
+        if let Some(former) = accepted.and_then(|(_, former)| former) {
+            notes.push(format!(
+                "The known ID {former} depends on the order of the calls, so it can hide another mistake. Replace it with {id}."
+            ));
+        }
         let first = &runs[members[0]];
-        // Two findings can begin with the same function, failure and result.
-        let mut candidates =
-            std::iter::once(first.id.clone()).chain((2..).map(|number| format!("{}-{number}", first.id)));
-        let id = candidates.find(|id| ids.insert(id.clone())).expect("the candidates have no end");
-        // The id stays that of the first run, but a reader must see the worst.
-        members.sort_by_key(|at| (!judged[*at].confirmed, Reverse(judged[*at].severity)));
-        let first = &runs[members[0]];
-        let (remedy, remedy_link) = remedy(first.result, &first.plan);
+        let mut headline = cause.headline(&first.reason);
+        if cause.mistake == Mistake::NoReconnect && id != cause.id {
+            headline.insert_str(cause.title.len(), &format!(" after losing {}", first.plan.failure.loss()));
+        }
+        let (remedy, remedy_link) = remedy(cause.mistake, &first.plan);
+        let failures = distinct(members.iter().map(|at| runs[*at].plan.failure));
         findings.push(Finding {
             id,
             name: String::new(),
             result: first.result,
+            headline,
             reason: first.reason.clone(),
-            confirmed: judged[members[0]].confirmed,
-            known: None,
+            condition: condition(&failures),
+            confirmed: example.confirmed,
+            known: accepted.map(|(reason, _)| reason.to_owned()),
             caller: first.detail.stack.caller().or(first.plan.caller.as_ref()).cloned(),
             stack: first.detail.stack.clone(),
             crash_stack: first.detail.crash_stack.clone(),
             remedy: remedy.to_owned(),
             remedy_link,
             calls: distinct(members.iter().map(|at| runs[*at].plan.call.clone())),
-            failures: distinct(members.iter().map(|at| runs[*at].plan.failure)),
+            failures,
             plan: commented(first, command),
             files: Vec::new(),
             runs: members,
         });
     }
-    for finding in &mut findings {
-        // The id of another run counts, since another budget or shard can make that the first. But no id names two findings.
-        let others = finding.runs.iter().map(|at| &runs[*at].id).filter(|id| ids.insert((*id).clone()));
-        let own: Vec<&String> = others.chain([&finding.id]).collect();
-        finding.known = known.reason(finding, &runs, &own).map(str::to_owned);
-    }
-    findings.sort_by_key(|finding| {
-        (
-            !finding.confirmed,
-            finding.known.is_some(),
-            finding.result,
-            Reverse(judged[finding.runs[0]].severity),
-        )
-    });
+    findings
+        .sort_by_key(|finding| (!finding.confirmed, finding.known.is_some(), judged[finding.runs[0]].rank()));
     for (at, finding) in findings.iter_mut().enumerate() {
         finding.name = format!("F{}", at + 1);
         finding.runs.iter().for_each(|run| runs[*run].finding = Some(finding.name.clone()));
     }
-    (runs, findings)
+    let unused = ids.unused(known).join(", ");
+    notes.extend(
+        (!unused.is_empty()).then(|| format!("These known IDs match no finding of these runs: {unused}.")),
+    );
+    (runs, findings, notes)
+}
+
+/// Groups the indexes below a length by their keys, in the order of their first members.
+pub(crate) fn groups<K: Eq + Hash>(length: usize, key: impl Fn(usize) -> Option<K>) -> Vec<Vec<usize>> {
+    let mut groups = HashMap::<K, Vec<usize>>::new();
+    for (key, at) in (0..length).filter_map(|at| Some((key(at)?, at))) {
+        groups.entry(key).or_default().push(at);
+    }
+    let mut groups: Vec<_> = groups.into_values().collect();
+    groups.sort();
+    groups
+}
+
+/// Says with which clients a finding matters, if some never show any of its failures.
+fn condition(failures: &[FailureKind]) -> Option<String> {
+    let habits: Vec<_> = failures.iter().map(|failure| failure.hidden_by()).collect::<Option<_>>()?;
+    Some(format!("it matters unless your HSM's client {}", distinct(habits.into_iter()).join(", and ")))
 }
 
 /// Returns sentences about what is suspicious, but no finding.
@@ -178,7 +198,7 @@ fn commented(run: &Run, command: &str) -> String {
     comments + &run.plan.text
 }
 
-fn distinct<T: Clone + Eq + Hash>(things: impl Iterator<Item = T>) -> Vec<T> {
+pub(crate) fn distinct<T: Clone + Eq + Hash>(things: impl Iterator<Item = T>) -> Vec<T> {
     let mut seen = HashSet::new();
     things.filter(|thing| seen.insert(thing.clone())).collect()
 }

@@ -91,6 +91,17 @@ pub(crate) fn result_of(function: &str) -> Option<&'static str> {
     })
 }
 
+/// Returns the operation that a function is a step of, by the name of its one-part function: `C_Sign` for
+/// `C_SignInit`.
+pub(crate) fn operation(function: &str) -> &str {
+    ["Init", "Update", "Final"].iter().find_map(|step| function.strip_suffix(step)).unwrap_or(function)
+}
+
+/// Reports whether an operation begins with an `Init` function.
+pub(crate) fn has_steps(operation: &str) -> bool {
+    ALL.iter().any(|name| name.strip_suffix("Init") == Some(operation))
+}
+
 /// Reports whether only the HSM can give a result, because it needs a secret in it. A program can compute the others itself.
 pub(crate) fn needs_hsm(result: &str) -> bool {
     [

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::report::{Finding, Run};
+use crate::report::Run;
 use crate::selection::names;
 use crate::{FailureKind, RunResult, function_pattern};
 
@@ -87,17 +87,21 @@ impl Known {
         entries.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Returns why a finding is known. `ids` are those that name it.
-    pub(crate) fn reason(&self, finding: &Finding, runs: &[Run], ids: &[&String]) -> Option<&str> {
+    /// Returns why a finding with this ID and these runs is known.
+    pub(crate) fn reason(&self, id: &str, runs: &[&Run]) -> Option<&str> {
         let meets = |entry: &Entry, run: &Run| {
-            (entry.ids.is_empty() || entry.ids.iter().any(|id| ids.contains(&id)))
+            (entry.ids.is_empty() || entry.ids.iter().any(|known| known == id))
                 && (entry.results.is_empty() || entry.results.contains(&run.result))
                 && (entry.calls.is_empty()
                     || entry.calls.iter().any(|pattern| names(pattern, &run.plan.function)))
                 && (entry.failures.is_empty() || entry.failures.contains(&run.plan.failure))
         };
-        let entry = self.0.iter().find(|entry| finding.runs.iter().any(|at| meets(entry, &runs[*at])))?;
+        let entry = self.0.iter().find(|entry| runs.iter().any(|run| meets(entry, run)))?;
         Some(&entry.reason)
+    }
+
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().flat_map(|entry| &entry.ids).map(String::as_str)
     }
 }
 

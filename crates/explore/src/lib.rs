@@ -11,7 +11,9 @@ mod catalogue;
 mod coverage;
 mod detail;
 mod findings;
+mod former_ids;
 mod functions;
+mod ids;
 mod judge;
 mod known;
 mod observation;
@@ -30,13 +32,14 @@ pub use catalogue::FailureKind;
 pub use coverage::coverage;
 pub use detail::printed;
 pub use findings::{Judged, digest, findings, hints};
-pub use judge::{Expect, Verdict, judge};
+pub use judge::{Cause, Expect, Mistake, Verdict, has_missed_caller, judge};
 pub use known::{Known, KnownError};
 pub use observation::{
-    Crash, Ended, Exit, FileState, Limit, Object, Observation, Recovery, SecondRun, ServerRun, State,
+    Crash, Ended, Exit, FailedRequest, FileState, Limit, Object, Observation, Recovery, SecondRun, ServerRun,
+    State,
 };
 pub use plan::Plan;
-pub use planner::{Planned, Planner, Plans, Test};
+pub use planner::{History, Planned, Planner, Plans, Test};
 pub use recording::{MAX_RECORDING, Recording, plan_source};
 pub use result::RunResult;
 pub use selection::{Selection, function_pattern, matches};

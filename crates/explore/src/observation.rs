@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -71,8 +72,22 @@ pub struct ServerRun {
     pub request_seconds: f64,
     /// Whether the requests after the first success left the objects as they were.
     pub keeps_objects: bool,
+    /// Whether a socket was bound to its port at the end. It's only known in a baseline, and before the
+    /// server is ready.
+    pub is_listening: bool,
+    /// The latest requests that failed after the end of the fault.
+    pub latest_failures: Vec<FailedRequest>,
     /// What happened after the fault.
     pub recovery: Option<Recovery>,
+}
+
+/// A request that failed.
+#[derive(Clone, Debug)]
+pub struct FailedRequest {
+    /// How long it took.
+    pub seconds: f64,
+    /// The bytes of the recording that were written meanwhile.
+    pub calls: Range<u64>,
 }
 
 /// The requests after the end of a fault.

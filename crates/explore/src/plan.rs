@@ -21,6 +21,9 @@ pub struct Plan {
     pub key: Option<String>,
     /// The place in the program that makes the call, if it's known.
     pub caller: Option<Frame>,
+    /// Whether only the start of a server makes the call, and no later request.
+    #[serde(default)]
+    pub at_start: bool,
     /// How the call fails.
     pub failure: FailureKind,
     /// The return code, for [`FailureKind::Code`]. A call has a plan for each code.

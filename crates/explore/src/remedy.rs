@@ -2,66 +2,74 @@
 
 use strongroom_model::AwsService;
 
-use crate::{FailureKind, Plan, RunResult};
+use crate::{FailureKind, Mistake, Plan};
 
 /// The page that remedies link to.
 const PAGE: &str = "docs/guides/surviving-hsm-failures.md";
 const PAGE_TEXT: &str = include_str!("../../../docs/guides/surviving-hsm-failures.md");
 
 /// Returns two sentences, and the link to their section of the manual.
-pub(crate) fn remedy(result: RunResult, plan: &Plan) -> (&'static str, String) {
+pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
     use FailureKind as Failure;
-    use RunResult::{Crash, Damage, Error, Hang, Lasting, Leftover, Silent, Storm, Stuck};
     let is_aws = AwsService::of(&plan.function).is_some();
-    let (anchor, text) = match (result, plan.failure) {
-        (Damage, _) => (
+    let (anchor, text) = match (mistake, plan.failure) {
+        (Mistake::EarlyOverwrite, _) => (
             "replace-results-atomically",
             "Keep the earlier file or key until the new one is complete. Write to a temporary file, and rename \
              it after the last call has succeeded.",
         ),
-        (Crash, _) => (
+        (Mistake::Crash, _) => (
             "check-every-result",
             "Check the result of this call before you use its output, which is undefined after an error. On \
              the error path, release only what was created.",
         ),
-        (Hang, _) => (
+        (Mistake::Deadlock | Mistake::EndlessRetry, _) => (
             "set-a-timeout",
             "Give each wait and each retry loop a deadline. Release locks and wake waiting threads on the \
              error path, too.",
         ),
-        (Storm, _) => (
+        (Mistake::NoBackoff, _) => (
             "retry-with-backoff",
             "Retry with exponential backoff. Give up after a few attempts, and report the error.",
         ),
-        (Lasting | Leftover | Stuck | Error, Failure::Stale) => (
+        (Mistake::ActiveOperation, _) => (
+            "check-every-result",
+            "End the search or operation on the error path, too. Call C_FindObjectsFinal, or close the session.",
+        ),
+        (Mistake::FailedStart, _) => (
+            "reconnect",
+            "If loading the key fails, load it again for a later request. Or exit, so that a supervisor restarts \
+             the server.",
+        ),
+        (Mistake::StaleState | Mistake::NoRollback | Mistake::NoRetry, Failure::Stale) => (
             "wait-for-new-keys",
             "AWS is eventually consistent, so retry for some seconds if a new resource isn't visible yet. If you \
              give up, delete what you have created.",
         ),
-        (Leftover | Stuck, _) | (Silent | Error, Failure::LostReply) => (
+        (Mistake::NoRollback, _) | (Mistake::Duplicate | Mistake::NoRetry, Failure::LostReply) => (
             "make-changes-idempotent",
             "A failed change may have been carried out, so check for its result before you retry it. Undo \
              half-finished work, or let the next run complete it.",
         ),
-        (Lasting | Error, Failure::Reinitialize) => (
+        (Mistake::IgnoredError | Mistake::Duplicate, _) => (
+            "check-every-result",
+            "Check the result of this call, and don't treat an error as an empty result. Retry, or fail with \
+             a message and a nonzero exit code.",
+        ),
+        (_, Failure::Reinitialize) => (
             "reconnect",
             "If new sessions fail too, call C_Finalize and C_Initialize, log in, and search for the key again. \
              If you can't, exit, so that a supervisor restarts the process.",
         ),
-        (Lasting | Error, _) if is_aws => (
+        _ if is_aws => (
             "retry-with-backoff",
             "Treat throttling, server errors and even a denial as transient. Don't cache the error: retry \
              after a pause, or on the next request.",
         ),
-        (Lasting | Error, _) => (
+        _ => (
             "reconnect",
             "After an error, close the session, open a new one, log in, and search for the key again. Don't \
              cache an error or an empty search result for later requests.",
-        ),
-        _ => (
-            "check-every-result",
-            "Check the result of this call, and don't treat an error as an empty result. Retry, or fail with \
-             a message and a nonzero exit code.",
         ),
     };
     (text, format!("{PAGE}#{anchor}"))
@@ -80,6 +88,23 @@ mod tests {
 
     #[test]
     fn each_remedy_has_two_sentences_and_a_section() {
+        use Mistake::*;
+        let mistakes = [
+            IgnoredError,
+            Duplicate,
+            Crash,
+            Deadlock,
+            EndlessRetry,
+            NoBackoff,
+            NoRetry,
+            EarlyOverwrite,
+            NoRollback,
+            NoReconnect,
+            PartialReconnect,
+            ActiveOperation,
+            FailedStart,
+            StaleState,
+        ];
         for (failure, function) in
             FailureKind::ALL.into_iter().flat_map(|one| [(one, "C_Sign"), (one, "kms:Sign")])
         {
@@ -87,7 +112,7 @@ mod tests {
                 "name": "", "call": "", "place": 0, "function": function, "failure": failure, "cluster": 0, "plan": "",
             });
             let plan = serde_json::from_value(plan).expect("a plan");
-            for (text, link) in RunResult::ALL.map(|result| remedy(result, &plan)) {
+            for (text, link) in mistakes.map(|mistake| remedy(mistake, &plan)) {
                 assert_eq!(text.matches('.').count(), 2, "{text}");
                 assert!(section(&link).is_some(), "{link}");
             }

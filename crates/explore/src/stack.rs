@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 const SITE_DEPTH: usize = 3;
 /// The most frames that identify a call site, with those of libraries.
 const MAX_SITE_FRAMES: usize = 10;
+/// The longest parameter list of a C++ function that is printed, in bytes.
+const MAX_PARAMETERS: usize = 40;
 
 /// How the names of functions begin that belong to a runtime or a binding.
 const RUNTIME_FUNCTIONS: [&str; 12] = [
@@ -77,6 +79,11 @@ impl Stack {
 
     /// Returns a text that is the same for calls from one place.
     pub(crate) fn site(&self) -> String {
+        self.site_frames().iter().map(|frame| format!("{frame};")).collect()
+    }
+
+    /// Returns the frames that identify a call site.
+    pub(crate) fn site_frames(&self) -> Vec<&Frame> {
         let is_all_runtime = self.0.iter().all(|frame| frame.owner() == Owner::Runtime);
         let frames = self.0.iter().filter(|frame| is_all_runtime || frame.owner() != Owner::Runtime);
         let mut own = 0;
@@ -84,11 +91,31 @@ impl Stack {
             own += usize::from(frame.owner() == Owner::Application);
             own <= SITE_DEPTH
         });
-        inner.map(|frame| format!("{frame};")).collect()
+        inner.collect()
     }
 }
 
 impl Frame {
+    pub(crate) fn is_application(&self) -> bool {
+        self.owner() == Owner::Application
+    }
+
+    pub(crate) fn is_runtime(&self) -> bool {
+        self.owner() == Owner::Runtime
+    }
+
+    pub(crate) fn file_name(&self) -> &str {
+        self.file.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// Returns the function and the file, without the line, address, directory and version of a library.
+    /// Those change with edits, builds and machines.
+    pub(crate) fn stable_name(&self) -> String {
+        let file = self.file_name();
+        let end = ["+0x", ".so."].iter().filter_map(|mark| file.find(mark)).min().unwrap_or(file.len());
+        format!("{} ({})", self.function.as_deref().unwrap_or_default(), &file[..end])
+    }
+
     fn owner(&self) -> Owner {
         let function = self.function.as_deref().unwrap_or_default();
         let file = &self.file;
@@ -115,7 +142,12 @@ impl fmt::Display for Frame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = self.line.map(|line| format!(":{line}")).unwrap_or_default();
         match &self.function {
-            Some(function) => write!(f, "{function} ({}{line})", self.file),
+            Some(function) => match function.split_once('(').filter(|(name, _)| !name.is_empty()) {
+                Some((name, parameters)) if parameters.len() > MAX_PARAMETERS => {
+                    write!(f, "{name}(...) ({}{line})", self.file)
+                }
+                _ => write!(f, "{function} ({}{line})", self.file),
+            },
             None => write!(f, "{}{line}", self.file),
         }
     }

@@ -49,7 +49,7 @@ fn a_finding_is_announced_in_two_aligned_lines() {
 
 #[test]
 fn a_terminal_may_divide_all_lines_but_those_that_people_copy() {
-    let whole = "\n\nSee one again: strongroom explore --replay F1\n    [[known]]\n    id = \"5eed0030\"\n    \
+    let whole = "\n\nSee one again: strongroom explore --replay F1\nDebug it: strongroom explore --replay F1 --under gdb\n    [[known]]\n    id = \"5eed0030\"\n    \
                  reason = \"why it's acceptable\"\nReport: explore.out/report.html\n";
     assert_eq!(report::text(&realistic(), |_, _| String::new()), whole);
 }
@@ -65,18 +65,19 @@ fn the_text_of_a_good_exploration_is_short() {
 }
 
 #[test]
-fn junit_fails_only_the_runs_of_new_findings() {
+fn junit_has_one_failure_for_each_new_finding() {
     let xml = junit(&realistic());
     assert!(
         xml.contains(
-            r#"<testsuites name="strongroom explore" tests="55" failures="5" errors="0" skipped="3""#
+            r#"<testsuites name="strongroom explore" tests="55" failures="3" errors="0" skipped="5""#
         )
     );
     let elements = elements(&xml);
     let number = |name| elements.iter().filter(|element| **element == name).count();
-    assert_eq!(["testsuite", "testcase", "failure", "skipped"].map(number), [8, 55, 5, 3]);
+    assert_eq!(["testsuite", "testcase", "failure", "skipped"].map(number), [8, 55, 3, 5]);
     let case = |name: &str| between(&xml, &format!("name=\"{name}\""), "</testcase>");
-    let failed = case("C_GetTokenInfo #1: outage");
+    assert_has(case("C_GetTokenInfo #1: outage"), &["<skipped", "another trigger of F2"]);
+    let failed = case("C_GetTokenInfo #1: error");
     assert_has(
         failed,
         &[r#"<failure type="crash" message="crash: signal 11 (SIGSEGV)">"#, "--replay F2", "\nnth = 1\n"],
@@ -175,6 +176,7 @@ fn an_incomplete_report_shows_what_is_left() {
     assert_eq!(junit(&report).matches("<skipped message=\"not run").count(), 6);
     let page = html(&report);
     assert_has(&page, &[left]);
+    assert_has(&junit(&report), &[left]);
     assert_eq!(between(&page, "<div class=\"grid\">", "</table>").matches(">not run").count(), 6);
 }
 

@@ -12,7 +12,7 @@ use std::{env, io};
 
 use parking_lot::Mutex;
 use strongroom_explore::{Crash, Frame, Recording, Stack};
-use strongroom_stacks::{CRASH_PREFIX, VARIABLE};
+use strongroom_stacks::{BREAKPOINT_PREFIX, CRASH_PREFIX, FAILED_PREFIX, VARIABLE};
 
 use self::symbols::Binary;
 use crate::error::RunnerError;
@@ -34,7 +34,7 @@ struct Reader<'a> {
 
 /// Empties the job's folder for stacks, and returns the variables that make programs use it.
 pub(crate) fn prepare(context: &Context, job: &Job) -> Result<Vec<(OsString, OsString)>, RunnerError> {
-    if context.options.no_stacks {
+    if context.options.no_stacks && context.options.debugger.is_none() {
         return Ok(Vec::new());
     }
     let folder = job.folder.join(FOLDER);
@@ -59,6 +59,12 @@ pub(crate) fn prepare(context: &Context, job: &Job) -> Result<Vec<(OsString, OsS
     Ok(variables)
 }
 
+/// Makes the run's processes stop their debugger at the fault in this line of the plan.
+pub(crate) fn set_breakpoint(job: &Job, line: usize) -> Result<(), RunnerError> {
+    let path = job.folder.join(FOLDER).join(format!("{BREAKPOINT_PREFIX}{line}"));
+    fs::write(&path, "").map_err(file_failure("written", &path))
+}
+
 /// Gives the calls of a run their stacks, and returns its crashes in the order of their process IDs.
 pub(crate) fn read(context: &Context, job: &Job, recording: &mut Recording) -> Vec<Crash> {
     let mut reader = Reader { context, job, binaries: HashMap::new() };
@@ -68,6 +74,10 @@ pub(crate) fn read(context: &Context, job: &Job, recording: &mut Recording) -> V
     for name in tree::list(&folder, |_, file| file.kind == tree::Kind::File && file.size <= MAX_FILE).keys() {
         let bytes = fs::read(folder.join(name)).unwrap_or_default();
         let name = name.to_string_lossy().into_owned();
+        if let Some(process) = name.strip_prefix(FAILED_PREFIX) {
+            recording.failed_processes.extend(process.parse::<u64>());
+            continue;
+        }
         let text = String::from_utf8_lossy(&bytes);
         let signal =
             text.lines().next().filter(|_| name.starts_with(CRASH_PREFIX)).and_then(|line| line.parse().ok());

@@ -2,16 +2,36 @@
 
 use std::fs;
 
-use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, wait, waitpid};
 use strongroom_explore::Exit;
 
 use super::DAEMONS;
 
-/// Kills all descendants but one child, waits for them, and returns the names of those that still ran.
+/// Kills the descendants that were started in its lifetime, when it's dropped.
+pub(crate) struct Orphans {
+    /// The children that this process has inherited, such as the `tee` of a script.
+    earlier: Vec<Pid>,
+}
+
+impl Orphans {
+    pub(crate) fn adopt() -> Self {
+        // Without it, daemons would only be missed.
+        let _ = set_child_subreaper(Some(getpid()));
+        Self { earlier: running(None) }
+    }
+}
+
+impl Drop for Orphans {
+    fn drop(&mut self) {
+        kill_all(self.earlier.drain(..));
+    }
+}
+
+/// Kills all descendants but some children, waits for them, and returns the names of those that still ran.
 ///
 /// It only signals children, whose ids no other process can get before this one has waited for them. Their own children then become
 /// ours, since this process is a subreaper (prctl(2)).
-pub(super) fn kill_all(spared: Option<Pid>) -> Vec<String> {
+pub(super) fn kill_all(spared: impl IntoIterator<Item = Pid>) -> Vec<String> {
     let mut names = Vec::new();
     let mut left: Vec<Pid> = spared.into_iter().collect();
     let mut has_tokens = false;

@@ -27,6 +27,7 @@ use strongroom_daemon_home::Home;
 
 use crate::error::RunnerError;
 use crate::tree;
+pub(crate) use children::Orphans;
 pub(crate) use program::{MAX_WRITTEN, Program};
 use server::Server;
 pub(crate) use server::ServerState;
@@ -53,7 +54,7 @@ pub struct Daemons {
     pub clean_up_tokens: fn(),
 }
 
-/// What a job asks of its supervisor. Each request and each answer is a line of JSON, and an answer is a `Result`.
+/// What a job asks of its supervisor. Requests and answers are lines of JSON. An answer is a `Result`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
     /// Starts a daemon in the job's home directory. The answer is its status.
@@ -62,6 +63,9 @@ pub(crate) enum Request {
     Run(Program),
     /// Starts a server, which stays while other programs run.
     StartServer(Program),
+    /// The same for a program that is started again and again. The daemon isn't told, because it would keep
+    /// a descriptor for each.
+    StartInBackground(Program),
     /// The answer is the server's state.
     CheckServer,
     /// Stops the server, which gets this time to end by itself. The answer is its end.
@@ -124,6 +128,9 @@ fn handle(
         Request::Run(program) => answer(program.run(folder, spared, to_daemon, server.as_mut())),
         Request::StartServer(program) => {
             answer(program.start(to_daemon).map(|started| *server = Some(Server::new(started))))
+        }
+        Request::StartInBackground(program) => {
+            answer(program.start(None).map(|started| *server = Some(Server::new(started))))
         }
         Request::CheckServer => answer(Ok(server.as_mut().map(|server| server.state(spared)))),
         Request::StopServer(grace) => {

@@ -89,9 +89,15 @@ impl Program {
         Ok((Pid::from_child(&child), output::streams(&mut child)))
     }
 
+    /// Returns a command with the program's directory and variables.
+    pub(crate) fn command(&self, words: &[OsString]) -> Command {
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]).current_dir(&self.directory).envs(self.environment.iter().cloned());
+        command
+    }
+
     fn spawn(&self) -> io::Result<Child> {
         let spawn = |command: &mut Command| {
-            command.current_dir(&self.directory).envs(self.environment.iter().cloned());
             // With a group of its own, `kill 0` in a script doesn't reach the supervisor.
             command
                 .process_group(0)
@@ -100,10 +106,10 @@ impl Program {
                 .stderr(Stdio::piped())
                 .spawn()
         };
-        match spawn(Command::new(&self.words[0]).args(&self.words[1..])) {
+        match spawn(&mut self.command(&self.words)) {
             // A script without `#!` is for a shell (POSIX.1-2024, "execvp").
             Err(error) if error.raw_os_error() == Some(Errno::NOEXEC.raw_os_error()) => {
-                spawn(Command::new("/bin/sh").args(&self.words))
+                spawn(self.command(&["/bin/sh".into()]).args(&self.words))
             }
             spawned => spawned,
         }

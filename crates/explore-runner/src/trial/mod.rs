@@ -1,6 +1,9 @@
 //! One run: a copy of the cluster and of the working directory, the plan, the command, the check, and the
 //! second run.
 
+mod interactive;
+mod objects;
+mod requests;
 mod server;
 mod test_results;
 
@@ -9,14 +12,13 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, SystemTime};
 
-use strongroom_daemon_control::{
-    ClusterStatus, ControlRequest, FaultPlanCommand, NodeState, ObjectSummary, Status, call,
-};
+use strongroom_daemon_control::{ClusterStatus, ControlRequest, FaultPlanCommand, NodeState, Status, call};
 use strongroom_explore::{
-    Ended, Exit, Object, Observation, Plan, Recording, SecondRun, ServerRun, State, plan_source,
+    Ended, Exit, MAX_RECORDING, Observation, Plan, Recording, SecondRun, ServerRun, State, plan_source,
 };
-use strongroom_model::ObjectClass;
 
+pub(crate) use self::interactive::debug;
+pub(crate) use self::objects::objects;
 use self::test_results::count_failed;
 use crate::error::RunnerError;
 use crate::job::{self, Job};
@@ -28,7 +30,7 @@ use crate::{Context, TRACE_VARIABLE, control, file_failure, own_clusters, stacks
 const RECORDING: &str = "calls.jsonl";
 
 /// The command line, the fault plan and the limits of one run.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(crate) struct Trial<'a> {
     pub(crate) words: &'a [OsString],
     /// `None` for a run without our fault.
@@ -41,6 +43,8 @@ pub(crate) struct Trial<'a> {
     pub(crate) again: Again,
     /// The seconds that a server needs for its start and for a request, once a baseline has shown them.
     pub(crate) server_times: Option<(f64, f64)>,
+    /// Decides whether the wait for a server that keeps failing can end early.
+    pub(crate) can_stop: Option<&'a dyn Fn(&Observation) -> bool>,
 }
 
 /// When the command runs a second time. It never does if the first run has changed nothing, since that would
@@ -55,7 +59,7 @@ pub(crate) enum Again {
 }
 
 /// A finished run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Observed {
     pub(crate) run: Observation,
     /// The lines of its recording.
@@ -64,6 +68,26 @@ pub(crate) struct Observed {
     pub(crate) has_changed_token: bool,
     /// How many nodes ran at its end. The command may stop some itself.
     pub(crate) running_nodes: usize,
+    /// Whether the command or a request was killed at a limit.
+    pub(crate) has_timed_out: bool,
+    /// Whether it got less than its full time.
+    pub(crate) is_cut_short: bool,
+}
+
+impl<'a> Trial<'a> {
+    /// Describes a run without a fault, of a command about which nothing is known yet.
+    pub(crate) const fn new(words: &'a [OsString], time_limit: Duration) -> Self {
+        Self {
+            words,
+            plan: None,
+            time_limit,
+            check_limit: time_limit,
+            recording_limit: MAX_RECORDING,
+            again: Again::Never,
+            server_times: None,
+            can_stop: None,
+        }
+    }
 }
 
 impl Observed {
@@ -80,7 +104,7 @@ pub(crate) fn observe(
     job: &mut Job,
     trial: Trial<'_>,
 ) -> Result<Observed, RunnerError> {
-    let observed = Run { context, template, job, trial, variables: Vec::new(), fault_line: 0 }.observe();
+    let observed = Run::prepare(context, template, job, trial).and_then(Run::observe);
     // After a stop the supervisor has deleted the folder, and the error tells only that.
     context.stop.check()?;
     let killed = job.ask::<()>(&Request::KillDaemon);
@@ -96,16 +120,30 @@ struct Run<'a> {
     variables: Vec<(OsString, OsString)>,
     /// The line of our fault in the plan.
     fault_line: usize,
+    /// The cluster's revision before the command.
+    revision: u64,
 }
 
-impl Run<'_> {
-    fn observe(&mut self) -> Result<Observed, RunnerError> {
-        let revision = self.start_cluster()?;
-        self.fault_line = self.load_plan()?;
-        self.prepare_recording()?;
+impl<'a> Run<'a> {
+    /// Starts the cluster, and loads the plan.
+    fn prepare(
+        context: &'a Context,
+        template: &'a Template,
+        job: &'a mut Job,
+        trial: Trial<'a>,
+    ) -> Result<Self, RunnerError> {
+        let mut run =
+            Self { context, template, job, trial, variables: Vec::new(), fault_line: 0, revision: 0 };
+        run.revision = run.start_cluster()?;
+        run.fault_line = run.load_plan()?;
+        run.prepare_recording()?;
+        Ok(run)
+    }
+
+    fn observe(mut self) -> Result<Observed, RunnerError> {
         match &self.context.options.server {
             Some(line) => self.observe_server(line),
-            None => self.observe_command(revision),
+            None => self.observe_command(),
         }
     }
 
@@ -116,11 +154,7 @@ impl Run<'_> {
         ended: Ended,
         server: Option<ServerRun>,
     ) -> Result<(Observed, ClusterStatus, bool), RunnerError> {
-        let path = self.job.folder.join(RECORDING);
-        let calls = fs::read(&path).map_err(file_failure("read", &path))?;
-        let mut recording = Recording::of_run(&calls);
-        let crashes = stacks::read(self.context, self.job, &mut recording);
-        let has_happened = self.has_happened()?;
+        let (run, calls) = self.observation(ended, server)?;
         control::fault_plan(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
         tokens::replace_plans(self.context, self.job, "");
         let (state, has_written) = self.state()?;
@@ -131,28 +165,56 @@ impl Run<'_> {
             self.context.note(note);
         }
         let running_nodes = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
+        let has_timed_out = matches!(run.ended.exit, Exit::Stopped(_));
+        let run = Observation { state, ..run };
+        let observed = Observed {
+            run,
+            calls,
+            has_changed_token: false,
+            running_nodes,
+            has_timed_out,
+            is_cut_short: false,
+        };
+        Ok((observed, cluster, has_written))
+    }
+
+    /// Returns what the calls so far show, and the lines of their recording.
+    fn observation(
+        &self,
+        ended: Ended,
+        server: Option<ServerRun>,
+    ) -> Result<(Observation, Vec<u8>), RunnerError> {
+        let calls = self.calls()?;
+        let mut recording = Recording::of_run(&calls);
         let run = Observation {
             ended,
+            crashes: stacks::read(self.context, self.job, &mut recording),
             recording,
             fault_line: self.fault_line,
-            has_happened,
-            state,
+            // The plan of a server's outage is gone by now.
+            has_happened: server.as_ref().is_some_and(|server| server.recovery.is_some())
+                || self.has_happened()?,
+            state: State::default(),
             failed_tests: None,
             check: None,
             second: None,
-            crashes,
             server,
         };
-        Ok((Observed { run, calls, has_changed_token: false, running_nodes }, cluster, has_written))
+        Ok((run, calls))
     }
 
-    fn observe_command(&mut self, revision: u64) -> Result<Observed, RunnerError> {
+    fn calls(&self) -> Result<Vec<u8>, RunnerError> {
+        let path = self.job.folder.join(RECORDING);
+        fs::read(&path).map_err(file_failure("read", &path))
+    }
+
+    fn observe_command(&mut self) -> Result<Observed, RunnerError> {
         let in_tokens = tokens::objects(self.context, self.job);
         let begun = SystemTime::now();
         let ended = self.job.run(self.recorded(self.trial.words, self.trial.time_limit))?;
         let (mut observed, cluster, has_written) = self.collect(ended, None)?;
         let run = &mut observed.run;
-        let has_changed_token = cluster.revision != revision
+        let has_changed_token = cluster.revision != self.revision
             || run.recording.changes_aws()
             || tokens::objects(self.context, self.job) != in_tokens;
         run.failed_tests = self
@@ -273,32 +335,5 @@ impl Run<'_> {
             State { objects, earlier_objects, ..files },
             has_written || !tree::list_all(&self.job.temporary()).is_empty(),
         ))
-    }
-}
-
-/// Returns the token objects and the AWS resources of a job's daemon.
-pub(crate) fn objects(context: &Context, job: &Job) -> Result<Vec<Object>, RunnerError> {
-    let request = ControlRequest::Objects { cluster: context.options.cluster.clone() };
-    let objects: Vec<ObjectSummary> = call(&job.home, request)?;
-    let objects = objects.into_iter().chain(tokens::objects(context, job)).map(|object| Object {
-        class: noun(object.class).to_owned(),
-        label: object.label,
-        is_aws: false,
-    });
-    let resources: Vec<(String, String)> =
-        if context.options.aws { call(&job.home, ControlRequest::AwsResources)? } else { Vec::new() };
-    Ok(objects
-        .chain(resources.into_iter().map(|(class, label)| Object { class, label, is_aws: true }))
-        .collect())
-}
-
-const fn noun(class: ObjectClass) -> &'static str {
-    match class {
-        ObjectClass::PrivateKey => "private key",
-        ObjectClass::PublicKey => "public key",
-        ObjectClass::SecretKey => "secret key",
-        ObjectClass::Certificate => "certificate",
-        ObjectClass::Data => "data object",
-        _ => "token object",
     }
 }

@@ -1,63 +1,64 @@
-//! A run with `--server`: requests until the fault happens, some with it, and more until the server works
-//! again.
+//! A run with `--server`: carries out what `requests/` decides.
 
 use std::sync::atomic::Ordering;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
-use strongroom_explore::{Ended, Exit, FailureKind, Limit, Recovery, ServerRun};
+use strongroom_explore::{Ended, Exit, ServerRun};
 
-use super::{Observed, Run, objects};
+use super::requests::{Requests, Response, Step, Times};
+use super::{Observed, RECORDING, Run, objects};
 use crate::error::RunnerError;
 use crate::supervisor::{Request, ServerState};
 use crate::{job, tokens};
 
-/// So many successes in a row show that a server works. One could come from its only sound worker.
-const SUCCESSES_IN_A_ROW: usize = 3;
-/// So many requests must have failed before a recovery counts as too slow.
-const MIN_FAILED_REQUESTS: usize = 3;
-/// How many more requests are sent during an outage.
-const DURING_OUTAGE: usize = 2;
-/// The fewest requests after which a server stays down. Each session of a pool may fail once.
-const MIN_REQUESTS: usize = 10;
-/// The shortest and the longest pause after a failed request.
-const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
-/// A request with the fault gets three times the baseline's time and this. The server may be waiting for the
-/// HSM.
-const PATIENCE: Duration = Duration::from_secs(3);
 /// How long a server may take to end after SIGTERM.
 const GRACE: Duration = Duration::from_secs(3);
-
-struct Requests<'r, 'a> {
-    run: &'r mut Run<'a>,
-    begun: Instant,
-    server: ServerRun,
-    /// How many of the latest requests have succeeded.
-    successes: usize,
-    pause: Duration,
-}
+/// The same for a server that is known to be stuck, and may never handle the signal.
+const SHORT_GRACE: Duration = Duration::from_secs(1);
 
 impl Run<'_> {
     pub(super) fn observe_server(&mut self, line: &str) -> Result<Observed, RunnerError> {
         self.job.ask::<()>(&Request::StartServer(self.recorded(&job::shell(line), Duration::ZERO)))?;
         let begun = Instant::now();
-        let server = ServerRun::default();
-        let mut requests = Requests { run: self, begun, server, successes: 0, pause: Duration::ZERO };
-        let (last, early_check) = match requests.run.trial.plan {
-            Some(plan) => requests.with_fault(plan.failure)?,
-            None => (requests.without_fault()?, None),
+        let mut requests = Requests::new(self.trial.plan.map(|plan| plan.failure), self.times());
+        let mut last = None;
+        let mut early_check = None;
+        let mut first_objects = None;
+        let mut has_timed_out = false;
+        let (last, is_cut_short) = loop {
+            match (requests.next(begun.elapsed()), &last) {
+                (Step::Send { pause, timeout }, _) => {
+                    thread::sleep(pause);
+                    let ended = last.insert(self.send(&mut requests, begun, timeout)?);
+                    has_timed_out |= matches!(ended.exit, Exit::Stopped(_));
+                }
+                (Step::ListObjects, _) => first_objects = Some(objects(self.context, self.job)?),
+                (Step::Check, _) => early_check = self.check_if(true)?,
+                (Step::EndFault, _) => self.end_fault()?,
+                (Step::Diagnose, Some(last)) => {
+                    let (so_far, _) = self.observation(last.clone(), Some(self.server_run(&requests)))?;
+                    if self.trial.can_stop.is_some_and(|can_stop| can_stop(&so_far)) {
+                        break (so_far.ended, true);
+                    }
+                }
+                (Step::Stop, Some(last)) => break (last.clone(), false),
+                (_, None) => unreachable!("the first step is a request"),
+            }
         };
-        let server = requests.server;
-        let has_happened = server.recovery.is_some();
-        let (mut observed, ..) = self.collect(last, Some(server))?;
+        let (observed, ..) = self.collect(last, Some(self.server_run(&requests)))?;
+        let mut observed = Observed { is_cut_short, has_timed_out, ..observed };
         let run = &mut observed.run;
-        run.has_happened |= has_happened;
+        run.recording.ready_at = requests.ready_at;
+        if let Some(server) = &mut run.server {
+            server.keeps_objects = first_objects.as_ref() == Some(&run.state.objects);
+        }
         run.check = match early_check.filter(|check| !check.is_success()) {
             None => self.check_if(run.ended.is_success())?,
             failed => failed,
         };
 
-        let stopped = self.stop_server()?;
+        let stopped = self.stop_server(is_cut_short)?;
         let ended = &mut run.ended;
         for (own, of_request) in [(stopped.stdout, &mut ended.stdout), (stopped.stderr, &mut ended.stderr)] {
             let heading = if own.is_empty() || of_request.is_empty() { "" } else { "[the last request]\n" };
@@ -67,9 +68,65 @@ impl Run<'_> {
         Ok(observed)
     }
 
-    fn stop_server(&mut self) -> Result<Ended, RunnerError> {
+    /// Leaves only the faults of `--faults`.
+    pub(super) fn end_fault(&self) -> Result<(), RunnerError> {
+        tokens::replace_plans(self.context, self.job, &self.context.options.faults);
+        self.load("")
+    }
+
+    fn times(&self) -> Times {
+        let (start, request) = self.trial.server_times.unwrap_or_default();
+        Times {
+            timeout: self.trial.time_limit,
+            recovery: self.context.options.recovery,
+            usual_start: Duration::from_secs_f64(start),
+            usual_request: Duration::from_secs_f64(request),
+        }
+    }
+
+    fn server_run(&self, requests: &Requests) -> ServerRun {
+        let server = requests.server.clone();
+        // Listing the sockets is slow, and only tells something about a server that isn't ready.
+        let matters = self.trial.plan.is_none() || (server.ready_after.is_none() && server.exit.is_none());
+        ServerRun { is_listening: matters && is_bound(self.job.port), ..server }
+    }
+
+    fn send(
+        &mut self,
+        requests: &mut Requests,
+        begun: Instant,
+        timeout: Duration,
+    ) -> Result<Ended, RunnerError> {
+        let recording = self.job.folder.join(RECORDING);
+        let recorded = || fs::metadata(&recording).map_or(0, |file| file.len());
+        let before = recorded();
+        let sent = begun.elapsed();
+        let ended = self.job.run(self.recorded(self.trial.words, timeout))?;
+        let state = self.job.ask(&Request::CheckServer)?;
+        if matches!(state, ServerState::Daemonized) && self.trial.plan.is_none() {
+            self.context.note(
+                "The server daemonizes, so its output and exit code are missing. Start it in the foreground, without &.",
+            );
+        }
+        requests.record(&Response {
+            exit: ended.exit,
+            time: sent..begun.elapsed(),
+            calls: before..recorded(),
+            server_exit: if let ServerState::Ended(exit) = state { Some(exit) } else { None },
+            has_fault_fired: requests.awaits_fault() && self.has_happened()?,
+        });
+        Ok(ended)
+    }
+
+    fn stop_server(&mut self, is_stuck: bool) -> Result<Ended, RunnerError> {
         let ignores = &self.context.server_ignores_sigterm;
-        let grace = if ignores.load(Ordering::Relaxed) { Duration::ZERO } else { GRACE };
+        let grace = if ignores.load(Ordering::Relaxed) {
+            Duration::ZERO
+        } else if is_stuck {
+            SHORT_GRACE
+        } else {
+            GRACE
+        };
         let stopped: Ended = self.job.ask(&Request::StopServer(grace))?;
         self.context.stop.check()?;
         if self.trial.plan.is_none() && !stopped.survivors.is_empty() {
@@ -83,102 +140,13 @@ impl Run<'_> {
     }
 }
 
-impl Requests<'_, '_> {
-    /// Returns the last request. It has failed if the server never got ready, or didn't go on working.
-    fn without_fault(&mut self) -> Result<Ended, RunnerError> {
-        let limit = self.run.trial.time_limit;
-        let mut last = self.send(limit)?;
-        while !last.is_success() && self.can_go_on(&last) && self.begun.elapsed() < limit {
-            last = self.send(limit)?;
-        }
-        let before = objects(self.run.context, self.run.job)?;
-        while (1..SUCCESSES_IN_A_ROW).contains(&self.successes) {
-            last = self.send(limit)?;
-        }
-        self.server.keeps_objects = before == objects(self.run.context, self.run.job)?;
-        Ok(last)
-    }
-
-    /// Returns the last request, and the check of the one that met the fault.
-    fn with_fault(&mut self, failure: FailureKind) -> Result<(Ended, Option<Ended>), RunnerError> {
-        let limit = self.run.trial.time_limit;
-        let (start, request) = self.run.trial.server_times.unwrap_or_default();
-        let waits_for_end = failure.is_permanent() && failure != FailureKind::Node;
-        let patience = if waits_for_end { Duration::from_secs_f64(3.0 * request) + PATIENCE } else { limit };
-        let mut last = self.send(patience)?;
-        while !self.run.has_happened()? {
-            if !self.can_go_on(&last) || self.successes > SUCCESSES_IN_A_ROW || self.begun.elapsed() > limit {
-                return Ok((last, None));
-            }
-            last = self.send(patience)?;
-        }
-        // The check needs the HSM, too.
-        let check = self.run.check_if(last.is_success() && !failure.lingers())?;
-        if failure.is_permanent() {
-            for _ in 0..DURING_OUTAGE {
-                if self.server.exit.is_none() && !matches!(last.exit, Exit::Stopped(_)) {
-                    last = self.send(patience)?;
-                }
-            }
-            self.run.load("")?;
-            tokens::replace_plans(self.run.context, self.run.job, &self.run.context.options.faults);
-        }
-        let start = if self.server.ready_after.is_none() { 3.0 * start } else { 0.0 };
-        let allowed = self.run.context.options.recovery;
-        Ok((self.recover(last, allowed + failure.delay() + Duration::from_secs_f64(start))?, check))
-    }
-
-    /// Sends requests until enough succeed in a row, or the time is over.
-    fn recover(&mut self, mut last: Ended, allowed: Duration) -> Result<Ended, RunnerError> {
-        let begun = Instant::now();
-        let mut recovery = Recovery::default();
-        self.successes = 0;
-        while self.can_go_on(&last) && !recovery.works {
-            last = self.send(self.run.trial.time_limit)?;
-            recovery.requests += 1;
-            recovery.failed += usize::from(!last.is_success());
-            recovery.works = self.successes == SUCCESSES_IN_A_ROW;
-            if self.successes <= 1 {
-                recovery.seconds = begun.elapsed().as_secs_f64();
-            }
-            // A request with a timeout of its own can take long to fail.
-            let is_slow = recovery.failed >= MIN_FAILED_REQUESTS
-                && begun.elapsed() > allowed + self.run.trial.time_limit;
-            let is_enough =
-                recovery.failed >= MIN_REQUESTS || is_slow || matches!(last.exit, Exit::Stopped(_));
-            if !last.is_success() && is_enough && begun.elapsed() > allowed {
-                break;
-            }
-        }
-        self.server.recovery = Some(recovery);
-        Ok(last)
-    }
-
-    fn can_go_on(&self, last: &Ended) -> bool {
-        self.server.exit.is_none() && !matches!(last.exit, Exit::Stopped(limit) if limit != Limit::Time)
-    }
-
-    fn send(&mut self, limit: Duration) -> Result<Ended, RunnerError> {
-        let run = &mut *self.run;
-        let server = &mut self.server;
-        thread::sleep(self.pause);
-        let ended = run.job.run(run.recorded(run.trial.words, limit))?;
-        server.requests += 1;
-        if ended.is_success() {
-            (self.successes, self.pause) = (self.successes + 1, Duration::ZERO);
-            server.ready_after.get_or_insert(self.begun.elapsed().as_secs_f64());
-            server.request_seconds = server.request_seconds.max(ended.seconds);
-        } else {
-            (self.successes, self.pause) = (0, self.pause.mul_f64(1.3).clamp(PAUSES[0], PAUSES[1]));
-            server.failed += usize::from(server.ready_after.is_some());
-        }
-        match run.job.ask(&Request::CheckServer)? {
-            ServerState::Ended(exit) => server.exit = Some(exit),
-            ServerState::Daemonized if run.trial.plan.is_none() => run.context.note(
-                "The server daemonizes, so its output and exit code are missing. Start it in the foreground, without &.",
-            ),
-            ServerState::Running | ServerState::Daemonized => {}
-        }
-        Ok(ended)
-    }
+/// Reports whether a socket listens on a port (proc_net(5)).
+fn is_bound(port: u16) -> bool {
+    let port = format!(":{port:04X}");
+    ["tcp", "udp", "tcp6", "udp6"].iter().any(|protocol| {
+        fs::read_to_string(format!("/proc/net/{protocol}")).unwrap_or_default().lines().any(|line| {
+            let addresses: Vec<_> = line.split_whitespace().skip(1).take(2).collect();
+            matches!(addresses[..], [local, peer] if local.ends_with(&port) && peer.ends_with(":0000"))
+        })
+    })
 }

@@ -1,6 +1,7 @@
 //! What the command does without faults. Only what all such runs have in common is expected of a run with a fault.
 
 mod output;
+mod sites;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::report::Printed;
 use crate::{Observation, Recording, ServerRun, detail, digest, functions};
 pub(crate) use output::{ExpectedOutput, Strictness, data};
-pub(crate) use state::ExpectedState;
+use sites::Sites;
+pub(crate) use state::{EXTRA_OBJECTS, ExpectedState};
 
 /// The runs of one command without faults.
 #[derive(Clone, Debug)]
@@ -23,6 +25,7 @@ pub struct Baseline {
     pub outline: Option<String>,
     pub(crate) output: ExpectedOutput,
     pub(crate) state: ExpectedState,
+    pub(crate) sites: Sites,
     /// The state after two runs, if a second run succeeds.
     pub(crate) after_two: Option<ExpectedState>,
     /// Whether the command fails if it runs twice, as one does that refuses to create a key again.
@@ -31,6 +34,8 @@ pub struct Baseline {
     pub(crate) successes: BTreeMap<String, usize>,
     /// The most failed calls of each function.
     pub(crate) failures: BTreeMap<String, usize>,
+    /// The functions that fail in the first run, with their codes.
+    pub(crate) usual_failures: BTreeSet<(String, String)>,
     /// The calls that only cancel an operation, by function and number.
     pub(crate) cancellations: BTreeSet<(String, Option<u64>)>,
     /// For each result that the command obtains repeatedly, the functions that it calls each time.
@@ -39,8 +44,8 @@ pub struct Baseline {
     pub(crate) crashes: usize,
     /// What the server did in the first run, with the longest times of all.
     pub server: Option<ServerRun>,
-    /// Sentences about callers that can't be named.
-    unknown_callers: Vec<String>,
+    /// Sentences about the calls of the first run.
+    call_notes: Vec<String>,
     pub(crate) open_sessions: usize,
     pub(crate) failed_tests: usize,
     /// Everything that the first run printed, in which a message of a crash means nothing.
@@ -52,7 +57,7 @@ pub struct Baseline {
 pub(crate) struct Difference {
     /// The clause for the report.
     pub(crate) text: String,
-    /// The same without names and numbers. Runs with the same cause are one finding.
+    /// The same without names and numbers.
     pub(crate) cause: String,
     /// Whether the baselines may have agreed by chance.
     pub(crate) is_uncertain: bool,
@@ -72,6 +77,7 @@ impl Baseline {
     /// Learns from the first run, which has succeeded.
     pub fn new(run: &Observation) -> Self {
         let second = run.second.as_ref();
+        let failed = run.recording.calls.iter().filter(|call| call.has_failed());
         Self {
             seconds: run.ended.seconds,
             calls: run.recording.len(),
@@ -79,17 +85,19 @@ impl Baseline {
             outline: Some(outline(run)),
             output: ExpectedOutput::new(&run.ended),
             state: ExpectedState::new(&run.state),
+            sites: Sites::new(&run.recording),
             after_two: second
                 .filter(|second| second.ended.is_success())
                 .map(|second| ExpectedState::new(&second.state)),
             refuses_second_run: second.is_some_and(|second| !second.ended.is_success()),
             successes: run.recording.tally(|call| call.is_ok()),
             failures: run.recording.tally(|call| call.has_failed()),
+            usual_failures: failed.map(|call| (call.function.clone(), call.result.clone())).collect(),
             cancellations: run.recording.cancellations(),
             loops: loops(&run.recording),
             crashes: run.crashes.len(),
             server: run.server.clone(),
-            unknown_callers: unknown_callers(&run.recording),
+            call_notes: call_notes(&run.recording),
             open_sessions: run.recording.open_sessions(),
             failed_tests: run.failed_tests.unwrap_or_default(),
             messages: format!("{}\n{}", run.ended.stdout, run.ended.stderr),
@@ -126,7 +134,7 @@ impl Baseline {
         );
         // The output of a server is never compared.
         let output = self.output.note().filter(|_| self.server.is_none());
-        calls.into_iter().chain(output).map(str::to_owned).chain(self.unknown_callers.clone()).collect()
+        calls.into_iter().chain(output).map(str::to_owned).chain(self.call_notes.clone()).collect()
     }
 }
 
@@ -147,19 +155,23 @@ fn loops(recording: &Recording) -> BTreeMap<&'static str, BTreeSet<String>> {
     loops
 }
 
-fn unknown_callers(recording: &Recording) -> Vec<String> {
+fn call_notes(recording: &Recording) -> Vec<String> {
     let mut callers = recording.counted().filter_map(|call| call.frames.as_ref()?.caller());
-    let stripped = callers.find(|caller| caller.line.is_none()).map(|caller| {
+    let stripped = callers.find(|caller| caller.line.is_none() && !caller.is_runtime()).map(|caller| {
         let binary = caller.file.rsplit_once("+0x").map(|(binary, _)| binary).or(caller.function.as_deref());
         format!(
-            "{} has no debug symbols, so findings can't name its lines. Build it with -g, and don't strip it.",
+            "{} has no debug symbols, so findings can't name its lines. If it's your own code, build it with -g.",
             binary.unwrap_or("The program")
         )
     });
     let aws = recording.counted().any(|call| call.service().is_some() && call.frames.is_none());
     let aws = aws
         .then(|| "Findings can't name the lines of these AWS calls: that works only with boto3.".to_owned());
-    stripped.into_iter().chain(aws).collect()
+    let idle = recording.counted().all(|call| call.offset < recording.ready_at).then(|| {
+        "Only the server's start makes calls, so no fault is tried during a request. Send one that needs the HSM each time."
+            .to_owned()
+    });
+    stripped.into_iter().chain(aws).chain(idle).collect()
 }
 
 fn outline(run: &Observation) -> String {

@@ -7,6 +7,8 @@ use crate::{FileState, Object, State};
 
 /// A text that is this many bytes shorter has lost a block of a cipher.
 const BLOCK: u64 = 16;
+/// The [`Difference::cause`] of objects that the baseline lacks.
+pub(crate) const EXTRA_OBJECTS: &str = "too many objects";
 
 /// The objects and files that all baselines leave. What varies isn't compared, since any run can lie outside the range so far.
 #[derive(Clone, Debug)]
@@ -83,7 +85,7 @@ impl ExpectedState {
         };
         let phrases: Vec<String> = classes(state).into_iter().filter_map(phrase).collect();
         (!phrases.is_empty())
-            .then(|| Difference::new(phrases.join(" and "), "too many objects").uncertain_if(self.varies()))
+            .then(|| Difference::new(phrases.join(" and "), EXTRA_OBJECTS).uncertain_if(self.varies()))
     }
 
     /// Returns the objects that a state lacks, and its files that are missing, empty or short.

@@ -22,12 +22,37 @@ impl Case<'_> {
         self.run.recording.calls.iter().position(|call| self.is_fault(call))
     }
 
+    /// Returns that call and all later ones.
+    pub(super) fn since_fault(&self) -> &[RecordedCall] {
+        self.fault().map_or(&[], |at| &self.run.recording.calls[at..])
+    }
+
+    /// Returns those of them that fail in a way that the baseline doesn't, and that a program can't ignore.
+    pub(super) fn new_failures(&self) -> impl Iterator<Item = &RecordedCall> {
+        self.since_fault().iter().filter(|call| {
+            call.has_failed()
+                && !functions::closes(&call.function)
+                && !self.baseline.usual_failures.contains(&(call.function.clone(), call.result.clone()))
+        })
+    }
+
+    /// Returns a hint if an SDK's own retry may have kept the fault from the program.
+    pub(super) fn unidentified_retry(&self) -> Option<String> {
+        let [fault, next, ..] = self.since_fault() else { return None };
+        let is_anonymous = fault.service().is_some() && fault.stack_name.is_none();
+        (is_anonymous && fault.has_failed() && next.is_ok() && next.function == fault.function).then(|| {
+            "A request without an invocation ID was retried. If the SDK did that, the program's error handling \
+             wasn't tried: use the SDK's default number of retries"
+                .to_owned()
+        })
+    }
+
     fn is_fault(&self, call: &RecordedCall) -> bool {
         call.is_fault_of(self.plan, self.run.fault_line)
     }
 
     /// Reports whether the HSM did what a call asked for. It did if only the reply was lost.
-    fn has_worked(&self, call: &RecordedCall) -> bool {
+    pub(super) fn has_worked(&self, call: &RecordedCall) -> bool {
         call.is_ok()
             || (self.plan.failure == FailureKind::LostReply && self.is_fault(call))
             || self.only_cancels(call)
@@ -46,12 +71,13 @@ impl Case<'_> {
 
     /// Returns the call whose failure the program has probably mishandled.
     pub(super) fn culprit(&self, result: RunResult) -> Option<&RecordedCall> {
-        let calls = &self.run.recording.calls[self.fault()?..];
+        let calls = self.since_fault();
         let mut failed = calls.iter().filter(|call| call.has_failed() && !functions::closes(&call.function));
         let found = match result {
             RunResult::Storm => most_repeated(
                 calls.iter().filter(|call| call.nth.is_some() && !functions::closes(&call.function)),
-            ),
+            )
+            .next(),
             _ if !self.plan.failure.lingers() => None,
             // Which calls of other threads fail before a deadlock is a race, and ids must not depend on it.
             RunResult::Hang
@@ -61,12 +87,22 @@ impl Case<'_> {
             }
             RunResult::Crash => failed.next_back(),
             RunResult::Lasting if self.plan.failure == FailureKind::Outage => None,
-            RunResult::Hang | RunResult::Lasting => most_repeated(failed.clone()).or_else(|| failed.next()),
+            RunResult::Hang | RunResult::Lasting => {
+                most_repeated(failed.clone()).next().or_else(|| failed.next())
+            }
             _ => failed.next(),
         };
         // In an outage, another thread's call can end before the one that the plan names.
         let planned = || calls.iter().find(|call| self.is_fault(call) && call.function == self.plan.function);
         found.or_else(planned).or(calls.first())
+    }
+
+    /// Returns the first call of a retry loop. It's the same whichever of the loop's calls fails.
+    pub(super) fn loop_head(&self) -> Option<&RecordedCall> {
+        let repeated =
+            most_repeated(self.since_fault().iter().filter(|call| !functions::closes(&call.function)));
+        let sites: Vec<_> = repeated.map(RecordedCall::site).collect();
+        self.run.recording.calls.iter().find(|call| sites.contains(&call.site()))
     }
 
     /// Returns the calls that began when the HSM worked again.
@@ -215,13 +251,18 @@ impl Case<'_> {
     }
 }
 
-/// Returns a call of the loop that makes most of these calls, if there is one. It's from the same place
-/// wherever in the loop the fault began and the run ended.
-fn most_repeated<'a>(calls: impl Iterator<Item = &'a RecordedCall>) -> Option<&'a RecordedCall> {
+/// Returns a call from each site of the loop that makes most of these calls, if there is one. They are the
+/// same wherever in the loop the fault began and the run ended.
+fn most_repeated<'a>(
+    calls: impl Iterator<Item = &'a RecordedCall>,
+) -> impl Iterator<Item = &'a RecordedCall> {
     let mut sites = BTreeMap::new();
     calls.for_each(|call| sites.entry(call.site()).or_insert((0, call)).0 += 1);
-    let most = sites.values().map(|(count, _)| *count).max().filter(|most| *most >= MIN_LOOP_CALLS)?;
-    sites.into_values().find(|(count, _)| 3 * count > 2 * most).map(|(_, call)| call)
+    let most = sites.values().map(|(count, _)| *count).max().unwrap_or(0);
+    sites
+        .into_values()
+        .filter(move |(count, _)| most >= MIN_LOOP_CALLS && 3 * count > 2 * most)
+        .map(|(_, call)| call)
 }
 
 /// Reports whether a call that didn't succeed has told the program what it wanted to know.

@@ -3,14 +3,26 @@
 //! One false alarm costs more trust than a missed fault. So a rule only fits if no correct program would behave in this way.
 
 mod calls;
+mod cause;
+mod place;
 mod server;
+mod stall;
 mod state;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::cause::{Cause, Mistake};
 use crate::baseline::{Difference, Strictness};
+use crate::recording::RecordedCall;
 use crate::report::duration;
-use crate::{Baseline, Crash, Ended, Exit, FailureKind, Limit, Observation, Plan, RunResult, Stack, digest};
+use crate::{
+    Baseline, Crash, Ended, Exit, FailureKind, Frame, Limit, Observation, Plan, Recording, RunResult, Stack,
+};
+
+/// The rule for a command that hangs without making calls.
+const WAITS: &str = "it waits";
+/// The rule for a server that doesn't recover.
+const STAYS_DOWN: &str = "the server stays down";
 
 /// What runtimes and shells print about a crash. A test runner or a script hides the signal.
 const CRASH_MESSAGES: [&str; 11] = [
@@ -43,8 +55,14 @@ pub struct Verdict {
     pub result: RunResult,
     /// Why, as a clause.
     pub reason: String,
-    /// Names what goes wrong and where, if the run is a finding. Runs with the same cause are one finding.
-    pub cause: Option<String>,
+    /// The mistake, if the run is a finding.
+    pub cause: Option<Cause>,
+    /// The rule that fits, until the cause is known.
+    rule: Option<String>,
+    /// Whether the program lost its login, and tried to get it back.
+    pub(crate) reconnects: bool,
+    /// Whether a call keeps failing after the fault.
+    has_recurring_code: bool,
     /// Whether chance can explain the result, so that one repetition isn't enough.
     pub is_uncertain: bool,
     /// The differences from the baseline that the reason doesn't name.
@@ -70,9 +88,26 @@ pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect
     if !run.has_happened && case.fault().is_none() {
         return Verdict::harmless(RunResult::NotReached, String::new());
     }
-    if let Some(server) = &run.server {
-        return case.locate(case.judge_server(server, expect));
-    }
+    let verdict = match &run.server {
+        Some(server) => case.judge_server(server, expect),
+        None => judge_command(&case, expect),
+    };
+    let hint = verdict.hint.clone().or_else(|| case.unidentified_retry());
+    Verdict { hint, reconnects: case.tries_to_reconnect(), ..case.explain(verdict) }
+}
+
+/// Reports whether the plan of an earlier exploration has hit another caller than its own, which still makes
+/// the call. Plans count calls, so an edit of the program can shift them.
+pub fn has_missed_caller(plan: &Plan, run: &Observation, baseline: &Recording) -> bool {
+    let Some(planned) = plan.caller.as_ref().map(Frame::stable_name) else { return false };
+    let is_planned = |call: &RecordedCall| {
+        call.function == plan.function && call.stack().0.iter().any(|frame| frame.stable_name() == planned)
+    };
+    let mut hit = run.recording.calls.iter().filter(|call| call.is_fault_of(plan, run.fault_line)).peekable();
+    hit.peek().is_some() && !hit.any(is_planned) && baseline.calls.iter().any(is_planned)
+}
+
+fn judge_command(case: &Case<'_>, expect: Expect) -> Verdict {
     let rules: [fn(&Case<'_>) -> Option<Verdict>; 10] = [
         // A script waits in vain for a server that has crashed.
         |case| case.hang().filter(|_| case.crashed_process().is_none()),
@@ -86,26 +121,49 @@ pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect
         |case| Verdict::finding(RunResult::Lasting, "", Vec::from_iter(case.never_works_again())),
         |case| case.damage(),
     ];
-    case.locate(rules.iter().find_map(|rule| rule(&case)).unwrap_or_else(|| case.ordinary(expect)))
+    rules.iter().find_map(|rule| rule(case)).unwrap_or_else(|| case.ordinary(expect))
 }
 
 impl Verdict {
     /// Returns how bad the run is among those of its finding. The worst one is the finding's example.
     pub fn severity(&self) -> usize {
-        if self.result == RunResult::Output { self.differences.len() } else { 0 }
+        match self.result {
+            RunResult::Output => self.differences.len(),
+            // The code explains the finding.
+            RunResult::Lasting => self.has_recurring_code.into(),
+            _ => 0,
+        }
     }
 
-    fn harmless(result: RunResult, reason: String) -> Self {
+    /// Returns the cause and its evidence.
+    pub fn headline(&self) -> String {
+        self.cause.as_ref().map_or_else(|| self.reason.clone(), |cause| cause.headline(&self.reason))
+    }
+
+    /// Returns the verdict on a run that isn't a finding.
+    pub fn harmless(result: RunResult, reason: String) -> Self {
         let (differences, stack, crash_stack) = Default::default();
-        Self { result, reason, cause: None, is_uncertain: false, differences, hint: None, stack, crash_stack }
+        Self {
+            result,
+            reason,
+            cause: None,
+            rule: None,
+            has_recurring_code: false,
+            reconnects: false,
+            is_uncertain: false,
+            differences,
+            hint: None,
+            stack,
+            crash_stack,
+        }
     }
 
-    /// Returns a finding if there is a difference. The first is its cause.
+    /// Returns a finding if there is a difference. The first names its rule.
     fn finding(result: RunResult, introduction: &str, differences: Vec<Difference>) -> Option<Self> {
         let first = differences.first()?;
         let reason = format!("{introduction}{}", first.text);
         Some(Self {
-            cause: Some(format!("{result}: {}", first.cause)),
+            rule: Some(first.cause.clone()),
             is_uncertain: first.is_uncertain,
             differences: differences.into_iter().skip(1).map(|difference| difference.text).collect(),
             ..Self::harmless(result, reason)
@@ -114,31 +172,6 @@ impl Verdict {
 }
 
 impl Case<'_> {
-    /// Adds the place to a finding. The same symptom at another place is another bug, which a known one must
-    /// not hide.
-    fn locate(&self, mut verdict: Verdict) -> Verdict {
-        let Some(cause) = &mut verdict.cause else { return verdict };
-        let culprit = self.culprit(verdict.result);
-        let mut site = culprit.map_or_else(|| self.plan.function.clone(), |call| call.site());
-        // Without a stack, only their keys tell two AWS calls apart.
-        if culprit.is_some_and(|call| call.service().is_some() && call.frames.is_none()) {
-            site += self.plan.key.as_deref().unwrap_or_default();
-        }
-        // A program needs other code to recover from each of these.
-        if verdict.result == RunResult::Lasting {
-            site += match self.plan.failure {
-                FailureKind::Restart | FailureKind::Removed => "sessions",
-                failure @ (FailureKind::Logout | FailureKind::Reinitialize | FailureKind::NoSessionKeys) => {
-                    failure.name()
-                }
-                _ => "",
-            };
-        }
-        *cause += &format!(" at {}", digest(&(site + &verdict.crash_stack.site())));
-        verdict.stack = culprit.and_then(|call| call.frames.as_deref()).cloned().unwrap_or_default();
-        verdict
-    }
-
     fn crashed_process(&self) -> Option<&Crash> {
         self.run.crashes.first().filter(|_| self.run.crashes.len() > self.baseline.crashes)
     }
@@ -159,8 +192,8 @@ impl Case<'_> {
                 format!("it keeps making calls, the last is {} ({})", last.function, last.result),
                 "it goes on",
             ),
-            (_, Some(last)) => (format!("its last call is {} ({})", last.function, last.result), "it waits"),
-            (_, None) => ("its first call never returned".to_owned(), "it waits"),
+            (_, Some(last)) => (format!("its last call is {} ({})", last.function, last.result), WAITS),
+            (_, None) => ("its first call never returned".to_owned(), WAITS),
         };
         Verdict::finding(
             RunResult::Hang,
@@ -252,7 +285,7 @@ impl Case<'_> {
         if expect == Expect::Success
             && !matches!(self.plan.failure, FailureKind::Outage | FailureKind::Denied)
         {
-            verdict.cause = Some(format!("error: {}", self.plan.failure));
+            verdict.rule = Some(self.plan.failure.to_string());
             verdict.reason += if self.run.server.is_some() {
                 ", despite --expect success"
             } else {

@@ -1,7 +1,7 @@
 //! The rules for a server. Its requests show whether it works, so they need few rules about calls.
 
 use super::calls::STORM;
-use super::{Case, Expect, Verdict, failed_check};
+use super::{Case, Expect, STAYS_DOWN, Verdict, failed_check};
 use crate::baseline::Difference;
 use crate::report::{count, duration};
 use crate::{Exit, FailureKind, Limit, Recovery, RunResult, ServerRun};
@@ -28,6 +28,9 @@ impl Case<'_> {
                     duration(seconds)
                 )
             }
+            (None, None) => {
+                return Verdict::harmless(RunResult::NotReached, "no request followed the fault".to_owned());
+            }
             (None, _) => return Verdict::harmless(RunResult::Survived, String::new()),
         };
         let has_exited = server.exit.is_some() && server.ready_after.is_some();
@@ -47,8 +50,8 @@ impl Case<'_> {
             _ if failed < requests => (RunResult::Lasting, format!("{failed} of {requests} requests fail")),
             _ => (RunResult::Lasting, format!("all {requests} requests fail")),
         };
-        let text = format!("{text} for {} (--recovery)", duration(seconds));
-        let difference = Difference::new(text, "the server stays down").uncertain_if(failed < requests);
+        let text = format!("{text} for {}", duration(seconds));
+        let difference = Difference::new(text, STAYS_DOWN).uncertain_if(failed < requests);
         Verdict::finding(result, "the HSM works again, but ", vec![difference])
     }
 

@@ -1,12 +1,14 @@
 //! Makes the plans for the calls of a baseline, and sorts them.
 
 mod conditions;
+mod order;
 
 use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
 use self::conditions::{Conditions, numbers};
+pub use self::order::History;
 use crate::recording::{RecordedCall, Recording};
 use crate::{FailureKind, Plan, Selection, digest, functions};
 
@@ -25,6 +27,8 @@ pub struct Planner<'a> {
     pub planned: Planned,
     plans: Vec<(Rank, Plan)>,
     spare: Vec<(Rank, Plan)>,
+    /// See [`Recording::request_sites`].
+    request_sites: HashSet<String>,
 }
 
 /// What a planner has seen. An exploration that continues begins with it.
@@ -108,7 +112,13 @@ impl Plans {
 impl<'a> Planner<'a> {
     /// Begins with no plans.
     pub fn new(selection: &'a Selection) -> Self {
-        Self { selection, planned: Planned::default(), plans: Vec::new(), spare: Vec::new() }
+        Self {
+            selection,
+            planned: Planned::default(),
+            plans: Vec::new(),
+            spare: Vec::new(),
+            request_sites: HashSet::new(),
+        }
     }
 
     /// Returns the tests of a recording that call a chosen function, the required ones first.
@@ -140,6 +150,7 @@ impl<'a> Planner<'a> {
         let numbers = numbers(recording, &conditions);
         let mut later = HashMap::new();
         if self.selection.has_server {
+            self.request_sites = recording.request_sites();
             for (.., group) in groups(recording) {
                 *later.entry(group).or_insert(0) += 1;
             }
@@ -228,6 +239,7 @@ impl<'a> Planner<'a> {
                     mechanism: call.mechanism.clone(),
                     key: call.key.clone(),
                     caller: call.frames.as_ref().and_then(|stack| stack.caller()).cloned(),
+                    at_start: self.selection.has_server && !self.request_sites.contains(&call.site()),
                     failure,
                     code: code.map(str::to_owned),
                     test: test.map(str::to_owned),

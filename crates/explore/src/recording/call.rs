@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_model::{AWS_OK, AwsService};
 
-use crate::{Plan, Stack, functions};
+use crate::{Frame, Plan, Stack, functions};
 
 const DAY: f64 = 86_400.0;
 
@@ -40,7 +40,7 @@ pub(crate) struct RecordedCall {
     pub(super) twin: Vec<String>,
     /// The name of the file with its stack.
     #[serde(rename = "stack", alias = "invocation")]
-    pub(super) stack_name: Option<String>,
+    pub(crate) stack_name: Option<String>,
     #[serde(skip)]
     pub(crate) frames: Option<Arc<Stack>>,
     /// The exception that AWS can answer, because the call needs something that this run has created.
@@ -52,6 +52,9 @@ pub(crate) struct RecordedCall {
     /// The line of the recording, from 1.
     #[serde(skip)]
     pub(crate) line: usize,
+    /// The offset of that line, in bytes.
+    #[serde(skip)]
+    pub(crate) offset: u64,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -95,7 +98,19 @@ impl RecordedCall {
 
     /// Returns a text that is the same for the calls of one function from one place.
     pub(crate) fn site(&self) -> String {
-        format!("{} {}", self.function, self.frames.as_deref().map(Stack::site).unwrap_or_default())
+        format!("{} {}", self.function, self.stack().site())
+    }
+
+    /// Returns its stack, which is empty if it isn't known.
+    pub(crate) fn stack(&self) -> &Stack {
+        static EMPTY: Stack = Stack(Vec::new());
+        self.frames.as_deref().unwrap_or(&EMPTY)
+    }
+
+    /// Names its program by the outermost frame, if that is known, since one interpreter runs many scripts.
+    pub(crate) fn program_name(&self) -> String {
+        let main = self.stack().0.iter().rfind(|frame| frame.is_application());
+        main.map(Frame::stable_name).or_else(|| self.program.clone()).unwrap_or_default()
     }
 
     pub(super) fn outline(&self) -> Outline<'_> {

@@ -10,7 +10,7 @@ use strongroom_model::AwsService;
 
 use self::call::Outline;
 pub(crate) use self::call::{RecordedCall, is_failure};
-use crate::Stack;
+use crate::{Plan, Stack};
 
 /// The longest recording from which plans are made, in bytes.
 pub const MAX_RECORDING: u64 = 128 << 20;
@@ -23,6 +23,10 @@ pub struct Recording {
     pub(crate) calls: Vec<RecordedCall>,
     /// The tests that a kit has named, each with the place of its first call.
     pub(crate) tests: Vec<(usize, String)>,
+    /// The processes that are known to have ended with an exit code other than 0.
+    pub failed_processes: HashSet<u64>,
+    /// The length of the recording when a server had answered its first request, in bytes.
+    pub ready_at: u64,
 }
 
 #[derive(Deserialize)]
@@ -50,7 +54,10 @@ impl Recording {
     fn parse(text: &[u8], cluster: impl Fn(&RecordedCall) -> Option<u32>) -> Self {
         let mut recording = Self::default();
         let mut first_attempts = HashMap::<_, Option<usize>>::new();
+        let mut end = 0;
         for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
+            let offset = end;
+            end += line.len() as u64 + 1;
             if let Ok(mut call) = serde_json::from_slice::<RecordedCall>(line) {
                 let cluster = call.nth.and_then(|_| cluster(&call));
                 if call.attempt > 0 {
@@ -63,7 +70,7 @@ impl Recording {
                         _ => *first = Some(recording.calls.len()),
                     }
                 }
-                (call.cluster, call.line) = (cluster, at + 1);
+                (call.cluster, call.line, call.offset) = (cluster, at + 1, offset);
                 recording.calls.push(call);
             } else if let Ok(TestLine { test }) = serde_json::from_slice(line) {
                 recording.tests.push((recording.calls.len(), test));
@@ -96,6 +103,16 @@ impl Recording {
         for call in &mut self.calls {
             call.frames = call.stack_name.as_deref().and_then(&mut find);
         }
+    }
+
+    /// Returns the call sites that a server uses once it's ready, or all those of a command.
+    pub(crate) fn request_sites(&self) -> HashSet<String> {
+        self.counted().filter(|call| call.offset >= self.ready_at).map(RecordedCall::site).collect()
+    }
+
+    /// Returns the processes, in the order of their first calls.
+    pub(crate) fn processes(&self) -> Vec<u64> {
+        crate::findings::distinct(self.calls.iter().map(|call| call.process))
     }
 
     /// Returns the number of AWS calls.
@@ -149,6 +166,11 @@ impl Recording {
     /// Returns the line of a twin's file that refuses the last call that failed.
     pub fn last_twin_refusal(&self) -> Option<&str> {
         self.calls.iter().rfind(|call| call.has_failed())?.twin.first().map(String::as_str)
+    }
+
+    /// Reports whether a plan's fault has hit a call. `line` is the fault's line in the text that was loaded.
+    pub fn has_fault_of(&self, plan: &Plan, line: usize) -> bool {
+        self.calls.iter().any(|call| call.is_fault_of(plan, line))
     }
 
     /// Reports whether a plan can fail any call.

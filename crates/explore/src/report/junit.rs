@@ -7,11 +7,11 @@ use strongroom_text::visible;
 use super::Report;
 use super::standing::{Judged, Standing, judge};
 use super::words::{UNCONFIRMED, fault_clause, reason_or_meaning};
-use crate::Plan;
 
 /// A plan as a test case.
 struct Case<'a> {
-    plan: &'a Plan,
+    suite: &'a str,
+    name: &'a str,
     seconds: f64,
     outcome: Outcome,
 }
@@ -22,21 +22,31 @@ enum Outcome {
     Failed { kind: &'static str, message: String, lines: Vec<String> },
 }
 
-/// Returns JUnit XML with a suite for each function and a case for each plan. The runs of new findings are its failures.
+/// Returns JUnit XML with a suite for each function and a case for each plan. Each new finding is one
+/// failure.
 pub fn junit(report: &Report) -> String {
     let ran = judge(report).into_iter().map(|judged| Case {
-        plan: &judged.run.plan,
+        suite: &judged.run.plan.function,
+        name: &judged.run.plan.name,
         seconds: judged.run.seconds,
         outcome: outcome(report, &judged),
     });
     let left = report.left.iter().map(|plan| Case {
-        plan,
+        suite: &plan.function,
+        name: &plan.name,
         seconds: 0.0,
         outcome: Outcome::Skipped { message: "not run: the exploration ended before this plan".to_owned() },
     });
+    // Tests that have no plans yet would leave no trace.
+    let rest = report.unfinished().map(|message| Case {
+        suite: "exploration",
+        name: "complete",
+        seconds: 0.0,
+        outcome: Outcome::Skipped { message },
+    });
     let mut suites = BTreeMap::<&str, Vec<Case>>::new();
-    for case in ran.chain(left) {
-        suites.entry(&case.plan.function).or_default().push(case);
+    for case in ran.chain(left).chain(rest) {
+        suites.entry(case.suite).or_default().push(case);
     }
 
     let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
@@ -67,12 +77,17 @@ fn outcome(report: &Report, judged: &Judged) -> Outcome {
         };
         return Outcome::Skipped { message: format!("{message} ({} is {why})", finding.name) };
     }
+    if finding.runs.first() != Some(&judged.index) {
+        return Outcome::Skipped { message: format!("{message} (another trigger of {})", finding.name) };
+    }
+    let message = format!("{}: {}", run.result, finding.headline);
     let mut lines = vec![
         format!("Finding {} (id {}): {}", finding.name, finding.id, run.result.meaning()),
         format!("Fault: {}: {}", run.plan.call, fault_clause(&run.plan)),
         format!("Result: {message}"),
     ];
     lines.extend(run.detail.differences.iter().map(|difference| format!("Difference: {difference}")));
+    lines.extend(finding.triggers());
     lines.extend(finding.places().map(|place| format!("Place: {place}")));
     lines.push(format!("Remedy: {} See {}", finding.remedy, finding.remedy_link));
     lines.extend([format!("See it again: {}", report.replay_of(finding)), String::new(), "Plan:".to_owned()]);
@@ -99,7 +114,7 @@ fn element(case: &Case) -> String {
             format!("<failure type=\"{kind}\" message=\"{}\">{body}</failure>", escaped(message))
         }
     };
-    let (function, name, seconds) = (escaped(&case.plan.function), escaped(&case.plan.name), case.seconds);
+    let (function, name, seconds) = (escaped(case.suite), escaped(case.name), case.seconds);
     format!(
         "    <testcase classname=\"explore.{function}\" name=\"{name}\" time=\"{seconds:.3}\">\n      {content}\n    </testcase>\n"
     )

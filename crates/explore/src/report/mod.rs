@@ -96,15 +96,20 @@ pub struct Counts {
 /// Something that goes wrong, with all runs that show it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Finding {
-    /// A hash of the function, the failure and the result of its first run. It stays the same between commits.
+    /// A hash of its cause and its place. It stays the same between commits.
     pub id: String,
     /// Its name in this report: `F1`, `F2` and so on.
     pub name: String,
     /// The kind of finding.
     pub result: RunResult,
+    /// The cause and its evidence: `never reconnects: C_SignInit returns CKR_DEVICE_ERROR for every request`.
+    #[serde(default)]
+    pub headline: String,
+    /// When the finding matters, if that depends on the HSM's client.
+    pub condition: Option<String>,
     /// What goes wrong, as a clause: `exit code 0, but C_GenerateRandom never succeeded`.
     pub reason: String,
-    /// Whether it happened again with no other run beside it. False only if the time ended before that.
+    /// Whether it happened again. False only if the time ended before that.
     pub confirmed: bool,
     /// The reason in the file of known findings, if it's there.
     pub known: Option<String>,
@@ -158,6 +163,9 @@ pub struct Run {
     pub failed_tests: Option<usize>,
     /// How long after the fault a server worked again.
     pub recovery_seconds: Option<f64>,
+    /// Whether it was ended early, because it was stuck in the same way as a run that had its full time.
+    #[serde(default)]
+    pub cut_short: bool,
     /// What only the page shows.
     #[serde(skip)]
     pub detail: Detail,

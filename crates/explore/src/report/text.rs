@@ -6,14 +6,12 @@ use std::path::Path;
 use strongroom_text::visible;
 
 use super::standing::{Standing, judge, tally};
-use super::words::{UNCONFIRMED, reason_or_meaning};
-use super::{Coverage, Finding, Report, Used, count, duration};
+use super::words::{UNCONFIRMED, names, reason_or_meaning};
+use super::{Coverage, Finding, Report, count, duration};
 use crate::RunResult;
 
 /// The most hints. The page has all.
 const MAX_HINTS: usize = 6;
-/// The most names in a list. The page has all.
-const MAX_NAMES: usize = 6;
 
 /// Puts a text beside its heading. It may divide the text, and ends each line with a line feed.
 pub type Layout = fn(heading: &str, text: &str) -> String;
@@ -64,9 +62,11 @@ fn finding_block(report: &Report, finding: &Finding) -> Vec<Line> {
         runs => format!(", and {}", count(runs - 1, "other")),
     };
     let runs = format!("{plan_name}{others} (id {})", finding.id);
-    let mut lines = Vec::from(announcement(&finding.name, finding.result, &finding.reason, runs));
+    let mut lines = Vec::from(announcement(&finding.name, finding.result, &finding.headline, runs));
     let indent = indent(&finding.name);
-    lines.extend(finding.places().map(|place| Line::Beside(indent.clone(), place)));
+    lines.extend(
+        finding.triggers().chain(finding.places()).map(|clause| Line::Beside(indent.clone(), clause)),
+    );
     let alike = report.findings.iter().find(|other| other.is_new() && other.remedy == finding.remedy);
     match &finding.known {
         Some(reason) => lines.push(Line::Beside(indent, format!("known: {reason}"))),
@@ -100,25 +100,22 @@ fn remarks(report: &Report) -> Vec<Line> {
     if !functions.is_empty() {
         let used = match mechanisms.len() {
             0 => "no mechanism".to_owned(),
-            number => format!("{}: {}", count(number, "mechanism"), names(mechanisms.iter())),
+            number => format!(
+                "{}: {}",
+                count(number, "mechanism"),
+                names(mechanisms.iter().map(|used| &*used.name))
+            ),
         };
         add("coverage", &format!("{}, {used}", count(functions.len(), "function")));
     }
-    let untried = names(functions.iter().chain(mechanisms).filter(|used| used.is_untried()));
+    let untried =
+        names(functions.iter().chain(mechanisms).filter(|used| used.is_untried()).map(|used| &*used.name));
     if !untried.is_empty() {
         add("not tried", &untried);
     }
     report.untried_calls().inspect(|clause| add("not tried", clause));
     report.advice.iter().for_each(|advice| add("advice", advice));
     lines
-}
-
-fn names<'a>(mut list: impl Iterator<Item = &'a Used>) -> String {
-    let first: Vec<_> = list.by_ref().take(MAX_NAMES).map(|used| used.name.as_str()).collect();
-    match list.count() {
-        0 => first.join(", "),
-        more => format!("{}, and {more} more", first.join(", ")),
-    }
 }
 
 fn ending(report: &Report) -> Vec<Line> {
@@ -128,6 +125,7 @@ fn ending(report: &Report) -> Vec<Line> {
     let new = report.findings.iter().find(|finding| finding.is_new());
     if let Some(finding) = new.or(report.findings.first()) {
         lines.push(Line::Whole(format!("See one again: {}", report.replay_of(finding))));
+        lines.push(Line::Whole(format!("Debug it: {} --under gdb", report.replay_of(finding))));
     }
     if let Some(finding) = new {
         lines.push(sentence(format!(

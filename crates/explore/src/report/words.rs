@@ -3,7 +3,11 @@
 use strongroom_model::AwsService;
 
 use super::{Finding, Report, Used};
+use crate::findings::distinct;
 use crate::{FailureKind, Plan, RunResult};
+
+/// The most names in a list. The page has all.
+const MAX_NAMES: usize = 6;
 
 /// Returns a time as people say it: `0.5 s`, `48 s`, `5 min`, `2 h 10 min`.
 pub fn duration(seconds: f64) -> String {
@@ -30,6 +34,15 @@ pub fn count(number: usize, noun: &str) -> String {
         1 => format!("1 {noun}"),
         _ if noun.ends_with('s') => format!("{number} {noun}es"),
         _ => format!("{number} {noun}s"),
+    }
+}
+
+/// Returns the first names of a list, and counts the others.
+pub(super) fn names<'a>(mut list: impl Iterator<Item = &'a str>) -> String {
+    let first: Vec<_> = list.by_ref().take(MAX_NAMES).collect();
+    match list.count() {
+        0 => first.join(", "),
+        more => format!("{}, and {more} more", first.join(", ")),
     }
 }
 
@@ -97,7 +110,27 @@ impl Finding {
     /// Returns clauses that say where the call and the crash are.
     pub(super) fn places(&self) -> impl Iterator<Item = String> {
         let crash = self.crash_stack.caller().map(|frame| format!("crashed in {frame}"));
-        self.caller.iter().map(|frame| format!("called in {frame}")).chain(crash)
+        let call = self.caller.iter().map(|frame| {
+            let mut named = self
+                .stack
+                .0
+                .iter()
+                .filter(|outer| !outer.is_runtime())
+                .filter_map(|outer| outer.function.as_ref());
+            match named.next().filter(|_| frame.function.is_none()) {
+                Some(outer) => format!("called in {frame}, from {outer}"),
+                None => format!("called in {frame}"),
+            }
+        });
+        call.chain(crash)
+    }
+
+    /// Returns clauses about the faults that show it, if there are several, and about when it matters.
+    pub(super) fn triggers(&self) -> impl Iterator<Item = String> {
+        let functions = distinct(self.calls.iter().filter_map(|call| call.split(' ').next()));
+        let failures = names(self.failures.iter().map(|failure| failure.name()));
+        let triggers = format!("triggers: {failures}; at {}", names(functions.into_iter()));
+        (self.runs.len() > 1).then_some(triggers).into_iter().chain(self.condition.clone())
     }
 
     /// Returns the lines that accept the finding in the file of known findings.

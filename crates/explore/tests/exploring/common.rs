@@ -31,10 +31,17 @@ pub(crate) fn recording(calls: &str) -> Recording {
         lines += &format!("{line}\n");
     }
     let mut recording = Recording::of_run(lines.as_bytes());
-    recording.attach_stacks(|name| {
-        Some(Stack(vec![Frame { function: None, file: name.to_owned(), line: Some(1) }]).into())
-    });
+    recording.attach_stacks(|name| Some(stack(name).into()));
     recording
+}
+
+/// Makes a stack from functions with their lines, the innermost first: `sign@7<main@20`.
+pub(crate) fn stack(frames: &str) -> Stack {
+    let frame = |text: &str| {
+        let (function, line) = text.split_once('@').unwrap_or((text, "1"));
+        Frame { function: Some(function.to_owned()), file: "app.c".to_owned(), line: line.parse().ok() }
+    };
+    Stack(frames.split('<').map(frame).collect())
 }
 
 pub(crate) fn ended(code: i32, stdout: &str) -> Ended {
@@ -84,6 +91,7 @@ pub(crate) fn plan(function: &str, failure: FailureKind) -> Plan {
         mechanism: None,
         key: None,
         caller: None,
+        at_start: false,
         failure,
         code: None,
         test: None,

@@ -39,7 +39,7 @@ fn runs_that_go_wrong_in_the_same_way_are_one_finding() {
         found.iter().map(|one| (one.name.as_str(), one.result.name(), one.runs.as_slice())).collect();
     assert_eq!(shown, [("F1", "silent", &[2][..]), ("F2", "crash", &[0, 3])]);
     // Users keep ids in their files of known findings.
-    assert_eq!(found[1].id, "5b455c71d81a");
+    assert_eq!(found[1].id, "cc5608730ec0");
     assert_eq!(
         found[1].plan.lines().filter(|line| !line.starts_with("# ")).collect::<Vec<_>>(),
         ["[[fault]]"]
@@ -52,6 +52,8 @@ fn a_finding_is_known_by_its_id_or_by_one_of_its_runs() {
     let of_other_run = strongroom_explore::digest("C_Login logout crash");
     for entry in [
         format!("id = ' {id}'"),
+        // Version 0.4 gave the finding this ID.
+        "id = '5b455c71d81a'".to_owned(),
         format!("id = ['0', '{of_other_run}']"),
         "result = 'Crash'\r\ncalls = 'C_Log*'".to_owned(),
     ] {
@@ -84,21 +86,33 @@ fn known_finding_hides_no_other_function_or_place() {
         for runs in [[known, new], [new, known]] {
             let found = findings_of(&runs, &entry);
             assert_eq!(found.iter().map(Finding::is_new).collect::<Vec<_>>(), [true, false], "{runs:?}");
+            assert_eq!(runs[found[0].runs[0]], new);
         }
     }
 }
 
 #[test]
-fn worst_run_is_the_example_and_the_first_gives_the_id() {
+fn worst_run_is_the_example_and_does_not_change_the_id() {
     let printing = |calls, stdout| Observation { ended: ended(0, stdout), ..run(0, calls) };
     let baseline = Baseline::new(&printing("C_FindObjects", "one\ntwo\nthree"));
     let judged = [(FailureKind::Error, "one\ntwo"), (FailureKind::Outage, "one")].map(|(failure, stdout)| {
         let (plan, run) = (plan("C_FindObjects", failure), printing("!C_FindObjects=DEVICE_ERROR", stdout));
         Judged::new(&plan, &run, &judge(&baseline, &plan, &run, Expect::Clean), true)
     });
-    let (runs, found) = findings(&judged, &Known::default(), "./list");
+    let (_, of_first, _) = findings(&judged[..1], &Known::default(), "./list");
+    let (runs, found, _) = findings(&judged, &Known::default(), "./list");
     assert_eq!(
         (&found[0].id, &found[0].runs[..], &found[0].reason),
-        (&runs[0].id, &[1, 0][..], &runs[1].reason)
+        (&of_first[0].id, &[1, 0][..], &runs[1].reason)
+    );
+}
+
+#[test]
+fn former_id_with_a_suffix_accepts_the_second_place() {
+    let runs = ["C_Login in sign", "C_Login in renew"].map(|call| (call, FailureKind::Error, 139));
+    let found = findings_of(&runs, "[[known]]\nid = '5b455c71d81a-2'\nreason = 'reported'");
+    assert_eq!(
+        found.iter().map(|one| (one.runs[0], one.is_new())).collect::<Vec<_>>(),
+        [(0, true), (1, false)]
     );
 }

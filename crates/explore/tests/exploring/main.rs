@@ -1,5 +1,6 @@
 //! Plans, judgements and findings, for runs that are written down.
 
+mod causes;
 mod common;
 mod findings;
 mod judge;

@@ -1,6 +1,6 @@
 //! Which plans a recording gets.
 
-use strongroom_explore::{FailureKind, Planner, Plans, Recording, Selection};
+use strongroom_explore::{FailureKind, History, Planner, Plans, Recording, Selection};
 
 use crate::common::recording;
 
@@ -116,4 +116,19 @@ fn each_call_site_is_required_and_its_other_calls_are_spare() {
 fn only_calls_that_name_something_new_can_be_stale() {
     let program = "kms:CreateKey,attempt:1,created:new kms:Sign,attempt:1,key:old kms:Sign,attempt:1,key:new";
     assert_eq!(calls(&plans(&only(FailureKind::Stale), &[program])), ["kms:Sign #2"]);
+}
+
+#[test]
+fn server_gets_the_four_big_questions_first() {
+    let selection = Selection { has_server: true, ..Selection::default() };
+    let plans =
+        plans(&selection, &[&format!("C_OpenSession C_Login C_FindObjects {SIGN} {SIGN} C_CloseSession")])
+            .required;
+    let mut order: Vec<_> = (0..plans.len()).collect();
+    History::default().sort(&mut order, &plans, true);
+    let first: Vec<_> = order[..4].iter().map(|index| &plans[*index].name).collect();
+    assert_eq!(
+        first,
+        ["C_Sign #2: restart", "C_Sign #2: logout", "C_Sign #2: outage", "C_FindObjects #1: outage"]
+    );
 }

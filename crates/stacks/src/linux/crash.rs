@@ -35,7 +35,7 @@ pub(crate) fn install_handlers() {
     }
 }
 
-fn action_for(signal: c_int) -> sigaction {
+pub(super) fn action_for(signal: c_int) -> sigaction {
     // SAFETY: zeros are a valid action, and the call only overwrites it.
     unsafe {
         let mut action = mem::zeroed();

@@ -1,6 +1,8 @@
 //! Saves stacks on Linux.
 
+mod breakpoint;
 mod crash;
+mod exit;
 mod java;
 mod native;
 mod python;
@@ -13,6 +15,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 
+pub use breakpoint::{take_breakpoint, trap};
+
 /// The most frames of a stack.
 const MAX_FRAMES: usize = 48;
 
@@ -24,6 +28,7 @@ pub fn set_up(folder: PathBuf) {
     if FOLDER.set(folder).is_ok() {
         native::set_up();
         crash::install_handlers();
+        exit::install_handler();
     }
 }
 

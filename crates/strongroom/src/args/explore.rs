@@ -19,6 +19,7 @@ Examples:
   strongroom explore --aws -- ./encrypt-with-kms
   strongroom explore --list -- ./run-tests      the plans and the expected time
   strongroom explore --replay F2                one finding again, with the output of the command
+  strongroom explore --replay F2 --under gdb    the same in a debugger
   strongroom explore --test 'pytest {}' --budget 2m -- pytest
 
 The command runs hundreds of times, so it must not send mail or change shared systems. Each run has a cluster, a copy of
@@ -55,6 +56,12 @@ pub(crate) struct Explore {
     /// Run one finding of the last exploration again, such as F2
     #[arg(long, value_name = "FINDING", conflicts_with = "failed")]
     pub(crate) replay: Option<String>,
+    /// Replay in a debugger, such as gdb, and stop at the failing call
+    #[arg(long, value_name = "CMD", requires = "replay", conflicts_with_all = ["failed", "list"])]
+    pub(crate) under: Option<String>,
+    /// Open a shell with the finding's keys, files and fault
+    #[arg(long, requires = "replay", conflicts_with_all = ["under", "failed", "list"])]
+    pub(crate) shell: bool,
     /// Rerun only the plans that had findings in the last exploration
     #[arg(long)]
     pub(crate) failed: bool,

@@ -83,6 +83,12 @@ pub(super) const GROUPS: &[Group] = &[
         paths: &[],
     },
     Group {
+        subject: "explore", level: Level::Slow("causes, real outages, replays, gdb, and the SDK for Ruby"),
+        tests: &["explore::causes", "explore::real_outage", "explore::replays", "manual::explore"],
+        needs: &[Debian(&["gdb", "ruby", "ruby-aws-sdk-kms"])],
+        paths: &["crates/daemon/src/aws/interceptor/", "crates/stacks/", "pkcs11-shim/src/watched.rs"],
+    },
+    Group {
         subject: "explore", level: Level::Larger("twelve corrected programs, instead of three"),
         tests: &["explore::corrected"],
         needs: &[],

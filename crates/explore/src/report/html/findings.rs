@@ -28,7 +28,7 @@ pub(super) fn findings(report: &Report, runs: &[Judged]) -> String {
             place + 1,
             Text(&finding.name),
             chip(finding.result, Standing::of(finding)),
-            Text(reason_or_meaning(&finding.reason, finding.result)),
+            Text(reason_or_meaning(&finding.headline, finding.result)),
             count(finding.runs.len(), "run"),
         )
     });
@@ -53,14 +53,16 @@ fn card(report: &Report, runs: &[Judged], place: usize, finding: &Finding) -> St
     format!(
         "<details class=\"card finding {tone}\" id=\"finding-{number}\"{open}>\n\
          <summary><h3>{name} {chip} <span>{meaning}</span></h3></summary>\n{notice}\
-         <dl class=\"facts\">{facts}{remedy}{others}<dt>See it again</dt><dd>{replay}</dd></dl>\n{evidence}{more}</details>\n",
+         <dl class=\"facts\">{facts}{condition}{remedy}{others}<dt>See it again</dt><dd>{replay}</dd></dl>\n{evidence}{more}</details>\n",
         tone = tone(standing),
         number = place + 1,
         open = if standing == Standing::Known { "" } else { " open" },
         name = Text(&finding.name),
         chip = chip(finding.result, standing),
         meaning = meaning(finding.result, standing),
-        facts = each(example, |run| facts(run, &finding.reason)),
+        facts = each(example, |run| facts(run, &finding.headline)),
+        condition =
+            each(&finding.condition, |clause| format!("<dt>Client</dt><dd>{}</dd>", Text(&sentence(clause)))),
         remedy = remedy(finding),
         others = others(&own.collect::<Vec<_>>()),
         replay = copyable([report.replay_of(finding)]),

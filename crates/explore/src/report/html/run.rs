@@ -40,6 +40,7 @@ pub(super) fn facts(run: &Run, reason: &str) -> String {
     context.extend((plan.cluster > 0).then(|| format!("cluster {}", plan.cluster)));
     let context = if context.is_empty() { String::new() } else { format!(" ({})", context.join(", ")) };
     let end = match run.exit_code {
+        _ if run.cut_short => "Another run had waited in vain in this state, so this one ended".to_owned(),
         Some(code) => format!("The command ended with exit code {code}"),
         None if run.result == RunResult::Hang => "Strongroom ended the command".to_owned(),
         None => "A signal ended the command".to_owned(),

@@ -35,7 +35,8 @@ const NEW_CLUSTER: &[Group] = &[
 
 const EXPLORE: &[Group] = &[
     ("What the command must do", "setup check expect"),
-    ("Choice of calls and failures", "calls failures thorough shard list replay failed"),
+    ("Choice of calls and failures", "calls failures thorough shard list"),
+    ("Earlier findings", "replay under shell failed"),
     ("Runs", "budget jobs timeout in-place test"),
     ("Results", "results known out html junit"),
 ];

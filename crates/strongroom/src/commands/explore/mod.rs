@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{env, io};
 
 use strongroom_explore::{Expect, Known, Selection};
-use strongroom_explore_runner::{Earlier, Options};
+use strongroom_explore_runner::{Debugger, Earlier, Options};
 use strongroom_os::process::BY_SIGNAL;
 
 use self::host::Clusters;
@@ -115,9 +115,14 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
         directory,
         command_line,
         earlier,
+        debugger: arguments.under.map(Debugger::Under).or(arguments.shell.then(shell)),
         layout: text::progress,
     };
     Ok((options, Clusters { module: module_path::find()?, new, client, openssl, jce }))
+}
+
+fn shell() -> Debugger {
+    Debugger::Shell(env::var_os("SHELL").filter(|shell| !shell.is_empty()).unwrap_or_else(|| "sh".into()))
 }
 
 fn read_known(named: Option<&Path>) -> Result<Known, CliError> {

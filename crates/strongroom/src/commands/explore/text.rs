@@ -23,6 +23,12 @@ pub(super) fn of(outcome: Outcome, require_complete: bool) -> (Output, u8) {
         Outcome::Explored(report) => explored(*report, require_complete),
         Outcome::Listed(listing) => (listed(&listing), 0),
         Outcome::Replayed(replay) => replayed(&replay),
+        Outcome::Debugged => {
+            let text = say(
+                "The fault has fired. This run isn't judged: replay it without --under or --shell to test a correction.",
+            );
+            (text.with(json!({ "fired": true, "judged": false })), 0)
+        }
     }
 }
 
@@ -86,8 +92,7 @@ fn replayed(Replay { finding, plan, run, verdict }: &Replay) -> (Output, u8) {
             text += &format!("{heading}:\n{lines}\n");
         }
     }
-    let reason = if verdict.reason.is_empty() { verdict.result.meaning() } else { &verdict.reason };
-    text += &report::finding_lines(&finding.name, verdict.result, reason, &plan.name, LAYOUT);
+    text += &report::finding_lines(&finding.name, verdict.result, &verdict.headline(), &plan.name, LAYOUT);
     text += if is_same { "\nThe finding happened again.\n" } else { "\nThe finding didn't happen again.\n" };
     (Output::Both(data, text), if verdict.cause.is_some() { FOUND } else { 0 })
 }

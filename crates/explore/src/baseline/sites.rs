@@ -1,0 +1,66 @@
+//! The call sites of a baseline. They are the same whichever plans run, so the IDs of findings can use them.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use crate::recording::RecordedCall;
+use crate::{Recording, functions};
+
+/// Where a command makes its calls.
+#[derive(Clone, Debug)]
+pub(crate) struct Sites {
+    /// For each site, the call that completes its operation.
+    completions: BTreeMap<String, RecordedCall>,
+    /// For each process in order, the operations that give it a result or change something.
+    work: Vec<BTreeSet<String>>,
+}
+
+impl Sites {
+    pub(super) fn new(recording: &Recording) -> Self {
+        let mut completions = BTreeMap::new();
+        let mut running = HashMap::new();
+        let mut work = HashMap::<_, BTreeSet<_>>::new();
+        for call in recording.calls.iter().rev() {
+            let operation = functions::operation(&call.function);
+            let key = (call.process, call.arguments.session, operation);
+            let mut last = call;
+            // Only steps within a session belong together. A search has its result before its last step.
+            if functions::has_steps(operation) && !functions::closes(&call.function) {
+                if call.nth.is_some() && call.is_ok() && functions::result_of(&call.function).is_some() {
+                    running.remove(&key);
+                }
+                last = *running.entry(key).or_insert(call);
+                if call.function.ends_with("Init") || call.arguments.session.is_none() {
+                    running.remove(&key);
+                }
+            }
+            completions.insert(call.site(), last);
+            if functions::result_of(operation).is_some() || functions::changes(operation) {
+                work.entry(call.process).or_default().insert(operation.to_owned());
+            }
+        }
+        Self {
+            completions: completions.into_iter().map(|(site, call)| (site, call.clone())).collect(),
+            work: recording
+                .processes()
+                .iter()
+                .map(|process| work.remove(process).unwrap_or_default())
+                .collect(),
+        }
+    }
+
+    /// Returns the call that completes a call's operation. An error ends the operation, so one check there
+    /// covers all of its steps.
+    pub(crate) fn completion<'a>(&'a self, call: &'a RecordedCall) -> &'a RecordedCall {
+        self.completions.get(&call.site()).unwrap_or(call)
+    }
+
+    /// Returns the calls that complete operations.
+    pub(crate) fn completions(&self) -> impl Iterator<Item = &RecordedCall> {
+        self.completions.values()
+    }
+
+    /// Names the work of the process with this index.
+    pub(crate) fn work_of(&self, process: usize) -> String {
+        self.work.get(process).into_iter().flatten().cloned().collect::<Vec<_>>().join(" ")
+    }
+}

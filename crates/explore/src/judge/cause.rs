@@ -1,0 +1,227 @@
+//! Finds the mistake behind a result. Many faults can trigger one mistake, and several rules can notice it.
+//!
+//! Where the evidence fits one mistake as well as two, the runs stay apart: accepting one finding must not
+//! hide another mistake.
+
+use serde::{Deserialize, Serialize};
+
+use super::place::Place;
+use super::{Case, STAYS_DOWN, Verdict, WAITS};
+use crate::baseline::EXTRA_OBJECTS;
+use crate::former_ids::FormerId;
+use crate::recording::RecordedCall;
+use crate::{FailureKind, RunResult, digest, functions};
+
+/// The mistake that a run shows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cause {
+    /// The kind of mistake.
+    pub mistake: Mistake,
+    /// A hash of the mistake and its place, without line numbers.
+    pub id: String,
+    /// The same with them. Runs with the same key are one finding.
+    pub key: String,
+    /// The key, and what the program sees meanwhile. One wait for a recovery stands for all runs with it.
+    pub symptom: String,
+    /// The mistake, as a clause: `never reconnects`.
+    pub title: String,
+    pub(crate) former: FormerId,
+}
+
+/// A kind of mistake. IDs contain these names, so they must not change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Mistake {
+    /// It reports success after an error.
+    IgnoredError,
+    /// It creates an object twice.
+    Duplicate,
+    /// It crashes after an error.
+    Crash,
+    /// It waits forever, and makes no calls.
+    Deadlock,
+    /// It never gives up.
+    EndlessRetry,
+    /// It retries without a pause.
+    NoBackoff,
+    /// It fails although `--expect` demands success.
+    NoRetry,
+    /// It destroys a result before it has the next.
+    EarlyOverwrite,
+    /// It leaves work half done.
+    NoRollback,
+    /// It neither logs in nor initializes the module again.
+    NoReconnect,
+    /// It reconnects, but leaves out a step.
+    PartialReconnect,
+    /// It doesn't end a search or an operation after an error.
+    ActiveOperation,
+    /// A server keeps running after its start has failed.
+    FailedStart,
+    /// It keeps an error, an empty result or a stale handle.
+    StaleState,
+}
+
+/// A mistake, and the call that shows it.
+pub(super) struct Diagnosis<'a> {
+    pub(super) mistake: Mistake,
+    pub(super) title: String,
+    pub(super) place: Place,
+    pub(super) call: Option<&'a RecordedCall>,
+}
+
+impl Cause {
+    /// Puts the title before a run's reason. That of a server which stays down begins with it already.
+    pub(crate) fn headline(&self, reason: &str) -> String {
+        if reason.starts_with(&self.title) { reason.to_owned() } else { format!("{}: {reason}", self.title) }
+    }
+}
+
+impl Case<'_> {
+    /// Adds the cause to a verdict that a rule has made.
+    pub(super) fn explain(&self, mut verdict: Verdict) -> Verdict {
+        let Some(rule) = verdict.rule.take() else { return verdict };
+        let former = self.former_id(&verdict, &rule);
+        let stall = self.stall();
+        let Diagnosis { mistake, title, place, call } = match verdict.result {
+            RunResult::Lasting => self.diagnose_stall(&stall, &mut verdict),
+            RunResult::Hang if rule == STAYS_DOWN => self.diagnose_stall(&stall, &mut verdict),
+            _ => self.diagnose(&verdict, &rule),
+        };
+        verdict.has_recurring_code = stall.failure.is_some();
+        let id = digest(&format!("{mistake:?} {}", place.name));
+        let loss = self.plan.failure.loss();
+        let variant = if mistake == Mistake::NoReconnect { loss } else { "" };
+        let lines: String =
+            place.lines.iter().map(|(line, file)| format!("{file}:{};", line.unwrap_or(0))).collect();
+        let key = digest(&format!("{id} {lines} {variant}"));
+        let symptom = format!("{key} {loss} {}", stall.failure.map_or("", |call| &call.result));
+        verdict.stack = call.map(RecordedCall::stack).cloned().unwrap_or_default();
+        verdict.cause = Some(Cause { mistake, id, key, symptom, title, former });
+        verdict
+    }
+
+    pub(super) fn diagnose(&self, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
+        let culprit = self.culprit(verdict.result);
+        let at_culprit = |mistake, words| self.at_call(mistake, words, culprit);
+        match verdict.result {
+            RunResult::Silent if rule == EXTRA_OBJECTS => {
+                at_culprit(Mistake::Duplicate, "leaves an extra object after a failed")
+            }
+            RunResult::Silent | RunResult::Output => self.ignored_error(culprit),
+            RunResult::Crash => Diagnosis {
+                place: self.place(culprit, |call| Place::of_crash(call, &verdict.crash_stack)),
+                ..at_culprit(Mistake::Crash, "crashes after a failed")
+            },
+            RunResult::Hang if rule == WAITS => self.deadlock(culprit),
+            RunResult::Hang => {
+                self.at_call(Mistake::EndlessRetry, "never stops retrying", self.loop_head().or(culprit))
+            }
+            RunResult::Storm => {
+                self.at_call(Mistake::NoBackoff, "has no backoff for", self.loop_head().or(culprit))
+            }
+            RunResult::Damage => {
+                let mut diagnosis = self.half_done(culprit);
+                if let Some(destroyed) = self.baseline.state.destroyed(&self.run.state).into_iter().next() {
+                    diagnosis.place = Place::named(destroyed.text);
+                }
+                Diagnosis {
+                    mistake: Mistake::EarlyOverwrite,
+                    title: "destroys a result too early".into(),
+                    ..diagnosis
+                }
+            }
+            RunResult::Stuck => self.half_done(culprit),
+            RunResult::Leftover => self.leftover_cause(culprit),
+            _ => {
+                let mut diagnosis = at_culprit(Mistake::NoRetry, "gives up after a failed");
+                diagnosis.place.name += self.plan.failure.loss();
+                diagnosis
+            }
+        }
+    }
+
+    /// Describes a mistake in the handling of one call. Its function follows the words.
+    pub(super) fn at_call<'a>(
+        &self,
+        mistake: Mistake,
+        words: &str,
+        call: Option<&'a RecordedCall>,
+    ) -> Diagnosis<'a> {
+        let title = format!("{words} {}", call.map_or(&self.plan.function, |call| &call.function));
+        Diagnosis { mistake, title, place: self.place(call, Place::of_call), call }
+    }
+
+    pub(super) fn deadlock<'a>(&self, call: Option<&'a RecordedCall>) -> Diagnosis<'a> {
+        let place = self.place(call, Place::of_deadlock);
+        Diagnosis { place, ..self.at_call(Mistake::Deadlock, "hangs after a failed", call) }
+    }
+
+    fn ignored_error<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
+        let recording = &self.run.recording;
+        // A program may tolerate other errors, but not that of a call whose result it uses.
+        let is_needed =
+            |call: &&RecordedCall| functions::result_of(functions::operation(&call.function)).is_some();
+        let mut failed =
+            self.new_failures().filter(|call| culprit.is_some_and(|first| first.process == call.process));
+        let call = failed.find(is_needed).or(culprit);
+        let Some(reported) = call.filter(|call| recording.failed_processes.contains(&call.process)) else {
+            return self.at_call(Mistake::IgnoredError, "mishandles a failed", call);
+        };
+        let program = reported.program.as_deref().unwrap_or("a process");
+        let process = recording.processes().iter().take_while(|other| **other != reported.process).count();
+        Diagnosis {
+            mistake: Mistake::IgnoredError,
+            title: format!("ignores the exit code of {program}"),
+            place: Place::named(format!(
+                "{} {}",
+                reported.program_name(),
+                self.baseline.sites.work_of(process)
+            )),
+            call,
+        }
+    }
+
+    /// Blames the last change that the HSM made. Any later call can fail, and each needs the same cleanup.
+    fn half_done<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
+        let mut until_fault = self.run.recording.calls.iter().take(self.fault().map_or(0, |at| at + 1));
+        let change = until_fault.rfind(|call| self.has_worked(call) && functions::changes(&call.function));
+        if change.is_none() {
+            return self.at_call(Mistake::NoRollback, "doesn't clean up after a failed", culprit);
+        }
+        let words = match self.plan.failure {
+            FailureKind::LostReply => "overlooks the effect of a failed",
+            _ => "leaves its work half done after",
+        };
+        let mut diagnosis = self.at_call(Mistake::NoRollback, words, change);
+        diagnosis.place.name += " done";
+        Diagnosis { call: culprit, ..diagnosis }
+    }
+
+    /// Keeps a missing cleanup apart from one that has no handle, and from one that fails. Teams often accept
+    /// those two.
+    fn leftover_cause<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
+        let destroys =
+            |call: &&RecordedCall| functions::changes(&call.function) && functions::closes(&call.function);
+        match self.since_fault().iter().find(destroys).filter(|call| call.has_failed()) {
+            _ if self.plan.failure == FailureKind::LostReply => {
+                let mut diagnosis = self.half_done(culprit);
+                diagnosis.place.name += " lost";
+                diagnosis
+            }
+            None => self.half_done(culprit),
+            cleanup => self.at_call(Mistake::NoRollback, "never retries a failed", cleanup),
+        }
+    }
+
+    fn former_id(&self, verdict: &Verdict, rule: &str) -> FormerId {
+        let culprit = self.culprit(verdict.result);
+        let site = culprit
+            .map_or_else(|| self.plan.function.clone(), |call| call.site() + self.distinguishing_key(call));
+        let loss = if verdict.result == RunResult::Lasting { self.plan.failure.loss() } else { "" };
+        FormerId::new(
+            self.plan,
+            verdict.result,
+            &format!("{rule} {site} {loss} {}", verdict.crash_stack.site()),
+        )
+    }
+}

@@ -1,0 +1,102 @@
+//! Names the place of a mistake, in a way that survives edits.
+
+use std::collections::BTreeSet;
+
+use super::Case;
+use crate::recording::RecordedCall;
+use crate::{Frame, Stack, functions};
+
+/// A place in a program.
+#[derive(Debug)]
+pub(super) struct Place {
+    /// Its functions and files.
+    pub(super) name: String,
+    /// The lines or addresses in them.
+    pub(super) lines: Vec<(Option<u32>, String)>,
+}
+
+impl Place {
+    pub(super) fn named(name: impl Into<String>) -> Self {
+        Self { name: name.into(), lines: Vec::new() }
+    }
+
+    fn of_frames(operation: &str, frames: &[&Frame]) -> Self {
+        // An update of a library must not change the IDs of the application's mistakes.
+        let has_application = frames.iter().any(|frame| frame.is_application());
+        let named = frames.iter().filter(|frame| frame.is_application() || !has_application);
+        let mut names: Vec<_> = named.map(|frame| frame.stable_name()).collect();
+        names.dedup();
+        Self {
+            name: format!("{operation} {}", names.join(";")),
+            lines: frames.iter().map(|frame| (frame.line, frame.file_name().to_owned())).collect(),
+        }
+    }
+
+    pub(super) fn of_call(call: &RecordedCall) -> Self {
+        Self::of_frames(functions::operation(&call.function), &call.stack().site_frames())
+    }
+
+    /// Returns the place of a call after which the program waits forever. A library that keeps a lock does so
+    /// for all of its callers.
+    pub(super) fn of_deadlock(call: &RecordedCall) -> Self {
+        match call.stack().site_frames()[..] {
+            [innermost, ..] if !innermost.is_application() => {
+                Self::of_frames(functions::operation(&call.function), &[innermost])
+            }
+            _ => Self::of_call(call),
+        }
+    }
+
+    /// Returns the place of a call after which the program crashes. A function that uses a bad result needs
+    /// one check, whoever calls it, and whichever call of its helper has failed.
+    pub(super) fn of_crash(call: &RecordedCall, crash: &Stack) -> Self {
+        let stack = call.stack();
+        let in_call = |frame: &Frame| stack.0.iter().find(|other| other.stable_name() == frame.stable_name());
+        let user = crash.caller().filter(|frame| frame.is_application());
+        // An interpreter, or a helper that only aborts, has the same frame for all mistakes.
+        let is_bad_access = user == crash.0.first()
+            && crash.0.iter().any(|frame| frame.is_application() && in_call(frame).is_some());
+        if let Some(user) = user
+            && let Some(source) = in_call(user).or(stack.caller().filter(|_| is_bad_access))
+        {
+            let operation =
+                if Some(source) == stack.caller() { functions::operation(&call.function) } else { "" };
+            return Self::of_frames(operation, &[source, user]);
+        }
+        let mut place = Self::of_call(call);
+        place.lines.extend(Self::of_frames("", &crash.site_frames()).lines);
+        place
+    }
+}
+
+impl Case<'_> {
+    /// Returns the place of a call's operation. If the baseline has several with one name, the name gets a
+    /// number and their count. So a new call in the same function changes the IDs, and inherits none.
+    pub(super) fn place(&self, call: Option<&RecordedCall>, of: impl Fn(&RecordedCall) -> Place) -> Place {
+        let Some(call) = call else { return Place::named(&self.plan.function) };
+        let sites = &self.baseline.sites;
+        let mut place = of(sites.completion(call));
+        let namesakes = sites.completions().map(of).filter(|other| other.name == place.name);
+        let lines: BTreeSet<_> = namesakes.map(|other| other.lines).chain([place.lines.clone()]).collect();
+        // Each test has its own baseline, so the numbers would depend on which test runs first.
+        if lines.len() > 1 && self.plan.test.is_none() {
+            let number = lines.iter().take_while(|other| **other != place.lines).count();
+            place.name += &format!(" {number} of {}", lines.len());
+        }
+        // The IDs of keys are random, but aliases stay.
+        match self.distinguishing_key(call) {
+            alias if alias.starts_with("alias/") => place.name += alias,
+            key => place.lines.push((None, key.to_owned())),
+        }
+        place
+    }
+
+    /// Returns the plan's key for an AWS call without a stack, since nothing else tells two of them apart.
+    pub(super) fn distinguishing_key(&self, call: &RecordedCall) -> &str {
+        self.plan
+            .key
+            .as_deref()
+            .filter(|_| call.service().is_some() && call.frames.is_none())
+            .unwrap_or_default()
+    }
+}

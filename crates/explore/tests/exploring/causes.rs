@@ -1,0 +1,157 @@
+//! One finding for each mistake, and an ID that follows from its cause and place.
+
+use strongroom_explore::FailureKind::{Error, Logout, Outage, Reinitialize, Restart};
+use strongroom_explore::report::Finding;
+use strongroom_explore::{
+    Baseline, Crash, Expect, FailedRequest, FailureKind, Judged, Known, Observation, Recovery, RunResult,
+    ServerRun, findings, judge,
+};
+
+use crate::common::{ended, plan, run, second, stack, state};
+
+type Tried = (FailureKind, Observation);
+
+fn found(usual: &Observation, runs: &[Tried], known: &[&str]) -> Vec<Finding> {
+    let baseline = Baseline::new(usual);
+    let judged = runs.iter().map(|(failure, run)| {
+        let plan = plan("C_Sign", *failure);
+        Judged::new(&plan, run, &judge(&baseline, &plan, run, Expect::Clean), true)
+    });
+    let known: String =
+        known.iter().map(|id| format!("[[known]]\nid = '{id}'\nreason = 'a ticket'\n")).collect();
+    findings(&judged.collect::<Vec<_>>(), &Known::parse(known.as_bytes()).unwrap(), "./app").1
+}
+
+/// Returns the calls up to one that fails.
+fn until_failure(calls: &str, index: usize) -> String {
+    let calls: Vec<_> = calls.split(' ').collect();
+    format!("{} !{}", calls[..index].join(" "), calls[index].replacen(',', "=DEVICE_ERROR,", 1))
+}
+
+/// Returns the findings of a program that ends as `end` says after each of these calls has failed.
+fn after_errors(calls: &str, indexes: &[usize], end: impl Fn(&str) -> Observation) -> Vec<Finding> {
+    let runs: Vec<_> = indexes.iter().map(|index| (Error, end(&until_failure(calls, *index)))).collect();
+    found(&run(0, calls), &runs, &[])
+}
+
+fn ignoring(calls: &str) -> Observation {
+    Observation { check: Some(ended(1, "")), ..run(0, calls) }
+}
+
+fn serving(works: bool, calls: &str) -> Observation {
+    let server = ServerRun {
+        ready_after: Some(0.1),
+        is_listening: true,
+        requests: 20,
+        latest_failures: vec![FailedRequest { seconds: 0.01, calls: 1..u64::MAX }],
+        recovery: Some(Recovery { works, ..Recovery::default() }),
+        ..ServerRun::default()
+    };
+    Observation { server: Some(server), ..run((!works).into(), calls) }
+}
+
+fn stuck(failure: FailureKind, code: &str) -> Tried {
+    (failure, serving(false, &format!("!C_Sign={code} C_SignInit={code}")))
+}
+
+fn of_server(runs: &[Tried], known: &[&str]) -> Vec<Finding> {
+    found(&serving(true, "C_SignInit C_Sign"), runs, known)
+}
+
+#[test]
+fn steps_of_an_operation_are_one_finding_for_each_caller() {
+    let calls =
+        "C_SignInit,stack:sign@1<a C_Sign,stack:sign@2<a C_SignInit,stack:sign@1<b C_Sign,stack:sign@2<b";
+    let runs: Vec<_> = after_errors(calls, &[0, 1, 2, 3], ignoring).into_iter().map(|one| one.runs).collect();
+    assert_eq!(runs, [[0, 1], [2, 3]]);
+}
+
+#[test]
+fn id_survives_moved_lines_but_no_new_call_inherits_it() {
+    let id = |calls, index| after_errors(calls, &[index], ignoring).remove(0).id;
+    let old = id("C_Sign,stack:sign@5", 0);
+    assert_eq!(id("C_Sign,stack:other@1 C_Sign,stack:sign@9", 1), old);
+    let two = "C_Sign,stack:sign@3 C_Sign,stack:sign@5";
+    let both: Vec<_> = after_errors(two, &[1, 0], ignoring).into_iter().map(|one| one.id).collect();
+    assert_eq!(both, [id(two, 1), id(two, 0)]);
+    assert!(!both.contains(&old));
+}
+
+#[test]
+fn crash_is_one_finding_unless_only_a_helper_aborts() {
+    let calls = "C_OpenSession,stack:connect@1<main@7 C_Login,stack:connect@2<main@7";
+    let count = |frames| {
+        let crashing = |calls: &str| Observation {
+            crashes: vec![Crash { signal: 11, stack: stack(frames) }],
+            ..run(139, calls)
+        };
+        after_errors(calls, &[0, 1], crashing).len()
+    };
+    assert_eq!(["main@8", "abort@<die<main@8"].map(count), [1, 2]);
+}
+
+#[test]
+fn missing_cleanup_is_one_finding_for_each_new_key() {
+    let calls =
+        "C_GenerateKey,stack:a C_WrapKey,stack:b C_Encrypt,stack:c C_GenerateKey,stack:d C_Sign,stack:e";
+    let leaving = |calls: &str| Observation { second: second(0, state(&["left"], &[])), ..run(1, calls) };
+    let runs: Vec<_> = after_errors(calls, &[1, 2, 4], leaving).into_iter().map(|one| one.runs).collect();
+    assert_eq!(runs, [&[0, 1][..], &[2]]);
+}
+
+#[test]
+fn retry_loop_is_one_finding_wherever_it_fails() {
+    let runs = ["!C_Login=DEVICE_ERROR ", "C_Login !C_Digest=DEVICE_ERROR "]
+        .map(|round| (Outage, run(1, &round.repeat(99))));
+    assert_eq!(found(&run(0, "C_Login C_Digest"), &runs, &[]).len(), 1);
+}
+
+#[test]
+fn never_reconnects_stays_accepted_when_more_plans_run() {
+    let runs = [
+        stuck(Restart, "SESSION_HANDLE_INVALID"),
+        stuck(Logout, "USER_NOT_LOGGED_IN"),
+        stuck(Reinitialize, "DEVICE_ERROR"),
+    ];
+    let first = of_server(&runs[..1], &[]).remove(0);
+    assert_eq!(
+        first.headline,
+        "never reconnects: C_SignInit returns CKR_SESSION_HANDLE_INVALID for every request"
+    );
+    assert!(first.condition.is_some());
+    assert_eq!(of_server(&runs, &[&first.id]).iter().map(Finding::is_new).collect::<Vec<_>>(), [false]);
+}
+
+#[test]
+fn server_that_can_reconnect_has_a_finding_for_each_loss() {
+    let recovers = (Restart, serving(true, "!C_Sign=SESSION_HANDLE_INVALID C_OpenSession C_Login C_Sign"));
+    let runs = [stuck(Reinitialize, "DEVICE_ERROR"), stuck(Logout, "USER_NOT_LOGGED_IN"), recovers];
+    let accepted = of_server(&runs, &[]).remove(0).id;
+    let new = |runs| of_server(runs, &[&accepted]).iter().map(Finding::is_new).collect::<Vec<_>>();
+    assert_eq!([new(&runs[..1]), new(&runs[..2]), new(&runs)], [&[false][..], &[true], &[true, false]]);
+}
+
+#[test]
+fn searches_that_stay_active_are_a_finding_for_each_place() {
+    let runs = ["keys", "certificates"].map(|place| {
+        (
+            Error,
+            serving(
+                false,
+                &format!("!C_FindObjects=DEVICE_ERROR,stack:{place} C_FindObjectsInit=OPERATION_ACTIVE"),
+            ),
+        )
+    });
+    assert_eq!(of_server(&runs, &[]).iter().map(|one| &one.condition).collect::<Vec<_>>(), [&None, &None]);
+}
+
+#[test]
+fn deadlock_at_the_start_and_in_a_request_is_one_hang() {
+    let [mut start, mut request] = ["start", "request"]
+        .map(|caller| serving(false, &format!("!C_OpenSession=DEVICE_ERROR,stack:library@<{caller}")));
+    start.server = start.server.map(|server| ServerRun { ready_after: None, is_listening: false, ..server });
+    request.server.as_mut().unwrap().latest_failures[0].seconds = 5.0;
+    let [hang] = &of_server(&[(Error, start), (Error, request)], &[])[..] else { panic!("not one finding") };
+    assert_eq!(hang.result, RunResult::Hang);
+    assert!(hang.reason.contains("never got ready; its last call is C_OpenSession"), "{}", hang.reason);
+}

@@ -54,7 +54,7 @@ impl Earlier {
         // What the last `--failed` hasn't tried is still open.
         if started.is_rerun && finding.is_none() && !report.left.is_empty() {
             plans.extend(report.left.iter().cloned());
-            triggers.push(report.left.iter().map(|plan| plan.name.clone()).collect());
+            triggers.extend(report.left.iter().map(|plan| vec![plan.name.clone()]));
         }
         if plans.is_empty() {
             return Err(RunnerError::refused(format!(

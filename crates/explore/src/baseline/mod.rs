@@ -164,7 +164,7 @@ fn call_notes(recording: &Recording) -> Vec<String> {
             binary.unwrap_or("The program")
         )
     });
-    let aws = recording.counted().any(|call| call.service().is_some() && call.frames.is_none());
+    let aws = recording.counted().any(|call| call.is_known_by_key());
     let aws = aws
         .then(|| "Findings can't name the lines of these AWS calls: that works only with boto3.".to_owned());
     let idle = recording.counted().all(|call| call.offset < recording.ready_at).then(|| {

@@ -12,7 +12,7 @@ use crate::{Exit, FailureKind, Limit, RunResult, functions};
 /// From how many failed calls on a failure lasts.
 const LASTING: usize = 3;
 /// So many calls from one place are a loop.
-const MIN_LOOP_CALLS: usize = 3;
+pub(super) const MIN_LOOP_CALLS: usize = 3;
 /// A storm has more calls than three times the baseline's and this number.
 pub(super) const STORM: usize = 50;
 

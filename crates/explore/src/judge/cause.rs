@@ -1,7 +1,7 @@
 //! Finds the mistake behind a result. Many faults can trigger one mistake, and several rules can notice it.
 //!
-//! Where the evidence fits one mistake as well as two, the runs stay apart: accepting one finding must not
-//! hide another mistake.
+//! A mishandled error is a mistake for each place, so that accepting one doesn't hide another. Missing code
+//! has no place, and is known by the state that it leaves.
 
 use serde::{Deserialize, Serialize};
 
@@ -100,7 +100,7 @@ impl Case<'_> {
         verdict
     }
 
-    pub(super) fn diagnose(&self, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
+    fn diagnose(&self, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
         let culprit = self.culprit(verdict.result);
         let at_culprit = |mistake, words| self.at_call(mistake, words, culprit);
         match verdict.result {
@@ -113,9 +113,7 @@ impl Case<'_> {
                 ..at_culprit(Mistake::Crash, "crashes after a failed")
             },
             RunResult::Hang if rule == WAITS => self.deadlock(culprit),
-            RunResult::Hang => {
-                self.at_call(Mistake::EndlessRetry, "never stops retrying", self.loop_head().or(culprit))
-            }
+            RunResult::Hang => self.endless_retry(),
             RunResult::Storm => {
                 self.at_call(Mistake::NoBackoff, "has no backoff for", self.loop_head().or(culprit))
             }
@@ -149,6 +147,14 @@ impl Case<'_> {
     ) -> Diagnosis<'a> {
         let title = format!("{words} {}", call.map_or(&self.plan.function, |call| &call.function));
         Diagnosis { mistake, title, place: self.place(call, Place::of_call), call }
+    }
+
+    pub(super) fn endless_retry(&self) -> Diagnosis<'_> {
+        self.at_call(
+            Mistake::EndlessRetry,
+            "never stops retrying",
+            self.loop_head().or(self.culprit(RunResult::Hang)),
+        )
     }
 
     pub(super) fn deadlock<'a>(&self, call: Option<&'a RecordedCall>) -> Diagnosis<'a> {
@@ -215,8 +221,9 @@ impl Case<'_> {
 
     fn former_id(&self, verdict: &Verdict, rule: &str) -> FormerId {
         let culprit = self.culprit(verdict.result);
-        let site = culprit
-            .map_or_else(|| self.plan.function.clone(), |call| call.site() + self.distinguishing_key(call));
+        let key = self.plan.key.as_deref().filter(|_| culprit.is_some_and(RecordedCall::is_known_by_key));
+        let site =
+            culprit.map_or_else(|| self.plan.function.clone(), RecordedCall::site) + key.unwrap_or_default();
         let loss = if verdict.result == RunResult::Lasting { self.plan.failure.loss() } else { "" };
         FormerId::new(
             self.plan,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Case;
+use crate::findings::distinct;
 use crate::recording::RecordedCall;
 use crate::{Frame, Stack, functions};
 
@@ -83,20 +84,15 @@ impl Case<'_> {
             let number = lines.iter().take_while(|other| **other != place.lines).count();
             place.name += &format!(" {number} of {}", lines.len());
         }
-        // The IDs of keys are random, but aliases stay.
-        match self.distinguishing_key(call) {
-            alias if alias.starts_with("alias/") => place.name += alias,
-            key => place.lines.push((None, key.to_owned())),
+        // The IDs of keys are random, so those without an alias are numbered.
+        match call.key.as_deref().filter(|_| call.is_known_by_key()) {
+            Some(alias) if alias.starts_with("alias/") => place.name += alias,
+            Some(key) => {
+                let keys = distinct(self.run.recording.calls.iter().filter_map(|call| call.key.as_deref()));
+                place.name += &format!(" key {}", keys.iter().take_while(|other| **other != key).count());
+            }
+            None => {}
         }
         place
-    }
-
-    /// Returns the plan's key for an AWS call without a stack, since nothing else tells two of them apart.
-    pub(super) fn distinguishing_key(&self, call: &RecordedCall) -> &str {
-        self.plan
-            .key
-            .as_deref()
-            .filter(|_| call.service().is_some() && call.frames.is_none())
-            .unwrap_or_default()
     }
 }

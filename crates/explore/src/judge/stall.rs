@@ -1,6 +1,7 @@
 //! Explains why a program keeps failing. Its mistake is code that is missing, so the state in which it's
 //! stuck says more than the call at which the fault began.
 
+use super::calls::MIN_LOOP_CALLS;
 use super::cause::{Diagnosis, Mistake};
 use super::place::Place;
 use super::{Case, Verdict};
@@ -58,9 +59,10 @@ impl Case<'_> {
             .unwrap_or_default();
         let (diagnosis, evidence) = if let Some(hang) = self.server_hang(server, stall) {
             verdict.result = RunResult::Hang;
-            let diagnosis = match stall.failure {
-                Some(_) => self.diagnose(verdict, ""),
-                None => self.deadlock(self.new_failures().last().or(self.culprit(RunResult::Hang))),
+            let sent = server.latest_failures.last().map_or(u64::MAX, |request| request.calls.start);
+            let diagnosis = match self.new_failures().filter(|call| call.offset >= sent).count() {
+                MIN_LOOP_CALLS.. => self.endless_retry(),
+                _ => self.deadlock(self.new_failures().last().or(self.culprit(RunResult::Hang))),
             };
             (diagnosis, format!("{hang}{last}"))
         } else {
@@ -99,7 +101,7 @@ impl Case<'_> {
             );
         }
         let state = match stall.failure {
-            Some(call) => format!("{} {}", functions::operation(&call.function), call.result),
+            Some(call) => format!("{} {}", self.place(Some(call), Place::of_call).name, call.result),
             None if stall.makes_calls => "calls succeed".to_owned(),
             None => "no calls".to_owned(),
         };

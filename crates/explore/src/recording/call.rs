@@ -101,6 +101,11 @@ impl RecordedCall {
         format!("{} {}", self.function, self.stack().site())
     }
 
+    /// Reports whether only its key tells it from other calls: it's an AWS call without a stack.
+    pub(crate) fn is_known_by_key(&self) -> bool {
+        self.service().is_some() && self.frames.is_none()
+    }
+
     /// Returns its stack, which is empty if it isn't known.
     pub(crate) fn stack(&self) -> &Stack {
         static EMPTY: Stack = Stack(Vec::new());

@@ -3,8 +3,8 @@
 use strongroom_explore::FailureKind::{Error, Logout, Outage, Reinitialize, Restart};
 use strongroom_explore::report::Finding;
 use strongroom_explore::{
-    Baseline, Crash, Expect, FailedRequest, FailureKind, Judged, Known, Observation, Recovery, RunResult,
-    ServerRun, findings, judge,
+    Baseline, Crash, Exit, Expect, FailedRequest, FailureKind, Judged, Known, Limit, Observation, Recovery,
+    RunResult, ServerRun, findings, judge,
 };
 
 use crate::common::{ended, plan, run, second, stack, state};
@@ -154,4 +154,22 @@ fn deadlock_at_the_start_and_in_a_request_is_one_hang() {
     let [hang] = &of_server(&[(Error, start), (Error, request)], &[])[..] else { panic!("not one finding") };
     assert_eq!(hang.result, RunResult::Hang);
     assert!(hang.reason.contains("never got ready; its last call is C_OpenSession"), "{}", hang.reason);
+}
+
+#[test]
+fn unanswered_request_is_a_retry_loop_only_if_its_calls_repeat() {
+    for (calls, cause) in [(1, "hangs after a failed C_Login"), (9, "never stops retrying C_Login")] {
+        let mut run =
+            serving(false, &format!("!C_Sign=DEVICE_ERROR {}", "C_Login=DEVICE_ERROR ".repeat(calls)));
+        run.ended.exit = Exit::Stopped(Limit::Time);
+        assert!(of_server(&[(Error, run)], &[])[0].headline.starts_with(cause), "{cause}");
+    }
+}
+
+#[test]
+fn ids_of_aws_calls_without_stacks_ignore_random_key_ids() {
+    let ids =
+        |calls| after_errors(calls, &[0, 1], ignoring).into_iter().map(|one| one.id).collect::<Vec<_>>();
+    let first = ids("kms:Sign,key:a kms:Sign,key:b");
+    assert_eq!((first.len(), first), (2, ids("kms:Sign,key:y kms:Sign,key:x")));
 }

@@ -35,7 +35,9 @@ class Habits(Project):
         return self.same(lambda library: re.sub(random, "N", self.sh(f"LIB={library}\n{script}")))
 
     def test_softhsm2_util_prints_the_same(self):
-        self.sh("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem; openssl rand -out aes 32")
+        self.sh("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
+        # The key is read as a line of text.
+        self.sh("printf %s $(openssl rand -hex 16) > aes")
         self.sh("openssl genpkey -algorithm X25519 -out x25519.pem")
         printed = self.same_output("""
             util --show-slots

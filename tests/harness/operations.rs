@@ -36,7 +36,10 @@ fn each_function_has_the_mechanism_and_the_key_of_its_operation() {
                 cluster.load_plan(&fault(&format!("function = \"{function}\"\n{}", $conditions)));
                 assert_eq!(call!(list, $init $first), Ok(()), "{function}");
                 assert_eq!(call!(list, $function $arguments), FAILED, "{function}");
-                assert_eq!(call!(list, $init $first), $again, "after {function}");
+                // The last function of a message-based operation needs no node, so it also ends that in an
+                // outage.
+                let again = if function.ends_with("Final") { Ok(()) } else { $again };
+                assert_eq!(call!(list, $init $first), again, "after {function}");
                 call!(list, C_SessionCancel(s, ALL)).expect("C_SessionCancel");
             })*};
         }

@@ -50,12 +50,15 @@ pub(crate) fn assert_none(offences: &[String], rule: &str) {
     assert!(offences.is_empty(), "{rule}\n{}", offences.join("\n"));
 }
 
-/// Returns the names of the crates in a table of a manifest.
+/// Returns the names of the crates in a table of a manifest, for any target.
 pub(crate) fn crates_in(manifest: &str, table: &str) -> BTreeSet<String> {
     let text = page(manifest);
-    let (_, rest) = text.split_once(&format!("\n[{table}]\n")).expect("a table of dependencies");
-    rest.lines()
-        .take_while(|line| !line.starts_with('['))
+    let tables = text.split("\n[").filter_map(|section| section.split_once("]\n"));
+    let tables: Vec<_> = tables.filter(|(name, _)| name.rsplit("'.").next() == Some(table)).collect();
+    assert!(!tables.is_empty(), "{manifest} has no table {table}");
+    tables
+        .iter()
+        .flat_map(|(_, entries)| entries.lines())
         .filter(|line| !line.starts_with('#'))
         .filter_map(|line| line.split_once(" = "))
         .map(|(key, _)| key.trim().trim_end_matches(".workspace").to_owned())

@@ -141,7 +141,11 @@ impl<'a> Schedule<'a> {
             let verdict = subject.judge(self.context, plan, &observed.run);
             if verdict.cause.is_some_and(|cause| cause.mistake == Mistake::Deadlock && is_in_vain(&cause)) {
                 return Ok(Observed { is_cut_short: true, ..observed });
-            } else if !observed.has_timed_out && verdict.result != RunResult::NotReached {
+            }
+            // The short limit also gives a server fewer requests in which to recover.
+            if !observed.has_timed_out
+                && !matches!(verdict.result, RunResult::NotReached | RunResult::Lasting)
+            {
                 return Ok(self.review(suspicion.take(), plan, observed));
             }
         }

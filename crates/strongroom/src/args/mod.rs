@@ -11,6 +11,7 @@ mod crypto;
 mod daemon;
 mod examples;
 mod explore;
+mod fast_path;
 mod fault;
 mod form;
 mod help;
@@ -116,7 +117,8 @@ pub(crate) fn command() -> clap::Command {
 
 /// Parses a command line, whose first word is the program. An error has a form, too.
 pub(crate) fn read(words: &[OsString]) -> (Form, Result<Command, clap::Error>) {
-    let matches = command().try_get_matches_from(words).map_err(new_cluster::without_password);
+    let parse_whole = || command().try_get_matches_from(words).map_err(new_cluster::without_password);
+    let matches = fast_path::matches(words).map_or_else(parse_whole, Ok);
     let parsed = matches.map_err(|error| or_help(error, command, words)).and_then(|matches| {
         run::check(&matches)?;
         matched(&matches)

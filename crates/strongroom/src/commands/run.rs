@@ -42,6 +42,7 @@ const NOT_FOUND: u8 = 127;
 const LONGEST_FOLDER: usize = 46;
 /// How long the daemon may take to stop before it's killed.
 const END_LIMIT: Duration = Duration::from_secs(10);
+const END_POLL_INTERVAL: Duration = Duration::from_micros(200);
 const CONSOLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs the command with a cluster of its own. Failures go to standard error, because standard output is the command's.
@@ -209,7 +210,7 @@ impl Drop for TemporaryCluster {
                 let _ = self.daemon.kill();
                 let _ = self.daemon.wait();
             }
-            thread::sleep(Duration::from_millis(1));
+            thread::sleep(END_POLL_INTERVAL);
         }
     }
 }

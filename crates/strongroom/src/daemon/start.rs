@@ -145,7 +145,7 @@ fn start_service(service: &Service, home: &Home, options: StartOptions) -> Resul
 fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited, CliError> {
     let started = Instant::now();
     let mut is_told = false;
-    let mut pause = Duration::from_micros(500);
+    let mut pause = Duration::from_micros(300);
     while started.elapsed() < START_LIMIT {
         // Checked before the request: a daemon that dies later can't have answered.
         let died = died();
@@ -162,7 +162,7 @@ fn wait(home: &Home, mut died: impl FnMut() -> Option<String>) -> Result<Waited,
         }
         thread::sleep(pause);
         // `explore` starts a daemon for each run, so the pause stays a small part of the time so far.
-        pause = (started.elapsed() / 10).clamp(pause, Duration::from_millis(50));
+        pause = (started.elapsed() / 40).clamp(pause, Duration::from_millis(50));
     }
     Ok(Waited::TooLong)
 }

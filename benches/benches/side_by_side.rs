@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use cryptoki_sys::{CKM_ECDSA, CKM_RSA_PKCS, CKM_SHA256_HMAC};
-use strongroom_benches::{Key, Peer, Rates, Session, compare};
+use strongroom_benches::{Key, Peer, Rates, Session, compare, is_wanted};
 use strongroom_testkit::Cluster;
 
 /// Odd, and many, since a neighbour on the machine takes a core for a second or two now and then.
@@ -20,13 +20,12 @@ const CROWD: usize = 1000;
 const AS_FAST: [(usize, f64); 2] = [(1, 1.0), (16, 1.0)];
 
 fn main() -> ExitCode {
-    let wanted: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with('-')).collect();
     let cluster = Cluster::builder().secure_password_hashes().nodes(2).start();
     cluster.configure_this_process();
     let folder = tempfile::tempdir().expect("a folder for SoftHSM");
     let softhsm = Peer::softhsm(folder.path());
     let strongroom = Peer::strongroom(&cluster);
-    let mut table = Table { peers: [&strongroom, &softhsm], wanted, missed: 0 };
+    let mut table = Table { peers: [&strongroom, &softhsm], missed: 0 };
     println!("| operation | threads | strongroom/s | softhsm/s | ratio | at least |");
     println!("|---|---|---|---|---|---|");
     for token in [false, true] {
@@ -116,7 +115,6 @@ fn main() -> ExitCode {
 
 struct Table<'a> {
     peers: [&'a Peer; 2],
-    wanted: Vec<String>,
     missed: usize,
 }
 
@@ -131,7 +129,7 @@ impl<'a> Table<'a> {
         work: impl Fn(&Session<'a>, Key) + Sync,
     ) {
         let name = format!("{name}, {} key", if token { "token" } else { "session" });
-        if !self.wants(&name) {
+        if !is_wanted(&name) {
             return;
         }
         let sessions = self.peers.map(Peer::session);
@@ -149,7 +147,7 @@ impl<'a> Table<'a> {
     }
 
     fn plain(&mut self, name: &str, threads: usize, bound: f64, work: impl Fn(&Session<'a>) + Sync) {
-        if self.wants(name) {
+        if is_wanted(name) {
             let work = &work;
             let rates = compare(self.peers, threads, ROUNDS, SLICE, |_, _| {
                 move |session: &Session<'a>| work(session)
@@ -160,7 +158,7 @@ impl<'a> Table<'a> {
 
     /// Fills both tokens.
     fn crowd(&self) {
-        if self.wants("find by label") {
+        if is_wanted("find by label") {
             for session in self.peers.map(Peer::session) {
                 for number in 0..CROWD / 2 + 1 {
                     session.p256(true, &format!("crowd {number}"));
@@ -175,9 +173,5 @@ impl<'a> Table<'a> {
         self.missed += usize::from(is_missed);
         let verdict = format!("{bound}{}", if is_missed { " MISSED" } else { "" });
         println!("| {name} | {threads} | {ours:.0} | {theirs:.0} | {:.2} | {verdict} |", rates.ratio());
-    }
-
-    fn wants(&self, name: &str) -> bool {
-        self.wanted.is_empty() || self.wanted.iter().any(|word| name.contains(word.as_str()))
     }
 }

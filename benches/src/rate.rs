@@ -3,6 +3,8 @@
 use std::sync::Barrier;
 use std::time::{Duration, Instant};
 
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+
 use crate::{Peer, Session};
 
 /// Operations a second of two peers.
@@ -59,13 +61,7 @@ pub fn rate<'a, W: FnMut(&Session<'a>)>(
                     let mut work = work(&session);
                     work(&session);
                     barrier.wait();
-                    let start = Instant::now();
-                    let mut count = 0u32;
-                    while start.elapsed() < slice {
-                        work(&session);
-                        count += 1;
-                    }
-                    f64::from(count) / start.elapsed().as_secs_f64()
+                    repeat(slice, || work(&session))
                 })
             })
             .collect();
@@ -74,7 +70,60 @@ pub fn rate<'a, W: FnMut(&Session<'a>)>(
     rates.iter().sum()
 }
 
-fn median(mut rates: Vec<f64>) -> f64 {
-    rates.sort_by(f64::total_cmp);
-    rates[rates.len() / 2]
+/// The time of one operation in microseconds, for each round, the fastest first.
+pub struct Rounds(Vec<f64>);
+
+impl Rounds {
+    /// Returns the mean without the slowest twentieth, in which a virtual machine may have been paused.
+    pub fn mean(&self) -> f64 {
+        let kept = &self.0[..self.0.len() * 19 / 20];
+        kept.iter().sum::<f64>() / kept.len() as f64
+    }
+
+    /// Returns a percentile below the 100th.
+    pub fn percentile(&self, percent: usize) -> f64 {
+        self.0[self.0.len() * percent / 100]
+    }
+}
+
+/// Runs two operations on this thread, in many short turns.
+///
+/// Each round begins on the next core. Other guests of a host can halve the speed of one virtual core for
+/// seconds, and a node works on another core than its caller.
+pub fn interleave(mut operations: [&mut dyn FnMut(); 2]) -> [Rounds; 2] {
+    const ROUNDS: usize = 100;
+    const SLICE: Duration = Duration::from_millis(40);
+    let allowed = sched_getaffinity(None).expect("the cores of this thread");
+    let mut times = [Vec::new(), Vec::new()];
+    for core in (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)).cycle().take(ROUNDS) {
+        let mut only = CpuSet::new();
+        only.set(core);
+        for (operation, times) in operations.iter_mut().zip(&mut times) {
+            for cores in [&only, &allowed] {
+                sched_setaffinity(None, cores).expect("cores that are allowed");
+            }
+            times.push(1e6 / repeat(SLICE, operation));
+        }
+    }
+    times.map(|mut times| {
+        times.sort_by(f64::total_cmp);
+        Rounds(times)
+    })
+}
+
+/// Repeats an operation on this thread for `slice`, and returns the operations a second.
+pub fn repeat(slice: Duration, mut work: impl FnMut()) -> f64 {
+    let start = Instant::now();
+    let mut count = 0u32;
+    while start.elapsed() < slice {
+        work();
+        count += 1;
+    }
+    f64::from(count) / start.elapsed().as_secs_f64()
+}
+
+/// Returns the median of at least one value.
+pub fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
 }

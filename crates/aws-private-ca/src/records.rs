@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use base64ct::{Base64, Encoding};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strongroom_aws::{AccountId, Region, Timestamp, choices};
@@ -146,7 +146,8 @@ pub(crate) struct Revocation {
     pub(crate) reason: RevocationReason,
 }
 
-/// Bytes, which records and requests have in Base64.
+/// Public bytes, which records and requests have in Base64. A start decodes all certificates, so this
+/// doesn't use the slower decoder that takes constant time.
 #[derive(Debug, Clone)]
 pub(crate) struct Bytes(pub(crate) Vec<u8>);
 
@@ -188,12 +189,12 @@ pub(crate) fn is_token_valid(used: Timestamp, now: Timestamp) -> bool {
 
 impl Serialize for Bytes {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&Base64::encode_string(&self.0))
+        to.serialize_str(&BASE64_STANDARD.encode(&self.0))
     }
 }
 
 impl<'de> Deserialize<'de> for Bytes {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Base64::decode_vec(&String::deserialize(from)?).map(Self).map_err(D::Error::custom)
+        BASE64_STANDARD.decode(String::deserialize(from)?).map(Self).map_err(D::Error::custom)
     }
 }

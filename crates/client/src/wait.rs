@@ -6,9 +6,9 @@
 //!
 //! - this client has no other request in flight: with two, the cores stay awake anyway, and polling would
 //!   take them from the node;
-//! - there is a second core, and no other thread wants this one. The caller yields between two polls. If
+//! - there is a second core, and no other thread wants this one. The caller yields now and then. If
 //!   another thread takes the core, the caller sleeps, and if that happens to many calls, the next callers
-//!   sleep at once, too. Interrupts and pauses of a virtual machine cause gaps as well, but in few calls;
+//!   sleep at once, too. Gaps without a context switch, as a virtual machine's host causes, don't count;
 //! - the answer comes in time. The client learns that for each kind of request: after a timeout it sleeps at
 //!   once for the next request of that kind, then for the next two, four, up to [`MAX_SKIPPED`]. One success
 //!   resets that. So it doesn't spin for RSA.
@@ -21,6 +21,7 @@ use std::io::{self, Read};
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use strongroom_os::spin::{self, Spinner};
 use strongroom_wire::{Properties, Request, WakePolicy};
 
 use crate::channel::Channel;
@@ -29,8 +30,8 @@ use crate::channel::Channel;
 const KINDS: usize = 64;
 /// The most requests of a kind that sleep at once before the client spins again.
 const MAX_SKIPPED: u32 = 256;
-/// A longer gap between two polls means that another thread wanted the core. A thread that yields may then
-/// get the core back only after a full time slice, but a thread that sleeps is woken at once.
+/// A longer gap between two polls can mean that another thread wanted the core. A thread that yields may
+/// then get the core back only after a full time slice, but a thread that sleeps is woken at once.
 const GAP: Duration = Duration::from_micros(3);
 /// A longer gap means that another program used a full time slice.
 const TIME_SLICE: Duration = Duration::from_micros(500);
@@ -57,6 +58,8 @@ pub(crate) struct Wait {
     gap: Duration,
     /// [`TIME_SLICE`].
     time_slice: Duration,
+    /// [`spin::was_preempted`].
+    was_preempted: fn() -> bool,
     in_flight: OwnCacheLine<AtomicUsize>,
     /// The number of cores; 0 until asked for.
     cores: AtomicUsize,
@@ -97,6 +100,7 @@ impl Wait {
             limit,
             gap: GAP,
             time_slice: TIME_SLICE,
+            was_preempted: spin::was_preempted,
             in_flight: OwnCacheLine(AtomicUsize::new(0)),
             cores: AtomicUsize::new(0),
             kinds: [const { Kind::new() }; KINDS],
@@ -203,8 +207,7 @@ pub(crate) struct SpinningReader<'a> {
 impl Read for SpinningReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if let Some(kind) = self.spin.take() {
-            let begun = Instant::now();
-            let mut polled = Duration::ZERO;
+            let mut spinner = Spinner::new(Instant::now());
             loop {
                 if let Some(read) = self.channel.try_read(buffer)? {
                     kind.note_success();
@@ -213,17 +216,18 @@ impl Read for SpinningReader<'_> {
                 if self.wait.in_flight.0.load(Ordering::Relaxed) > 1 {
                     break;
                 }
-                std::thread::yield_now();
-                let now = begun.elapsed();
-                if now - polled > self.wait.gap {
-                    kind.note_gap(now - polled > self.wait.time_slice);
-                    break;
+                let gap = spinner.pause();
+                if gap > self.wait.gap {
+                    if (self.wait.was_preempted)() {
+                        kind.note_gap(gap > self.wait.time_slice);
+                        break;
+                    }
+                    spinner.resume();
                 }
-                if now > self.wait.budget {
+                if spinner.elapsed() > self.wait.budget {
                     kind.note_timeout();
                     break;
                 }
-                polled = now;
             }
         }
         self.channel.read_within(self.limit, buffer)

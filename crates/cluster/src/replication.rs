@@ -163,6 +163,10 @@ impl CommitCoordinator {
     fn replica(&self, node: NodeId) -> Replica {
         let (revision, records): (_, Vec<_>) = {
             let (master, stale_records) = (self.master.read(), self.stale_records.read());
+            // Copying the indexes is many times faster than building them.
+            if stale_records.of(node).next().is_none() {
+                return master.clone();
+            }
             (master.revision(), present(&master, &stale_records, node).collect())
         };
         Replica::load(revision, records)

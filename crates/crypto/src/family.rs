@@ -67,6 +67,16 @@ pub(crate) trait AlgorithmFamily: Sync {
         Err(job.wrong_key())
     }
 
+    /// Encrypts, and may reuse the buffer.
+    fn encrypt_owned(&self, job: &Job<'_>, data: Blob) -> Result<Blob> {
+        self.encrypt(job, &data)
+    }
+
+    /// Decrypts, and may reuse the buffer.
+    fn decrypt_owned(&self, job: &Job<'_>, data: Blob) -> Result<Blob> {
+        self.decrypt(job, &data)
+    }
+
     /// Wraps the value of a secret key or the encoding of a private key.
     fn wrap(&self, job: &Job<'_>, _plain: &[u8]) -> Result<Blob> {
         Err(job.wrong_key())

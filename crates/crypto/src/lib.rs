@@ -53,6 +53,7 @@ pub use ec::{Curve, EcPrivate, EcPublic};
 pub use edwards::{EdwardsPrivate, EdwardsPublic};
 pub use encoded::Encoded;
 pub use family::{Derived, Encapsulated, Parameters, Wanted};
+pub use ffi::prime::are_prime_searches_stopped;
 pub use generate::{KeyPair, generate_key, generate_pair, generate_parameters, generate_secret};
 pub use hashbased::HashBasedPublic;
 pub use key::{Key, complete_import, curve_bits};
@@ -61,10 +62,11 @@ pub use mlkem::{MlKemPrivate, MlKemPublic};
 pub use montgomery::{MontgomeryPrivate, MontgomeryPublic};
 pub use octets::{ByteCurve, bare_point};
 pub use operation::{
-    Input, decapsulate, decrypt, derive, derive_all, encapsulate, encrypt, sign, sign_recover, unwrap,
-    unwrap_secret, verify, verify_recover, wrap,
+    Input, decapsulate, decrypt, decrypt_owned, derive, derive_all, encapsulate, encrypt, encrypt_owned,
+    sign, sign_recover, unwrap, unwrap_secret, verify, verify_recover, wrap,
 };
 pub use pkcs8::{from_pkcs8, seed_to_pkcs8, to_pkcs8};
+pub use rsa::prepared::{enable_prepared_keys, prepare_keys_like, stop_prime_searches};
 pub use rsa::{RsaPrivate, RsaPublic};
 pub use secret::SecretKey;
 pub use slhdsa::{SlhDsaPrivate, SlhDsaPublic};

@@ -81,6 +81,24 @@ pub fn decrypt(key: &Key, mechanism: &Mechanism, data: &[u8]) -> Result<Blob> {
     job.family.decrypt(&job, data)
 }
 
+/// Does the same as [`encrypt`], but may reuse the buffer.
+///
+/// # Errors
+/// As [`encrypt`].
+pub fn encrypt_owned(key: &Key, mechanism: &Mechanism, data: Blob) -> Result<Blob> {
+    let job = Job::new(key, mechanism, Purposes::ENCRYPT)?;
+    job.family.encrypt_owned(&job, data)
+}
+
+/// Does the same as [`decrypt`], but may reuse the buffer.
+///
+/// # Errors
+/// As [`decrypt`].
+pub fn decrypt_owned(key: &Key, mechanism: &Mechanism, data: Blob) -> Result<Blob> {
+    let job = Job::new(key, mechanism, Purposes::DECRYPT)?;
+    job.family.decrypt_owned(&job, data)
+}
+
 /// Derives the value of a secret key of `len` bytes, or of as many as the mechanism returns. ECDH without KDF returns the end of
 /// the shared secret (PKCS#11 3.2 section 6.3, "Elliptic Curve Diffie-Hellman key derivation").
 ///

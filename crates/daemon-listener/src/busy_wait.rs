@@ -11,13 +11,14 @@
 //! - earlier polls succeeded. After a poll without a request the thread skips the next answer, then two,
 //!   four, up to [`MAX_SKIPPED`]. A successful poll resets this.
 //!
-//! Between polls the thread yields its core.
+//! Now and then the thread yields its core.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use strongroom_os::spin::{Spinner, was_preempted};
 
 /// How many requests in a row show that a connection is alone, and how many if it was alone before.
 const LONE: u32 = 32;
@@ -59,7 +60,7 @@ struct ActivityCounters {
 
 impl Default for Activity {
     fn default() -> Self {
-        Self::with_cores(std::thread::available_parallelism().map_or(1, usize::from))
+        Self::with_cores(strongroom_os::cores::available())
     }
 }
 
@@ -145,7 +146,7 @@ impl<'a> Waiter<'a> {
         if !self.activity.is_quiet(begun) {
             return None;
         }
-        let mut polled = begun;
+        let mut spinner = Spinner::new(begun);
         loop {
             match try_read() {
                 Ok(Some(read)) => {
@@ -155,17 +156,17 @@ impl<'a> Waiter<'a> {
                 Ok(None) => {}
                 Err(error) => return Some(Err(error)),
             }
-            std::thread::yield_now();
-            let now = Instant::now();
-            if now - polled >= INTERRUPTED {
-                self.activity.interrupted(now, now - polled);
+            let gap = spinner.pause();
+            if gap >= INTERRUPTED {
+                if was_preempted() {
+                    self.activity.interrupted(begun + spinner.elapsed(), gap);
+                }
                 return None;
             }
-            polled = now;
             if !self.is_alone() {
                 return None;
             }
-            if now - begun >= BUDGET {
+            if spinner.elapsed() >= BUDGET {
                 self.record_failure();
                 return None;
             }

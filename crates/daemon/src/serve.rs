@@ -86,6 +86,9 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     } else {
         HashCost::Secure
     };
+    if options.is_temporary || hash_cost == HashCost::Fast {
+        strongroom_crypto::enable_prepared_keys();
+    }
     let configured = Configured {
         files: config.files_mut().map(|path| path.clone()).collect(),
         xks_login: config.xks.as_ref().map(XksConfig::login),
@@ -100,6 +103,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         hash_cost,
         &key_source,
         config_file.clone(),
+        config.aws.is_some() || options.aws.is_some(),
     )?);
     manager.configured.get_or_init(|| configured);
     for cluster in accepted {
@@ -154,6 +158,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     // Calls of the API that are being answered need the clusters.
     aws.stop();
     drop(xks);
+    strongroom_crypto::stop_prime_searches();
     manager.stop();
     tracing::info!("stopped");
     if options.is_temporary {

@@ -83,6 +83,7 @@ impl TokenService {
         end: Sender<()>,
     ) -> Result<Self, TokenServiceError> {
         files::skip_flushes();
+        strongroom_crypto::enable_prepared_keys();
         process::keep_new_files_private();
         // The usual limit is enough for hundreds of clients.
         let _ = process::raise_limit_of_open_files();
@@ -160,8 +161,9 @@ impl TokenService {
         self.root.derive(label).to_bytes()
     }
 
-    /// Stops the nodes, and waits for the calls that they have accepted.
+    /// Stops the nodes, and waits for the calls that they have accepted. The process must end afterwards.
     pub fn stop(&self) {
+        strongroom_crypto::stop_prime_searches();
         self.manager.stop();
     }
 }

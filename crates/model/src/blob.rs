@@ -53,6 +53,11 @@ impl Blob {
         &self.0
     }
 
+    /// Returns how many bytes can be appended without a new buffer.
+    pub const fn spare_capacity(&self) -> usize {
+        self.0.capacity() - self.0.len()
+    }
+
     /// Appends bytes. Wipes the old buffer if it has to grow.
     pub fn extend(&mut self, bytes: &[u8]) {
         let needed = self.0.len() + bytes.len();

@@ -306,8 +306,8 @@ impl Connection {
             }
             Request::SignRecover(operation) => caller.sign_recover(&operation),
             Request::VerifyRecover(operation) => caller.verify_recover(&operation),
-            Request::Encrypt(operation) => caller.encrypt(&operation),
-            Request::Decrypt(operation) => caller.decrypt(&operation),
+            Request::Encrypt(operation) => caller.encrypt(operation),
+            Request::Decrypt(operation) => caller.decrypt(operation),
             Request::Open { kind, operation } => caller.open(kind, &operation),
             Request::Update { stream, data } => caller.update(stream, &data),
             Request::Finish { stream, signature } => caller.finish(stream, &signature),

@@ -42,22 +42,22 @@ impl Caller<'_> {
         Ok(Response::Bytes(crypto::verify_recover(&key, mechanism, signature)?))
     }
 
-    pub(crate) fn encrypt(&self, operation: &Operation) -> Result<Response> {
+    pub(crate) fn encrypt(&self, operation: Operation) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
-            .authorize(*key, A::ENCRYPT, mechanism, ck::CKF_ENCRYPT, KeyRole::Key)?
+            .authorize(key, A::ENCRYPT, &mechanism, ck::CKF_ENCRYPT, KeyRole::Key)?
             .with_data(data.len())?
             .key(self)?;
-        Ok(Response::Bytes(crypto::encrypt(&key, mechanism, data)?))
+        Ok(Response::Bytes(crypto::encrypt_owned(&key, &mechanism, data)?))
     }
 
-    pub(crate) fn decrypt(&self, operation: &Operation) -> Result<Response> {
+    pub(crate) fn decrypt(&self, operation: Operation) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
-            .authorize(*key, A::DECRYPT, mechanism, ck::CKF_DECRYPT, KeyRole::Key)?
-            .with_data(data.len().saturating_sub(ciphertext_overhead(mechanism)))?
+            .authorize(key, A::DECRYPT, &mechanism, ck::CKF_DECRYPT, KeyRole::Key)?
+            .with_data(data.len().saturating_sub(ciphertext_overhead(&mechanism)))?
             .key(self)?;
-        Ok(Response::Bytes(crypto::decrypt(&key, mechanism, data)?))
+        Ok(Response::Bytes(crypto::decrypt_owned(&key, &mechanism, data)?))
     }
 
     pub(crate) fn open(&self, kind: StreamKind, operation: &Operation) -> Result<Response> {

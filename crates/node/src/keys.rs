@@ -90,7 +90,8 @@ impl Caller<'_> {
         rules::check_template(subject, Origin::Generate, template)?;
         let terms = self.check_creation(class, template)?;
         self.end_rehearsal()?;
-        let made = crypto::generate_parameters(mechanism, template)?;
+        let made = crypto::generate_parameters(mechanism, template)
+            .map_err(|error| self.after_prime_search(error))?;
         let material = joined(identity(class, key_type), made.attributes).with(A::LOCAL, true);
         let attributes = rules::build(subject, Origin::Generate, template, &material)?;
         let info = self.store(self.assemble(attributes, None)?.with_terms(terms))?;
@@ -145,7 +146,9 @@ impl Caller<'_> {
             None => public.clone(),
         };
         self.end_rehearsal()?;
-        let pair = crypto::generate_pair(mechanism, &wanted)?;
+        let pair =
+            crypto::generate_pair(mechanism, &wanted).map_err(|error| self.after_prime_search(error))?;
+        crypto::prepare_keys_like(&pair.key);
         let build = |class, template: &Attributes, material: Attributes, key: Key| {
             let mut material = joined(identity(class, key_type), material);
             complete(&mut material, &key)?;

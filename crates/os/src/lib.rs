@@ -7,6 +7,7 @@
 #![deny(unsafe_code)]
 
 pub mod application;
+pub mod cores;
 pub mod descriptor;
 pub mod files;
 pub mod fork;
@@ -17,6 +18,7 @@ pub mod places;
 pub mod process;
 pub mod shared_memory;
 pub mod socket;
+pub mod spin;
 pub mod terminal;
 pub mod thread;
 pub mod waker;

@@ -1,8 +1,7 @@
 //! The calling thread and its core.
 
 use std::cell::Cell;
-use std::num::NonZero;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Returns the number of this thread: the kernel's, or in portable mode one that is unique in the process.
 pub fn id() -> u32 {
@@ -27,9 +26,5 @@ pub fn core() -> usize {
     if !crate::is_portable() {
         return rustix::thread::sched_getcpu();
     }
-    static CORES: AtomicUsize = AtomicUsize::new(0);
-    if CORES.load(Ordering::Relaxed) == 0 {
-        CORES.store(std::thread::available_parallelism().map_or(1, NonZero::get), Ordering::Relaxed);
-    }
-    id() as usize % CORES.load(Ordering::Relaxed)
+    id() as usize % crate::cores::available()
 }

@@ -12,7 +12,7 @@ use strongroom_os::files::is_full;
 
 use crate::StoreError;
 use crate::disk;
-use crate::fingerprint::{State, Sum, hash_record};
+use crate::fingerprint::{Hash, State, Sum, hash_record};
 use crate::layout::{STATE_KEY, part_count, split_entry_key};
 
 /// The size of sled's page cache, in bytes. Only commits use it, because nodes have all records in memory.
@@ -77,13 +77,15 @@ impl Database {
         Ok(bytes.map_or_else(|| Some(State::default()), |bytes| State::decode(&bytes)))
     }
 
-    /// Calls `visit` with every record. Returns the state that the records were compared with.
+    /// Calls `visit` with the key, the value and the hash of every record.
+    ///
+    /// Returns the state that the records were compared with.
     ///
     /// # Errors
     ///
     /// [`StoreError::Damaged`] if the records don't have the state's number and sum. `visit` has then been called with
     /// some of them.
-    pub(crate) fn scan(&self, mut visit: impl FnMut(&[u8], &[u8])) -> Result<State, StoreError> {
+    pub(crate) fn scan(&self, mut visit: impl FnMut(Vec<u8>, Vec<u8>, Hash)) -> Result<State, StoreError> {
         // A damaged page can make sled panic only when it's read.
         guarded(&self.dir, "read", || Ok(self.scan_entries(&mut visit)))?
     }
@@ -110,19 +112,20 @@ impl Database {
         self.db.as_ref().ok_or_else(|| sled::Error::ReportableBug("used after it was closed".into()))
     }
 
-    fn scan_entries(&self, visit: &mut dyn FnMut(&[u8], &[u8])) -> Result<State, StoreError> {
+    fn scan_entries(&self, visit: &mut dyn FnMut(Vec<u8>, Vec<u8>, Hash)) -> Result<State, StoreError> {
         let damaged = |what: &str| StoreError::damaged(&self.dir.join("db"), what);
         let failed = |error| from_sled(error, "read", &self.dir);
         let mut state = State::default();
         let mut count = 0;
         let mut sum = Sum::default();
-        let mut finish = |key: &[u8], value: &[u8], parts| {
+        let mut finish = |key: Vec<u8>, value: Vec<u8>, parts| {
             if parts != part_count(value.len()) {
                 return Err(damaged("a record doesn't have the parts that its size demands"));
             }
-            sum.add(&hash_record(key, value));
+            let hash = hash_record(&key, &value);
+            sum.add(&hash);
             count += 1;
-            visit(key, value);
+            visit(key, value, hash);
             Ok(())
         };
         let mut record: Option<(Vec<u8>, Vec<u8>, usize)> = None;
@@ -141,14 +144,14 @@ impl Database {
                 }
                 _ if part == 0 => {
                     if let Some((key, value, parts)) = record.replace((key.to_owned(), bytes.to_vec(), 1)) {
-                        finish(&key, &value, parts)?;
+                        finish(key, value, parts)?;
                     }
                 }
                 _ => return Err(damaged("part of a record is missing")),
             }
         }
         if let Some((key, value, parts)) = record {
-            finish(&key, &value, parts)?;
+            finish(key, value, parts)?;
         }
         if (count, sum) == (state.count, state.sum) {
             return Ok(state);

@@ -15,13 +15,12 @@ pub(crate) type Hash = [u8; 32];
 
 /// Returns the hash of a record. It includes the key's length, so that key and value can't exchange bytes.
 pub(crate) fn hash_record(key: &[u8], value: &[u8]) -> Hash {
-    Sha256::new()
-        .chain_update(b"strongroom record 1")
-        .chain_update((key.len() as u64).to_le_bytes())
-        .chain_update(key)
-        .chain_update(value)
-        .finalize()
-        .into()
+    // A start hashes all records. Without SHA instructions, *ring* is faster than `sha2`.
+    let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
+    for part in [b"strongroom record 1", &(key.len() as u64).to_le_bytes()[..], key, value] {
+        hash.update(part);
+    }
+    hash.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 /// A sum of hashes modulo 2^256, with the least significant part first.

@@ -47,10 +47,13 @@ struct Inner {
     marker: CommitMarker,
     state: State,
     index: Index,
+    /// The records that opening has verified, until the first load takes them or a commit outdates them.
+    verified: Option<Records>,
     #[cfg(test)]
     hooks: tests::Hooks,
 }
 
+type Records = Vec<(Vec<u8>, Vec<u8>)>;
 type Index = HashMap<Box<[u8]>, Entry>;
 
 /// The properties of a record that a commit needs in order to replace it.
@@ -61,25 +64,25 @@ struct Entry {
 }
 
 impl Entry {
-    fn new(key: &[u8], value: &[u8]) -> Self {
-        Self { hash: hash_record(key, value), parts: part_count(value.len()) as u16 }
+    fn new(hash: Hash, value: &[u8]) -> Self {
+        Self { hash, parts: part_count(value.len()) as u16 }
     }
 }
 
 impl Store for SledStore {
     fn load(&self) -> Result<Snapshot, StoreError> {
         let mut inner = self.lock()?;
+        if let Some(records) = inner.verified.take() {
+            return Ok(inner.snapshot(records));
+        }
         let mut records = Vec::with_capacity(inner.index.len());
         match inner.ready(&self.dir) {
             Err(full @ StoreError::Full { .. }) => return inner.load_copy(&self.dir).ok_or(full),
             ready => ready?,
         }
-        let found = inner.database()?.scan(|key, value| records.push((key.to_owned(), value.to_owned())));
+        let found = inner.database()?.scan(|key, value, _| records.push((key, value)));
         match found {
-            Ok(state) if state == inner.state => {
-                records.sort_unstable();
-                Ok(Snapshot { revision: state.revision, records })
-            }
+            Ok(state) if state == inner.state => Ok(inner.snapshot(records)),
             Ok(_) => Err(inner.poison(not_ours(&self.dir))),
             Err(full @ StoreError::Full { .. }) => inner.load_copy(&self.dir).ok_or(full),
             Err(error) => Err(inner.poison(error)),
@@ -108,6 +111,7 @@ impl SledStore {
         revision: Revision,
     ) -> Result<Revision, StoreError> {
         let mut inner = self.lock()?;
+        inner.verified = None;
         if inner.poisoned {
             return Err(StoreError::Poisoned);
         }
@@ -162,7 +166,7 @@ impl Inner {
         tracing::warn!(dir = %dir.display(), "sled's cleaner ran out of space; opening the store again");
         self.database = None;
         Database::wait_until_closed(dir)?;
-        let reopened = Trial::run(dir, |(), _, _| ()).and_then(|trial| {
+        let reopened = Trial::run(dir, |(), _, _, _| ()).and_then(|trial| {
             if trial.state == self.state { startup::open_tried(dir, &trial) } else { Err(not_ours(dir)) }
         });
         match reopened {
@@ -178,10 +182,13 @@ impl Inner {
 
     /// Reads the records after the database has stopped for lack of space, so that a backup is still possible.
     fn load_copy(&self, dir: &Path) -> Option<Snapshot> {
-        let trial = Trial::<Vec<_>>::run(dir, |all, key, value| all.push((key.to_owned(), value.to_owned())));
-        let mut records = trial.ok().filter(|trial| trial.state == self.state)?.records;
+        let trial = Trial::<Vec<_>>::run(dir, |all, key, value, _| all.push((key, value)));
+        Some(self.snapshot(trial.ok().filter(|trial| trial.state == self.state)?.records))
+    }
+
+    fn snapshot(&self, mut records: Records) -> Snapshot {
         records.sort_unstable();
-        Some(Snapshot { revision: self.state.revision, records })
+        Snapshot { revision: self.state.revision, records }
     }
 
     fn database(&self) -> Result<&Database, StoreError> {
@@ -199,7 +206,7 @@ impl Inner {
         };
         for (key, value) in plan {
             let old = self.index.get(*key);
-            let new = value.map(|value| Entry::new(key, value));
+            let new = value.map(|value| Entry::new(hash_record(key, value), value));
             if let Some(old) = old {
                 state.sum.subtract(&old.hash);
                 state.count -= 1;

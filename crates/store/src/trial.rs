@@ -11,11 +11,14 @@ use std::path::{Path, PathBuf};
 use strongroom_os::files::{self, PRIVATE_FOLDER};
 
 use crate::database::Database;
-use crate::fingerprint::State;
+use crate::fingerprint::{Hash, State};
 use crate::{StoreError, disk};
 
 /// The size up to which the copy is in memory even if the disk has space for it, in bytes.
 const MAX_IN_MEMORY: u64 = 256 * 1024 * 1024;
+
+/// Takes the key, the value and the hash of a record.
+type Collect<T> = fn(&mut T, Vec<u8>, Vec<u8>, Hash);
 
 /// What a copy of a store contained. Its records fit its state.
 #[derive(Default)]
@@ -37,8 +40,8 @@ struct Scratch {
 }
 
 impl<T: Default> Trial<T> {
-    /// Reads a copy of the store in `dir`, which the caller has locked. `collect` gets each key and value.
-    pub(crate) fn run(dir: &Path, collect: fn(&mut T, &[u8], &[u8])) -> Result<Self, StoreError> {
+    /// Reads a copy of the store in `dir`, which the caller has locked.
+    pub(crate) fn run(dir: &Path, collect: Collect<T>) -> Result<Self, StoreError> {
         if disk::len(&dir.join("db"))? == 0 {
             return Ok(Self::default());
         }
@@ -77,12 +80,7 @@ impl<T: Default> Trial<T> {
         }
     }
 
-    fn read(
-        dir: &Path,
-        place: &Path,
-        snapshots: &[String],
-        collect: fn(&mut T, &[u8], &[u8]),
-    ) -> Result<Self, StoreError> {
+    fn read(dir: &Path, place: &Path, snapshots: &[String], collect: Collect<T>) -> Result<Self, StoreError> {
         let mut scratch = Scratch::create(place).map_err(|error| StoreError::io("create", place, error))?;
         let data = dir.join("db");
         let len = disk::len(&data)?;
@@ -94,7 +92,8 @@ impl<T: Default> Trial<T> {
             fs::copy(&file, place.join(&name)).map_err(|error| StoreError::io("copy", &file, error))?;
         }
         let mut records = T::default();
-        let state = Database::open_copy(place, dir)?.scan(|key, value| collect(&mut records, key, value))?;
+        let state = Database::open_copy(place, dir)?
+            .scan(|key, value, hash| collect(&mut records, key, value, hash))?;
         let conf = fs::read(place.join("conf")).map_err(|error| StoreError::io("read", place, error))?;
         Ok(Self { state, records, has_snapshots: !snapshots.is_empty(), conf })
     }

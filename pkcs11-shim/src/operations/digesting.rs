@@ -58,8 +58,8 @@ impl Digesting {
         if !out.size(self.hasher.len())? {
             return Ok(After::GoesOn);
         }
-        self.hasher.update(data.bytes()?);
-        self.last(out)
+        out.fill(&self.hasher.digest(data.bytes()?))?;
+        Ok(After::Over)
     }
 
     /// `C_DigestUpdate`.

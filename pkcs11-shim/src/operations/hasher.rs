@@ -4,6 +4,11 @@ use sha2::digest::Digest;
 use sha2::digest::common::hazmat::{SerializableState, SerializedState};
 use strongroom_model::{Blob, Hash};
 
+/// The length in bytes from which *ring* saves more time than wiping its stack costs.
+const MIN_FOR_RING: usize = 256;
+/// More stack than *ring* uses for a digest, in bytes.
+const RING_STACK: usize = 4096;
+
 /// Defines the hasher from one row for each hash: its name in [`Hash`] and its implementation.
 macro_rules! hashers {
     ($($hash:ident = $state:ty;)*) => {
@@ -74,6 +79,27 @@ hashers! {
     Md5 = md5::Md5;
 }
 
+impl Hasher {
+    /// Returns the digest of a whole message. The hasher must not have had any data.
+    pub(super) fn digest(&self, message: &[u8]) -> Blob {
+        // Without SHA instructions, *ring* is faster. But it can't save its state, and doesn't wipe it.
+        if matches!(self, Self::Sha256(_)) && message.len() >= MIN_FOR_RING {
+            let digest = sha256(message);
+            zeroize::zeroize_stack::<RING_STACK>();
+            return digest;
+        }
+        let mut hasher = self.clone();
+        hasher.update(message);
+        hasher.finish()
+    }
+}
+
+/// Computes SHA-256 in a stack frame of its own, which the caller can wipe.
+#[inline(never)]
+fn sha256(message: &[u8]) -> Blob {
+    Blob::from(ring::digest::digest(&ring::digest::SHA256, message).as_ref())
+}
+
 #[cfg(test)]
 mod tests {
     use strongroom_model::hex;
@@ -104,6 +130,18 @@ mod tests {
             assert_eq!(hasher.len(), hash.len());
             let digest = hasher.finish();
             assert_eq!((digest.len(), &hex(&digest[..8])[..]), (hash.len(), start));
+        }
+    }
+
+    #[test]
+    fn whole_message_has_the_digest_of_its_parts() {
+        for hash in Hash::ALL {
+            for len in [0, MIN_FOR_RING - 1, MIN_FOR_RING, 1000] {
+                let mut hasher = Hasher::new(hash);
+                let whole = hasher.digest(&vec![7; len]);
+                hasher.update(&vec![7; len]);
+                assert_eq!(whole, hasher.finish(), "{hash:?} of {len} bytes");
+            }
         }
     }
 

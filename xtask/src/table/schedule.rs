@@ -4,6 +4,8 @@
 pub(crate) const ALONE: &[&str] = &[
     "cluster::attacks::a_hidden_handle_takes_as_long_as_none",
     "cluster::durability::kill",
+    "command::rsa_keys::Prepared",
+    "explore::primes",
     "explore::catalog",
     "cluster::failover::blackout",
     "cluster::failover::membership::a_node_that_is_added_gets_calls_within_a_second",

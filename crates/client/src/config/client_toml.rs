@@ -7,7 +7,7 @@
 //! reconnect_ms = 3000     # how long a call waits for a daemon to restart
 //! call_timeout_ms = 60000 # timeout of a call; generating or deriving keys gets ten times as long; 0: none
 //! retry = "standard"      # "off": never send a request twice
-//! spin_us = 100           # how long to busy-wait for an answer before sleeping; 0: don't
+//! spin_us = 200           # how long to busy-wait for an answer before sleeping; 0: don't
 //! prefer_listed = false   # true: use other nodes of the cluster only while none of the listed ones can be reached
 //! shared_memory = true    # use shared memory for nodes on this machine; false: their sockets only
 //! ec_point = "der"        # CKA_EC_POINT of Ed25519, Ed448, X25519 and X448 keys: in a DER OCTET STRING, or "raw"

@@ -37,9 +37,9 @@ pub const MAX_CONFIG_MIB: u64 = 4;
 const RECONNECT_MS: u64 = 3000;
 /// The default of `call_timeout_ms`. A commit to a slow disk or an overloaded node can take seconds.
 const CALL_TIMEOUT_MS: u64 = 60_000;
-/// The default of `spin_us`: about as long as a virtual machine needs to wake a core. Most signatures take
-/// less, and so do key agreements and new key pairs on P-256.
-const SPIN_US: u64 = 100;
+/// The default of `spin_us`. Operations on P-256 take less even on a shared core, and RSA signatures take
+/// more. Beyond it, waking a core adds only about a tenth.
+const SPIN_US: u64 = 200;
 
 /// The clusters that an application can use: one slot for each, in this order.
 #[derive(Clone, Debug, PartialEq, Eq)]

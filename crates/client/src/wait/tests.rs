@@ -56,7 +56,7 @@ fn timeouts_make_spinning_rare_until_one_succeeds() {
 
 #[test]
 fn spinning_pauses_when_other_threads_take_the_core_repeatedly() {
-    let wait = Wait { gap: Duration::ZERO, ..wait(60_000_000) };
+    let wait = Wait { gap: Duration::ZERO, was_preempted: || true, ..wait(60_000_000) };
     let (mut ours, mut peer) = pair();
     let kind = &wait.kinds[kind_of(&Request::Info.properties())];
     // Every poll finds a gap.
@@ -91,6 +91,17 @@ fn spinning_pauses_when_other_threads_take_the_core_repeatedly() {
     assert_eq!((0..).take_while(|_| !other.is_due()).count() + 1, SKIPPED_AFTER_GAPS as usize);
     other.note_gap(true);
     assert_eq!(other.skip.load(Ordering::Relaxed), SKIPPED_AFTER_SLICES, "a second one counts far more");
+}
+
+#[test]
+fn gaps_without_a_context_switch_do_not_end_the_spinning() {
+    let limit = Some(Duration::from_millis(1));
+    let wait = Wait { gap: Duration::ZERO, was_preempted: || false, limit, ..wait(100) };
+    let (mut ours, _peer) = pair();
+    assert!(wait.begin().answer(&mut ours, &Request::Info).read(&mut [0; 9]).is_err());
+    let kind = &wait.kinds[kind_of(&Request::Info.properties())];
+    assert_eq!(kind.gaps.load(Ordering::Relaxed), 0);
+    assert_eq!(kind.penalty.load(Ordering::Relaxed), 2, "it spun until its timeout");
 }
 
 #[test]

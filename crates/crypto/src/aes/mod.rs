@@ -6,6 +6,7 @@
 mod ccm;
 mod cts_xts;
 mod feedback;
+mod in_place;
 mod key_wrap;
 mod padding;
 mod stream;
@@ -40,6 +41,14 @@ impl AlgorithmFamily for Aes {
 
     fn decrypt(&self, job: &Job<'_>, data: &[u8]) -> Result<Blob> {
         decrypt(&job.secret()?.value, job.spec, job.params, data)
+    }
+
+    fn encrypt_owned(&self, job: &Job<'_>, data: Blob) -> Result<Blob> {
+        in_place::run_owned(Action::Encrypt, job, data)
+    }
+
+    fn decrypt_owned(&self, job: &Job<'_>, data: Blob) -> Result<Blob> {
+        in_place::run_owned(Action::Decrypt, job, data)
     }
 
     fn wrap(&self, job: &Job<'_>, plain: &[u8]) -> Result<Blob> {
@@ -225,25 +234,25 @@ fn with_made_iv<'a>(
     Ok(Some((Params::Gcm { iv, aad: aad.clone(), tag_bits: *tag_bits }, data)))
 }
 
-/// Decrypts with GCM. Unlike a stream it needs no copy of the ciphertext.
+/// Decrypts with GCM.
 fn open_gcm(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
     check_key(action, value)?;
     let gcm = stream::Gcm::from_params(params)?;
     let cipher = gcm.cipher(action, value)?;
-    finish_gcm(action, cipher, gcm.tag_len, data)
+    finish_gcm(action, cipher, gcm.tag_len, Blob::from(data))
 }
 
 /// Decrypts `data`, which ends with the tag. The cipher has processed the additional data. Returns the plaintext only if the tag
 /// is right.
-fn finish_gcm(action: Action, mut cipher: Cipher, tag_len: usize, data: &[u8]) -> Result<Blob> {
+fn finish_gcm(action: Action, mut cipher: Cipher, tag_len: usize, mut data: Blob) -> Result<Blob> {
     let Some(len) = data.len().checked_sub(tag_len) else {
         return Err(action.bad_length(format!("{} bytes are too few for a GCM tag of {tag_len}", data.len())));
     };
-    let (ciphertext, tag) = data.split_at(len);
-    let mut plain = Blob::zeroed(len);
-    cipher.update(ciphertext, &mut plain).map_err(|_| action.bad_length("too much data for GCM"))?;
+    let (ciphertext, tag) = data.split_at_mut(len);
+    cipher.update_in_place(ciphertext).map_err(|_| action.bad_length("too much data for GCM"))?;
     cipher.check_tag(tag).map_err(|_| action.corrupt())?;
-    Ok(plain)
+    data.truncate(len);
+    Ok(data)
 }
 
 /// What the cipher does with the data. It determines the return codes.

@@ -134,7 +134,7 @@ impl AesStream {
     pub fn finish(self) -> Result<Blob> {
         let mut out = Blob::zeroed(self.finish_len());
         if let Kind::Open { tag_len, data } = self.kind {
-            return finish_gcm(self.action, self.cipher, tag_len, &data);
+            return finish_gcm(self.action, self.cipher, tag_len, data);
         }
         let written = self.finish_into(&mut out)?;
         out.truncate(written);

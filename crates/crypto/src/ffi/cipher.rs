@@ -173,6 +173,19 @@ impl Cipher {
         Ok(total)
     }
 
+    /// Replaces data with its result (GCM only).
+    pub(crate) fn update_in_place(&mut self, data: &mut [u8]) -> Result<(), Failed> {
+        assert_eq!(self.mode, Mode::Gcm, "other modes can write more than they read");
+        for chunk in data.chunks_mut(CHUNK) {
+            let len = c_int::try_from(chunk.len()).map_err(|_| Failed)?;
+            let start = chunk.as_mut_ptr();
+            // SAFETY: The context is live. GCM writes as many bytes as it reads, and AWS-LC allows input and
+            // output to be the same.
+            check(unsafe { c::EVP_CipherUpdate(self.context.as_ptr(), start, &mut 0, start, len) })?;
+        }
+        Ok(())
+    }
+
     /// Ends a GCM encryption: writes the tag's first `tag.len()` bytes (1 to 16).
     pub(crate) fn write_tag(self, tag: &mut [u8]) -> Result<(), Failed> {
         assert!(self.mode == Mode::Gcm && (1..=16).contains(&tag.len()), "a GCM tag has 1 to 16 bytes");

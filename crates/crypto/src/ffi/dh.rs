@@ -5,6 +5,7 @@ use std::ptr;
 use aws_lc_sys as c;
 
 use super::bignum::Number;
+use super::prime::{PrimeSpec, search};
 use super::{Failed, check, failed};
 
 /// Returns the prime of RFC 3526 with that many bits.
@@ -34,27 +35,15 @@ pub(crate) fn random_below(least: u64, limit: &Number) -> Result<Number, Failed>
 
 /// Generates a prime. With `multiple`, the remainder of dividing the prime by it is 1.
 pub(crate) fn prime(bits: u32, multiple: Option<&Number>) -> Result<Number, Failed> {
-    let (number, one) = (Number::from_u64(0)?, Number::from_u64(1)?);
-    let bits = i32::try_from(bits).map_err(|_| failed())?;
-    let (add, rest) = match multiple {
-        Some(multiple) => (multiple.as_ptr().cast_const(), one.as_ptr().cast_const()),
-        None => (ptr::null(), ptr::null()),
-    };
-    // SAFETY: all are live or null, which AWS-LC takes for none; there is no callback.
-    check(unsafe { c::BN_generate_prime_ex(number.as_ptr(), bits, 0, add, rest, ptr::null_mut()) })?;
-    Ok(number)
+    let one = Number::from_u64(1)?;
+    search(PrimeSpec { bits, is_safe: false, residue: multiple.zip(Some(&one)) }, &mut || true)
 }
 
 /// Generates a safe prime p, for which 2 generates the group of order (p - 1) / 2, since p is 7 modulo 8. It's also 2 modulo 3, as a safe
 /// prime must be.
 pub(crate) fn safe_prime(bits: u32) -> Result<Number, Failed> {
-    let (number, step, rest) = (Number::from_u64(0)?, Number::from_u64(24)?, Number::from_u64(23)?);
-    let bits = i32::try_from(bits).map_err(|_| failed())?;
-    // SAFETY: all are live; there is no callback.
-    check(unsafe {
-        c::BN_generate_prime_ex(number.as_ptr(), bits, 1, step.as_ptr(), rest.as_ptr(), ptr::null_mut())
-    })?;
-    Ok(number)
+    let residue = (&Number::from_u64(24)?, &Number::from_u64(23)?);
+    search(PrimeSpec { bits, is_safe: true, residue: Some(residue) }, &mut || true)
 }
 
 /// Returns whether a number is prime, after that many Miller-Rabin rounds with random witnesses. A composite number passes one

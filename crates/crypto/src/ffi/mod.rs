@@ -13,6 +13,7 @@ pub(crate) mod kem;
 pub(crate) mod mac;
 mod pkey;
 pub(crate) mod pqdsa;
+pub(crate) mod prime;
 pub(crate) mod rsa;
 pub(crate) mod shake;
 

@@ -8,10 +8,9 @@ use aws_lc_sys::{
     EVP_PKEY_CTX_set_rsa_oaep_md, EVP_PKEY_CTX_set_rsa_padding, EVP_PKEY_CTX_set0_rsa_oaep_label,
     EVP_PKEY_decrypt, EVP_PKEY_decrypt_init, EVP_PKEY_encrypt, EVP_PKEY_encrypt_init, EVP_PKEY_free,
     EVP_PKEY_new, EVP_PKEY_set1_RSA, OPENSSL_free, OPENSSL_memdup, RSA, RSA_NO_PADDING,
-    RSA_PKCS1_OAEP_PADDING, RSA_PKCS1_PADDING, RSA_encrypt, RSA_free, RSA_generate_key_ex, RSA_get0_d,
-    RSA_get0_dmp1, RSA_get0_dmq1, RSA_get0_e, RSA_get0_iqmp, RSA_get0_n, RSA_get0_p, RSA_get0_q, RSA_new,
-    RSA_new_private_key, RSA_new_public_key, RSA_sign_pss_mgf1, RSA_sign_raw, RSA_size, RSA_verify_pss_mgf1,
-    RSA_verify_raw,
+    RSA_PKCS1_OAEP_PADDING, RSA_PKCS1_PADDING, RSA_encrypt, RSA_free, RSA_get0_d, RSA_get0_dmp1,
+    RSA_get0_dmq1, RSA_get0_e, RSA_get0_iqmp, RSA_get0_n, RSA_get0_p, RSA_get0_q, RSA_new_private_key,
+    RSA_new_public_key, RSA_sign_pss_mgf1, RSA_sign_raw, RSA_size, RSA_verify_pss_mgf1, RSA_verify_raw,
 };
 use strongroom_model::{Blob, Hash};
 
@@ -88,17 +87,6 @@ impl RsaKey {
     pub(crate) fn from_public(n: &Number, e: &Number) -> Result<Self, Failed> {
         // SAFETY: both are live; AWS-LC copies them.
         Self::own(unsafe { RSA_new_public_key(n.as_ptr(), e.as_ptr()) })
-    }
-
-    /// Generates a key. `bits` must be a multiple of 128, because AWS-LC would round it down; `e` must be odd and below 2^32.
-    pub(crate) fn generate(bits: u32, e: &Number) -> Result<Self, Failed> {
-        let bits = i32::try_from(bits).map_err(|_| Failed)?;
-        // SAFETY: no preconditions.
-        let key = Self::own(unsafe { RSA_new() })?;
-        // SAFETY: the key is ours alone; no callback.
-        check(unsafe { RSA_generate_key_ex(key.rsa.as_ptr(), bits, e.as_ptr(), ptr::null_mut()) })?;
-        // A new key has no size before this.
-        key.sized()
     }
 
     /// Returns the length of the modulus in bytes.
@@ -259,19 +247,13 @@ impl RsaKey {
                 return Err(failed);
             }
         };
+        // SAFETY: The key is live, and has a modulus.
+        let size = unsafe { RSA_size(rsa.as_ptr()) } as usize;
         // From here on the key owns both.
-        let key = Self { rsa, pkey, size: 0 };
+        let key = Self { rsa, pkey, size };
         // SAFETY: both are live; the reference is counted.
         check(unsafe { EVP_PKEY_set1_RSA(key.pkey.as_ptr(), key.rsa.as_ptr()) })?;
-        key.sized()
-    }
-
-    fn sized(mut self) -> Result<Self, Failed> {
-        // SAFETY: the key is live; one that is still to be generated has no modulus, whose size mustn't be asked.
-        self.size = unsafe {
-            if RSA_get0_n(self.rsa.as_ptr()).is_null() { 0 } else { RSA_size(self.rsa.as_ptr()) as usize }
-        };
-        Ok(self)
+        Ok(key)
     }
 }
 

@@ -41,7 +41,7 @@ impl Drop for Area {
 
 impl Areas {
     fn take(&self) -> Vec<Block> {
-        let most = std::thread::available_parallelism().map_or(1, usize::from);
+        let most = strongroom_os::cores::available();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             if let Some(area) = state.free.pop() {

@@ -3,18 +3,13 @@
 use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
 use strongroom_model::{AttributeType, Attributes, Error, Result, ReturnCode, without_leading_zeros};
 
-use super::{MAX_BITS, RsaPrivate, public_attributes};
-use crate::ffi::bignum::Number;
-use crate::ffi::{Failed, dh};
+use super::prime_search::{self, KeySpec};
+use super::{MAX_BITS, prepared, public_attributes};
 use crate::{Key, KeyPair};
 
 /// The default public exponent (PKCS#11 3.2 section 6.1.4).
 const USUAL_EXPONENT: [u8; 3] = [1, 0, 1];
-/// The steps of the modulus in bits for which AWS-LC generates whole keys.
-const STEP_BITS: u32 = 128;
-/// The primes differ in one of so many leading bits (FIPS 186-5 appendix A.1.3).
-const DIFFERENT_BITS: u32 = 100;
-/// The longest public exponent of generated keys in bytes, which is AWS-LC's limit.
+/// The longest public exponent of generated keys in bytes, as in AWS-LC's own generator.
 const MAX_EXPONENT: usize = 4;
 
 pub(super) fn pair(template: &Attributes) -> Result<KeyPair> {
@@ -35,11 +30,8 @@ pub(super) fn pair(template: &Attributes) -> Result<KeyPair> {
         })?;
     let exponent = template.bytes(AttributeType::PUBLIC_EXPONENT).unwrap_or(&USUAL_EXPONENT);
     check_exponent(exponent)?;
-    let key = if bits % STEP_BITS == 0 {
-        RsaPrivate::generate(bits, exponent)?
-    } else {
-        RsaPrivate::from_attributes(&numbers(bits, &Number::from_bytes(exponent)?)?)?
-    };
+    let spec = KeySpec::new(bits, exponent);
+    let key = prepared::take(spec).map_or_else(|| prime_search::on_idle_cores(spec), Ok)?;
     let public_key = key.to_public()?;
     Ok(KeyPair {
         public: public_attributes(&public_key).with(AttributeType::MODULUS_BITS, u64::from(bits)),
@@ -47,30 +39,6 @@ pub(super) fn pair(template: &Attributes) -> Result<KeyPair> {
         key: Key::RsaPrivate(key),
         public_key: Key::RsaPublic(public_key),
     })
-}
-
-/// Generates the numbers of a key whose size AWS-LC would round down (FIPS 186-5 appendix A.1.3).
-fn numbers(bits: u32, e: &Number) -> std::result::Result<Attributes, Failed> {
-    let half = bits / 2;
-    loop {
-        // AWS-LC sets the two highest bits of each, so that the product has all bits.
-        let (one, other) = (dh::prime(half, None)?, dh::prime(half, None)?);
-        let (p, q) = if one > other { (one, other) } else { (other, one) };
-        let (below_p, below_q) = (p.minus(1)?, q.minus(1)?);
-        let product = below_p.times(&below_q)?;
-        if p.less(&q)?.bits() <= half - DIFFERENT_BITS || !product.common_divisor(e)?.is_one() {
-            continue;
-        }
-        let d = e.inverse_modulo(&product.over(&below_p.common_divisor(&below_q)?)?)?;
-        if d.bits() > half {
-            return Ok(Attributes::new()
-                .with(AttributeType::MODULUS, p.times(&q)?.to_bytes())
-                .with(AttributeType::PUBLIC_EXPONENT, e.to_bytes())
-                .with(AttributeType::PRIVATE_EXPONENT, d.to_bytes())
-                .with(AttributeType::PRIME_1, p.to_bytes())
-                .with(AttributeType::PRIME_2, q.to_bytes()));
-        }
-    }
 }
 
 fn check_exponent(exponent: &[u8]) -> Result<()> {

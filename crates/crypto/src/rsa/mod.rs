@@ -5,6 +5,8 @@ mod generate;
 mod hybrid;
 mod numbers;
 mod pkcs1;
+pub(crate) mod prepared;
+mod prime_search;
 mod recover;
 mod sign;
 mod x931;
@@ -150,18 +152,6 @@ impl RsaPrivate {
 
     fn from_numbers(numbers: &PrivateNumbers) -> Result<Self> {
         let key = RsaKey::from_private(numbers).map_err(|_| numbers::inconsistent())?;
-        Self::new(key, numbers)
-    }
-
-    /// Generates a key pair. `bits` must be a multiple of 128 from 1,024 to 8,192, and the exponent odd, at least 3 and below
-    /// 2^32.
-    pub(crate) fn generate(bits: u32, exponent: &[u8]) -> Result<Self> {
-        let key = RsaKey::generate(bits, &Number::from_bytes(exponent)?)?;
-        let numbers = key.private_numbers()?;
-        Self::new(key, &numbers)
-    }
-
-    fn new(key: RsaKey, numbers: &PrivateNumbers) -> Result<Self> {
         let exponent = numbers.d.to_padded(key.size())?;
         let rejection = Zeroizing::new(digest::digest(Hash::Sha256, &[&exponent]));
         let public = RsaPublic::new(key, &numbers.n, &numbers.e);

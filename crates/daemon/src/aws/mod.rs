@@ -56,8 +56,11 @@ impl Aws {
         mut config: Option<AwsConfig>,
     ) -> Result<Arc<Self>, AwsError> {
         let running = Running::start(manager, config.as_ref())?;
+        manager.early_stores.close();
         if let Some((config, address)) = config.as_mut().zip(running.address()) {
             config.api.listen = address;
+            // The threads that read the stores have ended, so nobody would reuse what they had allocated.
+            strongroom_os::process::release_free_memory();
         }
         let running = Mutex::new(running);
         let aws =

@@ -65,7 +65,10 @@ pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<
             AdoptError::Copy(error) => failed(error),
             AdoptError::Setup(error) => OpenError::Fatal(AwsError::Start(error.into())),
         }),
-        None => Ok(Arc::new(SledStore::open(&manager.home().records_of(api)).map_err(failed)?)),
+        None => {
+            let open = || SledStore::open(&manager.home().records_of(api));
+            Ok(Arc::new(manager.early_stores.take(api).unwrap_or_else(open).map_err(failed)?))
+        }
     }
 }
 

@@ -6,6 +6,7 @@ mod certificates;
 pub(crate) mod clock;
 mod confirmed_time;
 pub(crate) mod disk_space;
+mod early_stores;
 pub(crate) mod ending;
 mod error;
 pub(crate) mod expiry;
@@ -52,6 +53,7 @@ use crate::manager::disk_space::{DiskSpace, open_store};
 use crate::manager::expiry::ServiceCertificates;
 use apis::ApiHost;
 use confirmed_time::ConfirmedTime;
+use early_stores::EarlyStores;
 use machines::{finish_moves, open_shared, share_backups};
 use opening::{OpenError, Opened, cluster_names, open};
 use registry::{NameReservation, Registry};
@@ -108,6 +110,7 @@ pub struct ClusterManager {
     allows_plans: AtomicBool,
     /// Why scheduled backups fail, if they do.
     pub(crate) backup_problem: Mutex<Option<ScheduleError>>,
+    pub(crate) early_stores: EarlyStores,
     apis: OnceLock<Weak<dyn ApiHost>>,
     /// The file that the daemon reads its configuration from, if it exists.
     pub(crate) config_file: PathBuf,
@@ -142,7 +145,7 @@ impl ClusterManager {
         network: Network,
         hash_cost: HashCost,
     ) -> Result<Self, StartError> {
-        Self::start_configured(home, policy, network, hash_cost, &KeySource::Files, home.config())
+        Self::start_configured(home, policy, network, hash_cost, &KeySource::Files, home.config(), false)
     }
 
     pub(crate) fn start_configured(
@@ -152,6 +155,7 @@ impl ClusterManager {
         hash_cost: HashCost,
         key_source: &KeySource,
         config_file: PathBuf,
+        serves_aws: bool,
     ) -> Result<Self, StartError> {
         home.prepare()?;
         let lock = home.take()?;
@@ -182,6 +186,8 @@ impl ClusterManager {
                 opened.push((name, cluster));
             }
         }
+        let early_stores =
+            if serves_aws && stores.is_none() { EarlyStores::open(home) } else { EarlyStores::default() };
         let names = cluster_names(home)?;
         for name in names.present {
             let cluster = open(home, &name, &keys, &disk_space, &clocks, hash_cost)?;
@@ -250,6 +256,7 @@ impl ClusterManager {
             stores: RwLock::new(stores),
             allows_plans: AtomicBool::new(true),
             backup_problem: Mutex::default(),
+            early_stores,
             apis: OnceLock::new(),
             config_file,
             configured: OnceLock::new(),

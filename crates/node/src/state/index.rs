@@ -10,7 +10,7 @@ const INDEXED: [AttributeType; 4] =
     [AttributeType::LABEL, AttributeType::ID, AttributeType::KEY_TYPE, AttributeType::CLASS];
 
 /// The handles of all objects, and of those with a value of an indexed attribute.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     all: BTreeSet<Handle>,
     by_value: HashMap<(AttributeType, Value), BTreeSet<Handle>>,

@@ -29,12 +29,13 @@ impl<T: Clone> Versioned<T> {
 }
 
 /// The cluster's state at one revision. Changes are applied in order, each whole.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Replica {
     pub(super) revision: Revision,
     policy: Option<Versioned<Arc<Policy>>>,
     users: BTreeMap<(Role, UserName), Versioned<Arc<User>>>,
-    objects: HashMap<Handle, Versioned<Arc<StoredObject>>>,
+    /// In order, because freeing 100,000 objects in a random one delays the daemon's end.
+    objects: BTreeMap<Handle, Versioned<Arc<StoredObject>>>,
     revocations: HashMap<InstanceId, Versioned<Revocation>>,
     tokens: HashMap<[u8; 32], Versioned<Arc<QuorumToken>>>,
     failures: HashMap<(NodeId, Role, UserName), Versioned<u32>>,

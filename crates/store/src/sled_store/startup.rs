@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use strongroom_os::files;
 
-use super::{Entry, Index, Inner, SledStore};
+use super::{Entry, Index, Inner, Records, SledStore};
 use crate::commit_marker::CommitMarker;
 use crate::database::Database;
 use crate::fingerprint::State;
@@ -26,6 +26,13 @@ pub struct Accepted {
     pub acknowledged: Option<Revision>,
     /// A copy of the data file as it was found; `None` if the marker was right and nothing has changed.
     pub copy: Option<PathBuf>,
+}
+
+/// What opening keeps of a store's copy.
+#[derive(Default)]
+struct Content {
+    index: Index,
+    records: Records,
 }
 
 impl SledStore {
@@ -66,7 +73,8 @@ impl SledStore {
             data,
             marker,
             state: trial.state,
-            index: trial.records,
+            index: trial.records.index,
+            verified: Some(trial.records.records),
             #[cfg(test)]
             hooks: super::tests::Hooks::default(),
         };
@@ -118,19 +126,20 @@ fn copy_before_accept(dir: &Path, number: usize) -> PathBuf {
 }
 
 /// Locks a store, and reads a copy of it. Returns its canonical path, the lock, and what the copy contained.
-fn examine(dir: &Path) -> Result<(PathBuf, File, Trial<Index>), StoreError> {
+fn examine(dir: &Path) -> Result<(PathBuf, File, Trial<Content>), StoreError> {
     let dir = files::canonical(dir).map_err(|error| StoreError::io("open", dir, error))?;
     let lock = disk::lock(&dir)?;
     Database::wait_until_closed(&dir)?;
     disk::settle(&dir.join("db"))?;
-    let trial = Trial::<Index>::run(&dir, |index, key, value| {
-        index.insert(key.into(), Entry::new(key, value));
+    let trial = Trial::<Content>::run(&dir, |content, key, value, hash| {
+        content.index.insert(key[..].into(), Entry::new(hash, &value));
+        content.records.push((key, value));
     })?;
     Ok((dir, lock, trial))
 }
 
-/// Opens the database whose copy has passed. The same bytes give the same records, and each
-/// [`Store::load`](crate::Store::load) verifies them again, so this compares only the state.
+/// Opens the database whose copy has passed. The same bytes give the same records, so this compares only
+/// the state.
 pub(super) fn open_tried<T: Default>(dir: &Path, trial: &Trial<T>) -> Result<Database, StoreError> {
     trial.repair(dir)?;
     let database = Database::open(dir)?;

@@ -105,3 +105,17 @@ fn no_page_ever_grows_into_a_file_of_its_own() {
     drop(store);
     assert_eq!(SledStore::open(&dir).unwrap().load().unwrap(), before);
 }
+
+#[test]
+fn first_load_has_the_commits_since_opening() {
+    let home = tempfile::tempdir().unwrap();
+    let open = || SledStore::open(&home.path().join("store")).unwrap();
+    open().commit(0, &[put("b", "1"), put("aa", "1")]).unwrap();
+    let store = open();
+    store.commit(2, &[put("b", "2")]).unwrap();
+    let expected =
+        Snapshot { revision: 3, records: vec![("aa".into(), "1".into()), ("b".into(), "2".into())] };
+    assert_eq!(store.load().unwrap(), expected);
+    drop(store);
+    assert_eq!(open().load().unwrap(), expected);
+}

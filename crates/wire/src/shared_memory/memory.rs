@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use strongroom_model::Blob;
+use strongroom_model::algorithm_sizes::AES_BLOCK;
 use strongroom_os::shared_memory;
 use vm_memory::{FileOffset, MmapRegion, VolatileMemory, VolatileSlice, WriteVolatile};
 
@@ -116,9 +117,9 @@ impl Memory {
         Ok(())
     }
 
-    /// Returns a copy of the beginning of the data area.
+    /// Returns a copy of the beginning of the data area, with room for a cipher to append its tag.
     pub(super) fn copy_data(&self, len: usize) -> io::Result<Blob> {
-        let mut data = Vec::with_capacity(len);
+        let mut data = Vec::with_capacity(len + AES_BLOCK);
         data.write_all_volatile(&self.slice(DATA, len)?).map_err(io::Error::other)?;
         Ok(Blob::from(data))
     }

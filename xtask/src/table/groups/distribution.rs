@@ -14,6 +14,18 @@ pub(super) const GROUPS: &[Group] = &[
         paths: &["crates/strongroom/"],
     },
     Group {
+        subject: "command", level: Level::Default,
+        tests: &["command::rsa_keys"],
+        needs: &[BASICS, Python],
+        paths: &["crates/crypto/src/ffi/prime.rs", "crates/crypto/src/rsa/", "crates/os/src/cores.rs"],
+    },
+    Group {
+        subject: "command", level: Level::Slow("prepared RSA keys"),
+        tests: &["command::rsa_keys::Prepared"],
+        needs: &[],
+        paths: &[],
+    },
+    Group {
         subject: "kits", level: Level::Default,
         tests: &["packages::kits"],
         needs: &[BASICS, Python],

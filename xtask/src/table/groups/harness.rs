@@ -112,6 +112,12 @@ pub(super) const GROUPS: &[Group] = &[
         needs: &[],
         paths: &["tests/explore/full.py", "tests/explore/test_catalog.py"],
     },
+    Group {
+        subject: "explore", level: Level::Full("2,000 RSA keys of parallel clusters and copies"),
+        tests: &["explore::primes"],
+        needs: &[],
+        paths: &["crates/crypto/src/ffi/prime.rs", "crates/crypto/src/rsa/", "tests/explore/test_primes.py"],
+    },
     // Twins of other devices.
     Group {
         subject: "twin", level: Level::Default,

@@ -64,9 +64,10 @@ fn sigterm_lets_calls_in_flight_end() {
         create(&home.home, "default");
         let mut idle = Client::connect(&home.socket(0), 1);
         let mut busy = Client::login(&home.socket(1), 2);
-        let public = Attributes::new().with(A::MODULUS_BITS, 2048);
+        // This takes about as long as an RSA pair, whose search for primes the signal would cancel.
+        let public = Attributes::new().with(A::PARAMETER_SET, strongroom_model::ck::CKP_SLH_DSA_SHA2_128S);
         busy.send(Request::GeneratePair {
-            mechanism: Mechanism { kind: MechanismType::RSA_PKCS_KEY_PAIR_GEN, params: Params::None },
+            mechanism: Mechanism { kind: MechanismType::SLH_DSA_KEY_PAIR_GEN, params: Params::None },
             public,
             private: Attributes::new(),
         });

@@ -1,0 +1,172 @@
+//! The start of a daemon: locks the home directory, finishes interrupted work, and serves the clusters.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::{Mutex, RwLock};
+use strongroom_crypto::password::HashCost;
+use strongroom_daemon_audit::Logs;
+use strongroom_daemon_backups::{BackupPolicy, Backups};
+use strongroom_daemon_control::Part;
+use strongroom_daemon_home::{Home, KeySource};
+use strongroom_daemon_listener::SharedState;
+use strongroom_daemon_machines::{SharedStores, leave, own_address};
+
+use super::authorities::Authorities;
+use super::clock::HsmClocks;
+use super::confirmed_time::ConfirmedTime;
+use super::early_stores::EarlyStores;
+use super::expiry::ServiceCertificates;
+use super::machines::{finish_moves, open_shared, share_backups};
+use super::opening::{OpenError, Opened, cluster_names, open};
+use super::registry::Registry;
+use super::restore_marker::RestoreMarker;
+use super::unserved::Unserved;
+use super::{ClusterManager, StartError, ending, root_keys};
+use crate::cluster::ClusterService;
+use crate::cluster::addresses::{Addresses, Network};
+
+impl ClusterManager {
+    /// Locks a home directory, opens its clusters, and serves them.
+    ///
+    /// # Errors
+    ///
+    /// See [`StartError`]. A damaged cluster isn't one: the others are served, and [`Self::status`] lists it.
+    pub fn start(home: &Home) -> Result<Self, StartError> {
+        Self::start_with(home, BackupPolicy::default(), Network::default(), HashCost::Secure)
+    }
+
+    /// Starts as [`ClusterManager::start`] does, with a policy for `keep_backups`, a configuration of the
+    /// nodes' TCP addresses, and the cost of the password hashes of all clusters.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClusterManager::start`].
+    pub fn start_with(
+        home: &Home,
+        policy: BackupPolicy,
+        network: Network,
+        hash_cost: HashCost,
+    ) -> Result<Self, StartError> {
+        Self::start_configured(home, policy, network, hash_cost, &KeySource::Files, home.config(), false)
+    }
+
+    pub(crate) fn start_configured(
+        home: &Home,
+        policy: BackupPolicy,
+        network: Network,
+        hash_cost: HashCost,
+        key_source: &KeySource,
+        config_file: PathBuf,
+        serves_aws: bool,
+    ) -> Result<Self, StartError> {
+        home.prepare()?;
+        let lock = home.take()?;
+        let keys = Arc::new(root_keys::open(home, key_source)?);
+        let backups = Arc::new(Backups::open(home, &keys, policy)?);
+        let keys = root_keys::with_lost_ring(home, &keys, &backups).map_or(keys, Arc::new);
+        backups.set_keys(&keys);
+        let root = keys.first_root();
+        ending::finish(home, backups.identities())?;
+        // As late as possible, since an older version can't read the home directory any more. Each cluster
+        // notes its start.
+        home.raise_format()?;
+        leave(home, root)?;
+        let (disk_space, clocks) = (Arc::default(), HsmClocks::default());
+        let mut opened = Vec::new();
+        let stores = SharedStores::open(home, root)?.map(Arc::new);
+        let mut backup_follower = None;
+        let service_certificates = ServiceCertificates::default();
+        if let Some(stores) = &stores {
+            service_certificates.add_etcd(stores.settings());
+            // This finishes a rotation that a crash has interrupted, before any cluster is sealed again.
+            if keys.changed().is_none() {
+                stores.publish_keys(&keys, false)?;
+            }
+            backup_follower = share_backups(&backups, stores)?;
+            for name in finish_moves(home, stores, &keys, &disk_space)? {
+                let cluster = open_shared(home, stores, &name, &keys, &clocks, hash_cost)?;
+                opened.push((name, cluster));
+            }
+        }
+        let early_stores =
+            if serves_aws && stores.is_none() { EarlyStores::open(home) } else { EarlyStores::default() };
+        let names = cluster_names(home)?;
+        for name in names.present {
+            let cluster = open(home, &name, &keys, &disk_space, &clocks, hash_cost)?;
+            opened.push((name, cluster));
+        }
+        opened.extend(names.missing.into_iter().map(|name| {
+            let problem = OpenError::Missing { path: home.cluster(&name), name: name.clone() };
+            (name, Opened::Unserved(problem))
+        }));
+        let needs_other_root = opened.iter().any(|(_, cluster)| cluster.needs_other_root());
+        let opens_data =
+            !needs_other_root && opened.iter().any(|(_, cluster)| matches!(cluster, Opened::Cluster(_)));
+        let keys = keys.trusting(home).filter(|_| opens_data).map_or_else(|| Arc::clone(&keys), Arc::new);
+        backups.set_keys(&keys);
+        root_keys::remember(home, &keys, || needs_other_root || backups.needs_other_keys());
+        home.remove_sockets();
+        let addresses = Arc::new(Addresses::open(home, network)?);
+        if let Some(address) = stores.as_ref().and_then(|stores| own_address(stores.settings())) {
+            addresses.set_machine(address);
+        }
+        let common: Arc<SharedState> = Arc::default();
+        common.recorder.publish(home)?;
+        let logs = Arc::new(Logs::new(home, root)?);
+        let (mut served, mut not_served) = (BTreeMap::new(), BTreeMap::new());
+        for (name, cluster) in opened {
+            let problem = match cluster {
+                Opened::Cluster(cluster) => {
+                    let is_restored = RestoreMarker::read(home)
+                        .is_some_and(|marker| marker.parts.contains(&Part::Cluster(name.clone())));
+                    match ClusterService::start(home, *cluster, is_restored, &common, &logs, &addresses) {
+                        Ok(service) => {
+                            served.insert(name, service);
+                            continue;
+                        }
+                        Err(error) => {
+                            logs.forget(&name, false);
+                            OpenError::Service(error)
+                        }
+                    }
+                }
+                Opened::Incomplete => continue,
+                Opened::Unserved(problem) => problem,
+            };
+            not_served.insert(name.clone(), Unserved::cluster(name, &problem, &backups).logged());
+        }
+        backups.identities().note(served.iter().map(|(name, service)| (name.clone(), service.identity())));
+        let authorities = Authorities::new(home, &keys.roots());
+        authorities.repair();
+        Ok(Self {
+            home: home.clone(),
+            authorities,
+            service_certificates,
+            keys: RwLock::new(keys),
+            key_files: Mutex::default(),
+            common,
+            logs,
+            addresses,
+            clusters: Registry::new(served, not_served),
+            confirmed_time: ConfirmedTime::open(home, backups.list(None).last().map(|info| info.created)),
+            backups,
+            backup_follower: Mutex::new(backup_follower),
+            disk_space,
+            clocks,
+            aws_recording: RwLock::default(),
+            hash_cost,
+            stores: RwLock::new(stores),
+            allows_plans: AtomicBool::new(true),
+            backup_problem: Mutex::default(),
+            early_stores,
+            apis: OnceLock::new(),
+            config_file,
+            configured: OnceLock::new(),
+            maintenance: Mutex::default(),
+            lock,
+        })
+    }
+}

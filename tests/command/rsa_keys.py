@@ -8,10 +8,13 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import boto3
 import pkcs11
+from botocore.config import Config
+from botocore.exceptions import ClientError
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "support"))
-from daemon import BIN, LIMIT, PIN, Daemon, main, wait_until
+from daemon import BIN, LIMIT, PIN, AwsDaemon, Daemon, main, wait_until
 
 
 def generate(cluster, bits, ok=True):
@@ -48,6 +51,24 @@ class Stop(unittest.TestCase):
             cluster.start()
             self.assertEqual(cluster.strongroom("key", "list")["total_key_count"], 0)
 
+    def test_stop_cancels_the_searches_of_kms(self):
+        with AwsDaemon() as cluster, ThreadPoolExecutor(8) as pool:
+            os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
+            once = Config(retries={"total_max_attempts": 1}, read_timeout=LIMIT)
+            session = boto3.Session("test", "test", region_name="us-east-1")
+            kms = session.client("kms", endpoint_url=cluster.endpoint, config=once)
+            kms.create_key()
+            daemon = process(cluster)
+            before = cpu_seconds(daemon)
+            calls = [pool.submit(kms.create_key, KeySpec="RSA_4096", KeyUsage="SIGN_VERIFY") for _ in range(8)]
+            wait_until(lambda: cpu_seconds(daemon) > before + 0.2, lambda: "the searches don't begin")
+            cluster.stop()
+            errors = [call.exception(LIMIT) for call in calls]
+            codes = {error.response["Error"]["Code"] for error in errors if isinstance(error, ClientError)}
+            self.assertEqual(codes, {"DependencyTimeoutException"})
+            cluster.start()
+            self.assertEqual(len(kms.list_keys()["Keys"]), 1 + errors.count(None))
+
 
 class Prepared(unittest.TestCase):
     """These need two cores without a CPU quota, and one of them idle for some seconds."""
@@ -72,6 +93,10 @@ class Prepared(unittest.TestCase):
                     return is_ready
 
                 wait_until(next_key_is_ready, lambda: "no key was prepared")
+
+                wait_until(lambda: not idle_threads(daemon), lambda: "the workers don't end")
+                with cluster.plan('[[fault]]\nfunction = "C_GenerateKeyPair"\nreturn = "CKR_DEVICE_MEMORY"'):
+                    self.assertRaises(pkcs11.DeviceMemory, session.generate_keypair, pkcs11.KeyType.RSA, 4096)
 
     def test_daemon_with_secure_hashes_prepares_nothing(self):
         with Daemon(profile="standard", secure_hashes=True) as cluster:

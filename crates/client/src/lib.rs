@@ -58,5 +58,6 @@ pub use json::to_json;
 pub use log::{Level, LogFn};
 pub use refusals::take_request_failure;
 pub use search::Search;
+pub use send::stop_reconnecting;
 pub use token_daemon::{Admitted, TokenDaemon};
 pub use watch::{is_watched, watch_always};

@@ -8,7 +8,7 @@ mod on_connection;
 mod to_node;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use strongroom_model::{NodeId, Result};
@@ -26,6 +26,8 @@ use crate::wait::InFlight;
 const PAUSE: Duration = Duration::from_millis(10);
 /// The longest pause.
 const MAX_PAUSE: Duration = Duration::from_millis(200);
+
+static IS_PROCESS_ENDING: AtomicBool = AtomicBool::new(false);
 
 /// The options of [`Client::send`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -77,6 +79,12 @@ struct PendingRequest<'a> {
     long_data: &'a [u8],
     destination: Option<&'a Destination<'a>>,
     in_flight: InFlight<'a>,
+}
+
+/// Makes all requests of this process fail once they have tried each node. Call it when the process is about
+/// to end.
+pub fn stop_reconnecting() {
+    IS_PROCESS_ENDING.store(true, Ordering::Relaxed);
 }
 
 impl Client {
@@ -148,7 +156,8 @@ impl Client {
                     return Err(self.node_stopped(node, request, &reasons));
                 }
                 let reached_before = patience.is_some() && self.established.load(Ordering::Acquire);
-                let patience = patience.filter(|_| reached_before && !reasons.is_empty());
+                let may_wait = reached_before && !IS_PROCESS_ENDING.load(Ordering::Relaxed);
+                let patience = patience.filter(|_| may_wait && !reasons.is_empty());
                 let Some(pause) = next_pause(&mut waiting, patience) else {
                     return Err(rejection.unwrap_or_else(|| {
                         self.unreachable(pending.only, request, reached_before, &reasons)

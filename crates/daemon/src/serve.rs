@@ -155,10 +155,12 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     tracing::info!("stopping");
     drop(control);
     monitors.stop();
+    // KMS and Private CA would retry a canceled search until their timeout.
+    strongroom_client::stop_reconnecting();
+    strongroom_crypto::stop_prime_searches();
     // Calls of the API that are being answered need the clusters.
     aws.stop();
     drop(xks);
-    strongroom_crypto::stop_prime_searches();
     manager.stop();
     tracing::info!("stopped");
     if options.is_temporary {

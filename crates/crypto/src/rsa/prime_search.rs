@@ -13,6 +13,7 @@ use strongroom_os::cores::{self, Load};
 use super::RsaPrivate;
 use crate::ffi::Failed;
 use crate::ffi::bignum::Number;
+use crate::ffi::dh::random_below;
 use crate::ffi::prime::{self, PrimeSpec};
 use crate::ffi::rsa::PrivateNumbers;
 
@@ -130,7 +131,7 @@ fn numbers(one: Number, other: Number, e: Number) -> std::result::Result<Private
     let (p, q) = if one > other { (one, other) } else { (other, one) };
     let below_p = p.minus(1)?;
     let below_q = q.minus(1)?;
-    let d = e.inverse_modulo(&below_p.times(&below_q)?.over(&below_p.common_divisor(&below_q)?)?)?;
+    let d = e.inverse_modulo(&least_common_multiple(&below_p, &below_q)?)?;
     if p.less(&q)?.bits() <= p.bits() - DIFFERENT_BITS || d.bits() <= p.bits() {
         return Err(Failed);
     }
@@ -139,6 +140,15 @@ fn numbers(one: Number, other: Number, e: Number) -> std::result::Result<Private
     let dq = e.inverse_modulo(&below_q)?;
     let qinv = q.power_modulo(&p.minus(2)?, &p)?;
     Ok(PrivateNumbers { n: p.times(&q)?, e, d, p, q, dp, dq, qinv })
+}
+
+/// AWS-LC exports no constant-time division, so the quotient is blinded with a random number of twice its
+/// size. Only the divisor can leak, which for p - 1 and q - 1 is a small factor of the public n - 1.
+fn least_common_multiple(one: &Number, other: &Number) -> std::result::Result<Number, Failed> {
+    let (product, divisor) = (one.times(other)?, one.common_divisor(other)?);
+    let limit = Number::from_bytes(&vec![u8::MAX; one.bits() as usize / 2])?;
+    let blinding = random_below(0, &limit)?;
+    product.plus(&blinding.times(&divisor)?)?.over(&divisor)?.less(&blinding)
 }
 
 #[cfg(test)]
@@ -155,6 +165,12 @@ mod tests {
             assert!(e == Number::from_bytes(exponent).unwrap());
             assert!(is_prime(&p, 20).unwrap() && is_prime(&q, 20).unwrap());
         }
+    }
+
+    #[test]
+    fn blinding_leaves_the_least_common_multiple() {
+        let [one, other, multiple] = [1008, 996, 83_664].map(|value| Number::from_u64(value).unwrap());
+        assert!(least_common_multiple(&one, &other).unwrap() == multiple);
     }
 
     #[test]

@@ -1,8 +1,6 @@
 //! The steps of an exploration: template, baselines, plans, runs, report.
 
 use std::collections::{BTreeSet, HashMap};
-use std::num::NonZero;
-use std::thread;
 
 use strongroom_explore::report::{count, duration};
 use strongroom_explore::{FailureKind, History, Planner, Plans, Recording, RunResult, Test};
@@ -90,7 +88,7 @@ fn job_count(context: &Context) -> usize {
     if options.in_place || options.is_replay() {
         return 1;
     }
-    options.jobs.map_or_else(|| thread::available_parallelism().map_or(1, NonZero::get), usize::from)
+    options.jobs.map_or_else(strongroom_os::cores::available, usize::from)
 }
 
 /// Reports whether a call has had different results with different return codes.

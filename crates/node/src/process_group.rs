@@ -203,7 +203,7 @@ impl ProcessGroup {
         mut visit: impl FnMut(Handle, &StoredObject) -> bool,
     ) {
         let inner = self.inner.read();
-        for handle in inner.index.candidates(template, after) {
+        for handle in inner.index.candidates(&inner.objects, template, after) {
             let entry = inner.objects.get(&handle).expect("the index has only existing objects");
             if !visit(handle, &entry.object) {
                 break;

@@ -3,7 +3,7 @@
 use strongroom_model::{Blob, MechanismType, Params, Result};
 
 use super::stream::Gcm;
-use super::{Action, TAG, check_key, finish_gcm, library_failed, run};
+use super::{Action, TAG, check_key, library_failed, open_gcm, run};
 use crate::family::Job;
 
 /// Encrypts or decrypts as [`run`] does, in place if it can.
@@ -14,12 +14,12 @@ pub(super) fn run_owned(action: Action, job: &Job<'_>, mut data: Blob) -> Result
     if !is_plain_gcm || (action.encrypts() && data.spare_capacity() < TAG) {
         return run(action, value, job.spec, job.params, &data);
     }
+    if !action.encrypts() {
+        return open_gcm(action, value, job.params, data);
+    }
     check_key(action, value)?;
     let gcm = Gcm::from_params(job.params)?;
     let mut cipher = gcm.cipher(action, value)?;
-    if !action.encrypts() {
-        return finish_gcm(action, cipher, gcm.tag_len, data);
-    }
     let tag = &mut [0; TAG][..gcm.tag_len];
     cipher.update_in_place(&mut data).and_then(|()| cipher.write_tag(tag)).map_err(|_| library_failed())?;
     data.extend(tag);

@@ -167,9 +167,9 @@ fn run(action: Action, value: &[u8], spec: &MechanismSpec, params: &Params, data
                 out.extend(&AesStream::start(action, value, spec, &params)?.run(data)?);
                 Ok(out)
             }
-            Some((params, data)) => open_gcm(action, value, &params, data),
+            Some((params, data)) => open_gcm(action, value, &params, data.into()),
             None if action.encrypts() => AesStream::start(action, value, spec, params)?.run(data),
-            None => open_gcm(action, value, params, data),
+            None => open_gcm(action, value, params, data.into()),
         },
         _ => AesStream::start(action, value, spec, params)?.run(data),
     }
@@ -235,11 +235,11 @@ fn with_made_iv<'a>(
 }
 
 /// Decrypts with GCM.
-fn open_gcm(action: Action, value: &[u8], params: &Params, data: &[u8]) -> Result<Blob> {
+fn open_gcm(action: Action, value: &[u8], params: &Params, data: Blob) -> Result<Blob> {
     check_key(action, value)?;
     let gcm = stream::Gcm::from_params(params)?;
     let cipher = gcm.cipher(action, value)?;
-    finish_gcm(action, cipher, gcm.tag_len, Blob::from(data))
+    finish_gcm(action, cipher, gcm.tag_len, data)
 }
 
 /// Decrypts `data`, which ends with the tag. The cipher has processed the additional data. Returns the plaintext only if the tag

@@ -54,10 +54,11 @@ pub fn enable_prepared_keys() {
 /// Begins to prepare further keys like one that a client has just generated, if it's an RSA key.
 pub fn prepare_keys_like(key: &Key) {
     let Key::RsaPrivate(key) = key else { return };
+    let workers = max_workers(Load::now(), cores::available());
     let mut pool = pool();
     let Some(pool) = pool.as_mut() else { return };
     pool.note_request(KeySpec::new(key.bits(), &key.public.exponent));
-    while pool.in_progress.len() < max_workers(Load::now(), cores::available())
+    while pool.in_progress.len() < workers
         && let Some(spec) = pool.begin()
     {
         if thread::Builder::new().name("prepared keys".to_owned()).spawn(move || work(spec)).is_err() {

@@ -1,6 +1,6 @@
 //! Indexes of objects, so that a search takes the same time among ten objects and ten thousand.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 
 use strongroom_model::{AttributeType, Attributes, Handle, Value};
@@ -9,16 +9,14 @@ use strongroom_model::{AttributeType, Attributes, Handle, Value};
 const INDEXED: [AttributeType; 4] =
     [AttributeType::LABEL, AttributeType::ID, AttributeType::KEY_TYPE, AttributeType::CLASS];
 
-/// The handles of all objects, and of those with a value of an indexed attribute.
+/// The handles of the objects with each value of an indexed attribute.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
-    all: BTreeSet<Handle>,
     by_value: HashMap<(AttributeType, Value), BTreeSet<Handle>>,
 }
 
 impl Index {
     pub(crate) fn insert(&mut self, handle: Handle, attributes: &Attributes) {
-        self.all.insert(handle);
         for attribute in INDEXED {
             if let Some(value) = attributes.get(attribute) {
                 self.by_value.entry((attribute, value.clone())).or_default().insert(handle);
@@ -27,7 +25,6 @@ impl Index {
     }
 
     pub(crate) fn remove(&mut self, handle: Handle, attributes: &Attributes) {
-        self.all.remove(&handle);
         for attribute in INDEXED {
             let Some(value) = attributes.get(attribute) else { continue };
             let key = (attribute, value.clone());
@@ -44,22 +41,21 @@ impl Index {
         self.by_value.get(&(attribute, value.into())).map_or(0, BTreeSet::len)
     }
 
-    /// Returns the handles after `after` of objects that may match a template, in ascending order.
-    pub(crate) fn candidates(
-        &self,
+    /// Returns the handles after `after` of the `objects` that may match a template, in ascending order.
+    pub(crate) fn candidates<'a, T>(
+        &'a self,
+        objects: &'a BTreeMap<Handle, T>,
         template: &Attributes,
         after: Option<Handle>,
-    ) -> Box<dyn Iterator<Item = Handle> + '_> {
-        let mut best = &self.all;
-        for attribute in INDEXED {
-            let Some(value) = template.get(attribute) else { continue };
-            match self.by_value.get(&(attribute, value.clone())) {
-                None => return Box::new(std::iter::empty()),
-                Some(handles) if handles.len() < best.len() => best = handles,
-                Some(_) => {}
-            }
+    ) -> Box<dyn Iterator<Item = Handle> + 'a> {
+        static NONE: BTreeSet<Handle> = BTreeSet::new();
+        let matches = INDEXED.into_iter().filter_map(|attribute| {
+            Some(self.by_value.get(&(attribute, template.get(attribute)?.clone())).unwrap_or(&NONE))
+        });
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        match matches.min_by_key(|handles| handles.len()) {
+            Some(handles) => Box::new(handles.range(range).copied()),
+            None => Box::new(objects.range(range).map(|(handle, _)| *handle)),
         }
-        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        Box::new(best.range((start, Bound::Unbounded)).copied())
     }
 }

@@ -253,7 +253,7 @@ impl Replica {
         self.failures.keys().filter(of).map(|key| (key.0, self.failures[key].version))
     }
 
-    /// Returns the token objects, in no order.
+    /// Returns the token objects, in the order of their handles.
     pub(crate) fn objects(&self) -> impl Iterator<Item = (Handle, &Versioned<Arc<StoredObject>>)> {
         self.objects.iter().map(|(handle, object)| (*handle, object))
     }
@@ -265,7 +265,7 @@ impl Replica {
         template: &Attributes,
         after: Option<Handle>,
     ) -> Box<dyn Iterator<Item = Handle> + '_> {
-        self.index.candidates(template, after)
+        self.index.candidates(&self.objects, template, after)
     }
 
     pub(super) fn put(&mut self, key: RecordKey, version: Revision, record: Record) {

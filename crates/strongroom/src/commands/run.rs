@@ -19,7 +19,7 @@ use strongroom_daemon_control::{ControlRequest, call};
 use strongroom_daemon_home::Home;
 use strongroom_os::files::{create_folder, remove_tree};
 use strongroom_os::places::TEMPORARY_VARIABLE;
-use strongroom_os::process::Foreground;
+use strongroom_os::process::{Foreground, Process};
 use strongroom_os::terminal::END_OF_INPUT;
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
@@ -42,7 +42,8 @@ const NOT_FOUND: u8 = 127;
 const LONGEST_FOLDER: usize = 46;
 /// How long the daemon may take to stop before it's killed.
 const END_LIMIT: Duration = Duration::from_secs(10);
-const END_POLL_INTERVAL: Duration = Duration::from_micros(200);
+/// Only systems without process handles notice the end that late.
+const END_POLL_INTERVAL: Duration = Duration::from_millis(2);
 const CONSOLE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs the command with a cluster of its own. Failures go to standard error, because standard output is the command's.
@@ -204,13 +205,16 @@ impl TemporaryCluster {
 impl Drop for TemporaryCluster {
     fn drop(&mut self) {
         drop(self.daemon.stdin.take());
-        let began = Instant::now();
+        let (began, process) = (Instant::now(), Process::open(self.daemon.id()));
         while matches!(self.daemon.try_wait(), Ok(None)) {
             if began.elapsed() > END_LIMIT {
                 let _ = self.daemon.kill();
                 let _ = self.daemon.wait();
+            } else if let Ok(process) = &process {
+                process.wait_at_most(END_POLL_INTERVAL);
+            } else {
+                thread::sleep(END_POLL_INTERVAL);
             }
-            thread::sleep(END_POLL_INTERVAL);
         }
     }
 }

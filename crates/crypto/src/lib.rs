@@ -53,7 +53,7 @@ pub use ec::{Curve, EcPrivate, EcPublic};
 pub use edwards::{EdwardsPrivate, EdwardsPublic};
 pub use encoded::Encoded;
 pub use family::{Derived, Encapsulated, Parameters, Wanted};
-pub use ffi::prime::are_prime_searches_stopped;
+pub use ffi::prime::prime_search_cancellation;
 pub use generate::{KeyPair, generate_key, generate_pair, generate_parameters, generate_secret};
 pub use hashbased::HashBasedPublic;
 pub use key::{Key, complete_import, curve_bits};

@@ -102,12 +102,9 @@ impl Caller<'_> {
     /// Marks a request for another node if the daemon's stop has ended its search for a prime. Nothing was
     /// changed, so the client may retry.
     pub(crate) fn after_prime_search(&self, error: Error) -> Error {
-        if !strongroom_crypto::are_prime_searches_stopped() {
-            return error;
-        }
+        let Some(canceled) = strongroom_crypto::prime_search_cancellation() else { return error };
         self.staleness.refused.set(true);
-        let message = "the daemon stopped before it found a prime: run `strongroom up`, and retry the call";
-        Error::new(ReturnCode::DEVICE_ERROR, message)
+        canceled
     }
 }
 

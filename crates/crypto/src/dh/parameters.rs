@@ -161,7 +161,7 @@ impl Seed {
             let candidate = Number::from_bytes(&candidate)?;
             let rest = candidate.modulo(&twice)?;
             let candidate = candidate.plus(&one)?.less(&rest)?;
-            if crate::are_prime_searches_stopped() {
+            if crate::ffi::prime::are_prime_searches_stopped() {
                 return Err(crate::ffi::Failed.into());
             }
             if candidate >= smallest && ffi::is_prime(&candidate, Self::ROUNDS)? {

@@ -5,6 +5,7 @@ use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use aws_lc_sys as c;
+use strongroom_model::{Error, ReturnCode};
 
 use super::bignum::Number;
 use super::{Failed, check, non_null};
@@ -30,8 +31,14 @@ pub(crate) fn stop_searches() {
 }
 
 /// Returns whether [`stop_prime_searches`](crate::stop_prime_searches) was called.
-pub fn are_prime_searches_stopped() -> bool {
+pub(crate) fn are_prime_searches_stopped() -> bool {
     ARE_STOPPED.load(Ordering::Relaxed)
+}
+
+/// Returns the error of a search, if [`stop_prime_searches`](crate::stop_prime_searches) was called.
+pub fn prime_search_cancellation() -> Option<Error> {
+    let message = "the daemon stopped before it found a prime: run `strongroom up`, and retry the call";
+    are_prime_searches_stopped().then(|| Error::new(ReturnCode::DEVICE_ERROR, message))
 }
 
 /// Generates a prime. Fails as soon as `proceed` returns false, which is asked for each Miller-Rabin round.

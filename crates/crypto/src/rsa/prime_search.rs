@@ -106,7 +106,7 @@ impl Search {
 
     fn into_key(self) -> Result<RsaPrivate> {
         let [Some(one), Some(other)] = self.primes.map(OnceLock::into_inner) else {
-            return Err(Failed.into());
+            return Err(prime::prime_search_cancellation().unwrap_or_else(|| Failed.into()));
         };
         RsaPrivate::from_numbers(&numbers(one, other, self.e)?)
     }

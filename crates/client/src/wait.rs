@@ -21,7 +21,6 @@ use std::io::{self, Read};
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use strongroom_os::cores;
 use strongroom_os::spin::{self, Spinner};
 use strongroom_wire::{Properties, Request, WakePolicy};
 
@@ -62,6 +61,8 @@ pub(crate) struct Wait {
     /// [`spin::was_preempted`].
     was_preempted: fn() -> bool,
     in_flight: OwnCacheLine<AtomicUsize>,
+    /// The number of cores; 0 until asked for.
+    cores: AtomicUsize,
     kinds: [Kind; KINDS],
 }
 
@@ -101,6 +102,7 @@ impl Wait {
             time_slice: TIME_SLICE,
             was_preempted: spin::was_preempted,
             in_flight: OwnCacheLine(AtomicUsize::new(0)),
+            cores: AtomicUsize::new(0),
             kinds: [const { Kind::new() }; KINDS],
         }
     }
@@ -110,6 +112,16 @@ impl Wait {
         let others = self.in_flight.0.fetch_add(1, Ordering::Relaxed);
         InFlight { wait: self, others }
     }
+
+    /// Returns the number of cores. With two, a node can work while the caller spins.
+    pub(crate) fn cores(&self) -> usize {
+        let mut cores = self.cores.load(Ordering::Relaxed);
+        if cores == 0 {
+            cores = std::thread::available_parallelism().map_or(1, usize::from);
+            self.cores.store(cores, Ordering::Relaxed);
+        }
+        cores
+    }
 }
 
 impl InFlight<'_> {
@@ -118,8 +130,7 @@ impl InFlight<'_> {
         let wait = self.wait;
         let properties = request.properties();
         let kind = &wait.kinds[kind_of(&properties)];
-        // With two cores, a node can work while the caller spins.
-        let spins = self.others == 0 && !wait.budget.is_zero() && kind.is_due() && cores::available() > 1;
+        let spins = self.others == 0 && !wait.budget.is_zero() && kind.is_due() && wait.cores() > 1;
         let limit = wait.limit.map(|limit| limit.saturating_mul(properties.work.time_limit_factor()));
         SpinningReader { channel, wait, limit, spin: spins.then_some(kind) }
     }
@@ -128,14 +139,14 @@ impl InFlight<'_> {
     pub(crate) fn wake_policy(&self) -> WakePolicy {
         match self.others {
             0 => WakePolicy::Anywhere,
-            others if others < cores::available() => WakePolicy::NearWaker,
+            others if others < self.wait.cores() => WakePolicy::NearWaker,
             _ => WakePolicy::Anywhere,
         }
     }
 
     /// Reports whether so many requests are in flight that sending some of them together saves time.
     pub(crate) fn should_batch(&self) -> bool {
-        self.others >= cores::available() * BATCHED_PER_CORE
+        self.others >= self.wait.cores() * BATCHED_PER_CORE
     }
 }
 

@@ -32,7 +32,7 @@ impl Client {
     ) -> Result<Option<Reply>, SendError> {
         let is_bulk =
             pending.long_data.len() >= BULK && matches!(node_pool.address.endpoint(), Endpoint::Unix(_));
-        let _bulk_request = is_bulk.then(|| self.bulk_requests.begin(strongroom_os::cores::available()));
+        let _bulk_request = is_bulk.then(|| self.bulk_requests.begin(self.wait.cores()));
         let send = |batch: &mut Batch<'_>| self.send_with_batch(node_pool, pending, batch);
         // The leader of a batch doesn't check whether its node knows the other requests.
         if may_batch && pending.request.protocol() == BASE_PROTOCOL {

@@ -120,6 +120,14 @@ class Runs(Case):
         self.assertGreaterEqual(fresh, 2 + report["counts"]["runs"], self.box.lines("seen"))
         self.assertEqual(tree(self.box.work), before)
 
+    def test_setup_and_command_find_the_exploring_strongroom_first(self):
+        other = self.box.root / "other"
+        other.mkdir()
+        (other / "strongroom").symlink_to("/bin/false")
+        self.box.environment["PATH"] = f"{other}:/usr/bin:/bin"
+        version = "strongroom --version"
+        self.explore(*TWO_PLANS, "--setup", version, *shell(f"{version} && {api_token('mistaken')}"), code=2)
+
     def test_links_into_the_working_directory_lead_into_the_copy(self):
         (self.box.work / "releases").mkdir()
         (self.box.work / "releases/mine").write_text("the user's\n")

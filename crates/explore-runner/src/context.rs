@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{env, thread};
 
 use parking_lot::Mutex;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -26,8 +26,6 @@ pub(crate) struct Context {
     pub(crate) host: Box<dyn Host>,
     /// The command, as a run starts it.
     pub(crate) words: Vec<OsString>,
-    /// The variable `PATH` of the runs.
-    pub(crate) path: OsString,
     pub(crate) out: Out,
     pub(crate) begun: Instant,
     pub(crate) stop: Stop,
@@ -74,11 +72,6 @@ impl Context {
         if links::leaves(Path::new(&words[0])) {
             words[0] = options.directory.join(&words[0]).into();
         }
-        // `--setup` often runs `strongroom`, which needn't be installed.
-        let mut path = env::var_os("PATH").unwrap_or_else(|| "/usr/bin:/bin".into());
-        if let Some(folder) = env::current_exe().ok().as_deref().and_then(Path::parent) {
-            path.extend([":".as_ref(), folder.as_os_str()]);
-        }
         Ok(Self {
             stop: Stop::default(),
             progress: Progress::new(options.layout),
@@ -89,7 +82,6 @@ impl Context {
             options,
             host,
             words,
-            path,
             out,
             begun,
         })

@@ -104,7 +104,6 @@ impl Job {
             ("STRONGROOM_PORT", self.port.to_string().into()),
             ("TMPDIR", self.temporary().into()),
             ("PWD", self.directory(context).into()),
-            ("PATH", context.path.clone()),
         ];
         self.environment = variables.into_iter().chain(own).collect();
         Ok(())

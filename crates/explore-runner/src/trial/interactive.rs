@@ -1,6 +1,6 @@
 //! A run on the user's terminal, in a debugger or a shell. It has no time limit, and isn't judged.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -29,7 +29,7 @@ const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 /// Opens a plan in a debugger. Fails if its fault hasn't fired when that ends.
 pub(crate) fn debug(context: &Context, debugger: &Debugger, plan: &Plan) -> Result<(), RunnerError> {
     let program = debugger.program();
-    find(context, &context.options.directory, &program).map_err(|missing| {
+    find(None, &context.options.directory, &program).map_err(|missing| {
         RunnerError::refused(format!("{missing}: install it, or name another with --under"))
     })?;
     // It's dropped last, since the supervisor must clean up first.
@@ -55,13 +55,14 @@ impl Run<'_> {
     fn start_debugger(&self, debugger: &Debugger, plan: &Plan) -> Result<Child, RunnerError> {
         let context = self.context;
         let directory = self.job.directory(context);
-        find(context, directory, &self.trial.words[0]).map_err(|missing| {
+        let path = self.job.environment.get("PATH");
+        find(path, directory, &self.trial.words[0]).map_err(|missing| {
             RunnerError::refused(format!("{missing}: build it, or give another command after --"))
         })?;
         let command = self.trial.words.iter().map(quoted_path).collect::<Vec<_>>().join(" ");
         let line = context.options.server.as_ref().unwrap_or(&command);
         let program = simple_command(line).and_then(|line| line.split_whitespace().next());
-        let is_binary = program.is_some_and(|name| find(context, directory, name.as_ref()).is_ok_and(is_elf));
+        let is_binary = program.is_some_and(|name| find(path, directory, name.as_ref()).is_ok_and(is_elf));
         let script = self.job.folder.join("follow.gdb");
         fs::write(&script, GDB_SCRIPT).map_err(file_failure("written", &script))?;
         stacks::set_breakpoint(self.job, self.fault_line)?;
@@ -117,10 +118,12 @@ impl Run<'_> {
     }
 }
 
-/// Finds a program as a shell in this directory would, or says that it's missing.
-fn find(context: &Context, directory: &Path, name: &OsStr) -> Result<PathBuf, String> {
+/// Finds a program as a shell in this directory would, or says that it's missing. `path` replaces
+/// this process's `PATH`.
+fn find(path: Option<&OsString>, directory: &Path, name: &OsStr) -> Result<PathBuf, String> {
     let has_path = name.as_encoded_bytes().contains(&b'/');
-    let folders = env::split_paths(if has_path { ".".as_ref() } else { &*context.path });
+    let path = path.cloned().or_else(|| env::var_os("PATH")).unwrap_or_else(|| "/usr/bin:/bin".into());
+    let folders = env::split_paths(if has_path { ".".as_ref() } else { &*path });
     let found = folders.map(|folder| directory.join(folder).join(name)).find(|path| path.is_file());
     found.ok_or_else(|| format!("there is no program {}", quoted_path(name)))
 }

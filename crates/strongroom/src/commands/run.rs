@@ -3,7 +3,7 @@
 mod aws_client;
 mod aws_https;
 pub(super) mod openssl;
-mod search_path;
+pub(super) mod search_path;
 mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};

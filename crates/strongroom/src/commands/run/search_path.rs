@@ -1,4 +1,4 @@
-//! Lets the command of `run` find this very program as `strongroom`.
+//! Lets the command of `run` or `explore` find this very program as `strongroom`.
 
 use std::env::{self, consts::EXE_SUFFIX};
 use std::ffi::OsString;
@@ -12,7 +12,7 @@ use strongroom_os::process::own_program;
 const DEFAULT_PATH: &str = "/bin:/usr/bin";
 
 /// Returns a new `PATH`, unless the present one leads to this program. It may create a directory in `within`.
-pub(super) fn variable(within: &Path) -> Option<(&'static str, OsString)> {
+pub(crate) fn variable(within: &Path) -> Option<(&'static str, OsString)> {
     let program = own_program().ok()?;
     let name = format!("strongroom{EXE_SUFFIX}");
     let path = env::var_os("PATH").unwrap_or_else(|| DEFAULT_PATH.into());
@@ -30,11 +30,13 @@ pub(super) fn variable(within: &Path) -> Option<(&'static str, OsString)> {
 fn folder_with_link(program: &Path, name: &str, within: &Path) -> io::Result<PathBuf> {
     let folder = within.join("bin");
     let link = folder.join(name);
-    fs::create_dir(&folder)?;
-    // Programs of other users search it, whatever the umask is.
-    set_mode(&folder, 0o755)?;
-    create_link(program, &link)?;
-    // A system may create links, but not follow them.
-    link.metadata()?;
+    if !link.exists() {
+        fs::create_dir(&folder)?;
+        // Programs of other users search it, whatever the umask is.
+        set_mode(&folder, 0o755)?;
+        create_link(program, &link)?;
+        // A system may create links, but not follow them.
+        link.metadata()?;
+    }
     Ok(folder)
 }

@@ -1,4 +1,5 @@
-//! The faults that never fired before their plans ended. Their tests may have passed without testing anything.
+//! The faults that never fired before their plans ended. Their tests may have passed without testing
+//! anything.
 
 use serde::{Deserialize, Serialize};
 

@@ -219,8 +219,8 @@ impl Judge {
         outcome.unwrap_or(Outcome::without_fault(numbers))
     }
 
-    /// Decides about an SDK's retry, which isn't counted as a call. It meets the fault of the previous attempt.
-    /// If that has ended, it meets the first fault that would hit any such call now.
+    /// Decides about an SDK's retry, which isn't counted as a call. It meets the fault of the previous
+    /// attempt. If that has ended, it meets the first fault that would hit any such call now.
     pub fn decide_retry(
         &self,
         call: &InterceptedCall<'_>,

@@ -57,8 +57,8 @@ impl fmt::Display for Failure {
 ///
 /// # Panics
 ///
-/// When the first run panics or makes no call, when no fault fires, or after the last run if any has panicked. The message
-/// has the plans of these runs.
+/// When the first run panics or makes no call, when no fault fires, or after the last run if any has
+/// panicked. The message has the plans of these runs.
 #[track_caller]
 pub fn explore(test: impl FnMut(&Cluster, Option<&Failure>)) {
     Exploration::new().run(test);

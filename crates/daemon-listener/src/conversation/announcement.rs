@@ -73,7 +73,7 @@ impl Conversation<'_> {
                 if let (Verdict::Busy, Some(line)) = (&outcome.verdict, outcome.line) {
                     cluster.note_throttled(session, line);
                     if self.removed_token(call).is_none() {
-                        self.note_happened(plan, Some(line));
+                        self.note_happened(plan, &outcome);
                         let error = busy(self.node).result.err()?;
                         let listed = listed(call, announced.key, Some(line));
                         self.count_failure(connection, call.session, listed, &error, Duration::ZERO);
@@ -126,7 +126,7 @@ impl Conversation<'_> {
         let Some(plan) = plan else { return (None, CallVerdict::Begins) };
         // The plan notes its events itself.
         if !matches!(outcome.verdict, Verdict::Event(_)) {
-            self.note_happened(Some(plan), outcome.line);
+            self.note_happened(Some(plan), &outcome);
         }
         let begun = waits(&outcome).then(Instant::now);
         let has_gone = || self.guard.is_closed() || self.channel.has_given_up();
@@ -181,8 +181,8 @@ impl Conversation<'_> {
         })
     }
 
-    fn note_happened(&self, plan: Option<&RunningPlan>, line: Option<usize>) {
-        if let Some(fault) = plan.zip(line).and_then(|(plan, line)| plan.fault_in(line)) {
+    fn note_happened(&self, plan: Option<&RunningPlan>, outcome: &Outcome) {
+        if let Some(fault) = plan.and_then(|plan| plan.fired(outcome)) {
             self.interceptor.cluster.note_happened(fault);
         }
     }

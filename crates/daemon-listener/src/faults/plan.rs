@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use parking_lot::{Condvar, Mutex};
-use strongroom_faults::{DueEvent, Event, Fault, Judge, Plan};
+use strongroom_faults::{DueEvent, Event, Fault, Judge, Outcome, Plan};
 use strongroom_monitor::{Moment, short};
 
 /// How often a thread that a plan delays checks whether its connection was closed.
@@ -82,9 +82,10 @@ impl RunningPlan {
         }
     }
 
-    /// Returns the fault that begins in a line.
-    pub fn fault_in(&self, line: usize) -> Option<&Fault> {
-        self.judge.plan().faults.iter().find(|fault| fault.line == line)
+    /// Returns the fault that has caused an outcome.
+    pub fn fired(&self, outcome: &Outcome) -> Option<&Fault> {
+        // A call may have waited while another plan was loaded.
+        self.judge.plan().faults.get(outcome.fault?)
     }
 
     /// Returns the events that last, with their beginnings and causes.

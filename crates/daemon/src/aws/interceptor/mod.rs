@@ -49,14 +49,18 @@ impl Interceptor for AwsInterceptor {
         let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let function = function(call);
         let plan = cluster.interceptor().plan.read().clone();
-        let mut key_names = (call.resource_names)();
+        let is_recorded = file.is_some() || recorder.is_on();
+        // Finding them reads all aliases.
+        let mut faults = plan.iter().flat_map(|plan| &plan.judge.plan().faults);
+        let needs_names = is_recorded || faults.any(|fault| fault.when.key.is_some());
+        let mut key_names = if needs_names { (call.resource_names)() } else { Vec::new() };
         let (outcome, attempt) = self.decide(&cluster, plan.as_ref(), call, &key_names);
         let result = match &plan {
             Some(plan) => self.carry_out(plan, &outcome, perform),
             None => perform(Delivery::Sent),
         };
         self.list(call, &result, outcome.line, begun);
-        if file.is_none() && !recorder.is_on() {
+        if !is_recorded {
             return result;
         }
 
@@ -127,7 +131,6 @@ impl AwsInterceptor {
         key_names: &[String],
     ) -> (Outcome, u32) {
         let interceptor = cluster.interceptor();
-        let faults = plan.map_or(&[][..], |plan| &plan.judge.plan().faults);
         let function = function(call);
         let intercepted = InterceptedCall::of_aws(&function, call.resource.as_deref(), key_names);
         self.retries.decide(call, plan, |retry| {
@@ -136,7 +139,7 @@ impl AwsInterceptor {
                 None => judge.decide(&intercepted, now),
             });
             // The plan notes its events itself.
-            if let Some(fault) = outcome.fault.map(|at| &faults[at])
+            if let Some(fault) = plan.and_then(|plan| plan.fired(&outcome))
                 && fault.event().is_none()
                 && retry.is_none_or(|(previous, _)| previous.fault != outcome.fault)
             {
@@ -153,7 +156,7 @@ impl AwsInterceptor {
         outcome: &Outcome,
         perform: &mut dyn FnMut(Delivery) -> CallResult,
     ) -> CallResult {
-        let Some(fault) = outcome.fault.map(|at| &plan.judge.plan().faults[at]) else {
+        let Some(fault) = plan.fired(outcome) else {
             return perform(Delivery::Sent);
         };
         let wait = |time| plan.delay(time, || self.is_stopping.load(Ordering::Relaxed));

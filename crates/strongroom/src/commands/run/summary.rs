@@ -34,12 +34,14 @@ pub(super) fn lines(
     let mut unfired: UnfiredFaults =
         if expects_use { call(home, ControlRequest::UnfiredFaults)? } else { UnfiredFaults::default() };
     let mut problems = Vec::new();
+    let mut has_plan = !unfired.listed.is_empty();
     for name in status.clusters.iter().map(|cluster| &cluster.name) {
         let plan = fault::send(home, name, FaultPlanCommand::Status)?;
+        has_plan |= !plan.faults.is_empty();
         unfired.add(name, &plan.source.unwrap_or_default(), plan.faults);
         problems.extend(plan.problems);
     }
-    if !unfired.listed.is_empty() {
+    if has_plan {
         for plan in plans_of(tokens) {
             add_counts(&mut unfired.listed, &plan);
             problems.extend(plan.problems);

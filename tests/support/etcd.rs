@@ -116,7 +116,8 @@ impl Certificates {
         let extension = format!("subjectAltName={}\n", names.join(","));
         fs::write(certificates.path("names"), extension).expect("a file");
         for command in [
-            "req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.crt -days 30 -subj /CN=authority",
+            "req -x509 -newkey rsa:2048 -pkeyopt rsa_keygen_primes:3 -nodes \
+             -keyout ca.key -out ca.crt -days 30 -subj /CN=authority",
             "req -newkey rsa:2048 -nodes -keyout etcd.key -out etcd.csr -subj /CN=etcd",
             "x509 -req -in etcd.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 30 -extfile names -out etcd.crt",
         ] {

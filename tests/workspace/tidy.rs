@@ -217,7 +217,10 @@ fn cited_documents_exist() {
     let citing = [".rs", ".py", ".md", ".toml"];
     let mut cited = 0;
     let offences = offences(|path, line| {
-        let names = if citing.iter().any(|end| path.ends_with(end)) { documents(line) } else { Vec::new() };
+        if !line.contains(".md") || !citing.iter().any(|end| path.ends_with(end)) {
+            return false;
+        }
+        let names = documents(line);
         cited += names.len();
         let folder = Path::new(path).parent().unwrap_or(Path::new(""));
         let is_code = path.ends_with(".rs") && !line.contains("//");

@@ -69,7 +69,7 @@ def write(path, text):
 def sign(csr, name="customer", days="365", digest="-sha256"):
     """The customer's part, as the vendor's guide has it: a CA of one's own signs the cluster's request."""
     openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", f"{name}.key", "-out", f"{name}.crt",
-            "-days", days, digest, "-subj", f"/CN={name}")
+            "-pkeyopt", "rsa_keygen_primes:3", "-days", days, digest, "-subj", f"/CN={name}")
     write(f"{name}.csr", csr)
     openssl("x509", "-req", "-in", f"{name}.csr", "-CA", f"{name}.crt", "-CAkey", f"{name}.key", "-CAcreateserial",
             "-days", days, digest, "-out", f"{name}-cluster.crt")

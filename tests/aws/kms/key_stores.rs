@@ -69,7 +69,10 @@ fn certify(folder: &Path) {
     let openssl = |arguments: &str| {
         run(Command::new("openssl").args(arguments.split_whitespace()).current_dir(folder));
     };
-    openssl("req -x509 -newkey rsa:2048 -nodes -days 30 -keyout ca.key -out ca.crt -subj /CN=authority");
+    openssl(
+        "req -x509 -newkey rsa:2048 -pkeyopt rsa_keygen_primes:3 -nodes \
+             -days 30 -keyout ca.key -out ca.crt -subj /CN=authority",
+    );
     openssl("req -newkey rsa:2048 -nodes -keyout proxy.key -out proxy.csr -subj /CN=proxy");
     std::fs::write(folder.join("names"), "subjectAltName=DNS:own.test,DNS:faulty.test")
         .expect("one's own folder");

@@ -128,7 +128,7 @@ pub(crate) fn sign(folder: &Path, csr: &str) -> (String, String) {
     let openssl = |words: &str| {
         run(Command::new("openssl").current_dir(folder).args(words.split(' ')));
     };
-    openssl("genrsa -out customerCA.key 2048");
+    openssl("genrsa -primes 3 -out customerCA.key 2048");
     openssl("req -new -x509 -days 3652 -key customerCA.key -subj /CN=customer -out customerCA.crt");
     openssl(
         "x509 -req -days 3652 -in cluster.csr -CA customerCA.crt -CAkey customerCA.key -CAcreateserial -out signed.crt",

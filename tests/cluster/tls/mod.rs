@@ -72,7 +72,8 @@ impl Ca {
         std::fs::create_dir(&folder).expect("a folder");
         let ca = Self { folder };
         ca.openssl(
-            "req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.crt -days 30 -subj /CN=customer",
+            "req -x509 -newkey rsa:2048 -pkeyopt rsa_keygen_primes:3 -nodes \
+             -keyout ca.key -out ca.crt -days 30 -subj /CN=customer",
         );
         ca
     }

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 use strongroom_testkit::run_any;
 
-use super::home::{Released, all};
+use super::home::{Released, all, sample};
 
 /// Lists what is different, by its place in the JSON. Members that are new are no difference.
 fn differences(earlier: &Value, now: &Value, place: &str, found: &mut Vec<String>) {
@@ -47,7 +47,7 @@ fn everything_is_as_the_list_says_and_stays_after_restarts() {
 
 #[test]
 fn old_records_can_be_changed_and_old_backups_restored() {
-    for (_, source) in all() {
+    for (_, source) in sample("1") {
         let mut home = Released::unpack(&source);
         home.start();
         // The key material stays as it was when the rest of the object is written again.

@@ -49,6 +49,13 @@ pub(super) fn all() -> Vec<(String, PathBuf)> {
     found
 }
 
+/// Returns the home directory of one format, and at the full level all of them.
+pub(super) fn sample(format: &str) -> Vec<(String, PathBuf)> {
+    let found: Vec<_> = all().into_iter().filter(|(name, _)| is_full() || name == format).collect();
+    assert!(!found.is_empty(), "there is no home of format {format}");
+    found
+}
+
 impl Released {
     /// Unpacks one in a temporary folder.
     pub(super) fn unpack(source: &Path) -> Self {

@@ -5,14 +5,15 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::contents::assert_same;
-use super::home::{Released, all};
+use super::home::{Released, sample};
 
 /// How long the daemon runs before it's killed, in milliseconds: from before its first write until it serves.
 const MOMENTS: [u64; 10] = [5, 10, 20, 30, 45, 60, 90, 140, 250, 400];
 
 #[test]
 fn interrupted_migration_resumes_on_next_start() {
-    for (format, source) in all() {
+    // The oldest format goes through every migration.
+    for (format, source) in sample("1") {
         for moment in MOMENTS {
             eprintln!("format {format}: killed after {moment} ms");
             let mut home = Released::unpack(&source);

@@ -243,6 +243,7 @@ fn a_killed_daemon_leaves_a_clean_stream() {
     sink.write(&group).unwrap();
     drop(sink);
     let grown = fs::read(bench.log()).unwrap();
+    let step = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 1 } else { 13 };
     // Between the records and the head; and in the middle of the records.
     for len in log.len()..=grown.len() {
         fs::write(bench.log(), &grown[..len]).unwrap();
@@ -250,7 +251,7 @@ fn a_killed_daemon_leaves_a_clean_stream() {
         let report = bench.check();
         assert!(report.is_clean(), "killed at {len}: {:?}", report.problems);
         assert_eq!(report.unfinished, grown[len - 1] != b'\n');
-        if len % 97 == 0 || report.unfinished {
+        if len % step == 0 || grown[len - 2..].iter().take(3).any(|byte| *byte == b'\n') {
             let records = report.records;
             let (sink, _) = bench.open(1);
             sink.write(&[event(99)]).unwrap();

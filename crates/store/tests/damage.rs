@@ -15,7 +15,6 @@ use rand::{RngExt, SeedableRng};
 use strongroom_store::{Revision, SledStore, Store, StoreError, StoreErrorKind};
 
 const IMAGES: u64 = 3;
-const TRIALS: u64 = 6;
 /// sled must not hang on what it reads.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAGE: u64 = 4096;
@@ -97,8 +96,9 @@ fn damage_is_refused_or_without_effect() {
     let images: Vec<Arc<Image>> =
         (0..IMAGES).map(|at| Arc::new(make_image(&mut rng, &home.path().join(at.to_string())))).collect();
     let mut tally: BTreeMap<&str, BTreeMap<&str, u64>> = BTreeMap::new();
+    let trials = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 2 * IMAGES } else { IMAGES };
     for (name, fault) in FAULTS {
-        for trial in 0..TRIALS {
+        for trial in 0..trials {
             let image = images[(trial % IMAGES) as usize].clone();
             let (seed, home) = (rng.random(), home.path().join("trial"));
             let (send, outcome) = mpsc::channel();

@@ -71,7 +71,7 @@ fn certify(folder: &Path) {
     };
     openssl(
         "req -x509 -newkey rsa:2048 -pkeyopt rsa_keygen_primes:3 -nodes \
-             -days 30 -keyout ca.key -out ca.crt -subj /CN=authority",
+         -days 30 -keyout ca.key -out ca.crt -subj /CN=authority",
     );
     openssl("req -newkey rsa:2048 -nodes -keyout proxy.key -out proxy.csr -subj /CN=proxy");
     std::fs::write(folder.join("names"), "subjectAltName=DNS:own.test,DNS:faulty.test")

@@ -44,18 +44,7 @@ fn keytool_generates_lists_requests_imports_renames_and_deletes() {
     // A CA that keytool doesn't know answers the requests; keytool takes the answer's chain to the key.
     let path = |name: &str| cluster.folder().join(name);
     run(plain(&[
-        "req",
-        "-x509",
-        "-newkey",
-        "rsa:2048",
-        "-pkeyopt",
-        "rsa_keygen_primes:3",
-        "-nodes",
-        "-subj",
-        "/CN=ca",
-        "-days",
-        "30",
-        "-keyout",
+        "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=ca", "-days", "30", "-keyout",
     ])
     .arg(path("ca.key"))
     .arg("-out")

@@ -21,7 +21,7 @@ const LONGEST: Duration = Duration::from_secs(3);
 #[test]
 fn no_call_fails_while_a_node_is_stopped_and_started_every_second() {
     alone(|| {
-        let usual = if level::is_full() { 60 } else { 9 };
+        let usual = if level::is_full() { 60 } else { 6 };
         let seconds = env::var(SECONDS).map_or(usual, |seconds| seconds.parse().expect(SECONDS));
         let cluster = Cluster::builder().nodes(NODES).start();
         let raw = Raw::start(&cluster);

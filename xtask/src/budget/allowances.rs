@@ -19,17 +19,17 @@ pub(super) const PORTABLE: &str = "portable";
 
 /// The last one has all tests that no other has.
 pub(super) const ALLOWANCES: &[Allowance] = &[
-    Allowance { name: "aws", seconds: 150, tests: &["aws"] },
-    Allowance { name: "clients", seconds: 145, tests: &["clients", "jce", "openssl", "softhsm"] },
+    Allowance { name: "aws", seconds: 170, tests: &["aws"] },
+    Allowance { name: "clients", seconds: 162, tests: &["clients", "jce", "openssl", "softhsm"] },
     Allowance { name: "cloudhsm", seconds: 24, tests: &["cloudhsm"] },
-    Allowance { name: "cluster", seconds: 285, tests: &["cluster"] },
-    Allowance { name: "command", seconds: 120, tests: &["command", "manual", "workspace"] },
-    Allowance { name: "faults", seconds: 80, tests: &["explore", "harness"] },
-    Allowance { name: "module", seconds: 100, tests: &["pkcs11"] },
-    Allowance { name: PORTABLE, seconds: 50, tests: &[] },
-    Allowance { name: "recovery", seconds: 160, tests: &["recovery", "released"] },
-    Allowance { name: "twin", seconds: 46, tests: &["twin"] },
-    Allowance { name: "crates", seconds: 290, tests: &[] },
+    Allowance { name: "cluster", seconds: 278, tests: &["cluster"] },
+    Allowance { name: "command", seconds: 132, tests: &["command", "manual", "workspace"] },
+    Allowance { name: "faults", seconds: 82, tests: &["explore", "harness"] },
+    Allowance { name: "module", seconds: 114, tests: &["pkcs11"] },
+    Allowance { name: PORTABLE, seconds: 43, tests: &[] },
+    Allowance { name: "recovery", seconds: 140, tests: &["recovery", "released"] },
+    Allowance { name: "twin", seconds: 40, tests: &["twin"] },
+    Allowance { name: "crates", seconds: 265, tests: &[] },
 ];
 
 /// The slow tests that stay at the default level because they protect users, and their seconds.
@@ -42,7 +42,7 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("cluster::attacks_on_wrapping::by_no_mechanism_comes_a_key_back_weaker_under_strict", 10),
     ("cluster::audit::kill::kills_lose_no_record_of_what_was_acknowledged", 6),
     ("cluster::durability::kill::kills_lose_nothing_that_was_acknowledged", 13),
-    ("cluster::failover::blackout::no_call_fails_while_a_node_is_stopped_and_started_every_second", 38),
+    ("cluster::failover::blackout::no_call_fails_while_a_node_is_stopped_and_started_every_second", 27),
     ("cluster::hostile::death::killed_client_leaks_nothing", 6),
     ("cluster::hostile::flood::connection_limit_rejects_new_clients_temporarily", 8),
     ("cluster::several_machines::damage::the_advised_command_restores_it_for_all_machines", 6),
@@ -57,11 +57,11 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("recovery::root_keys::RootKeys", 5),
     ("recovery::with_etcd::WithEtcd", 13),
     ("released::contents::everything_is_as_the_list_says_and_stays_after_restarts", 27),
-    ("released::contents::old_records_can_be_changed_and_old_backups_restored", 29),
-    ("released::interrupted::interrupted_migration_resumes_on_next_start", 26),
+    ("released::contents::old_records_can_be_changed_and_old_backups_restored", 13),
+    ("released::interrupted::interrupted_migration_resumes_on_next_start", 13),
     ("strongroom-cluster simulator no_seed_breaks_an_invariant", 27),
-    ("strongroom-daemon-audit strongroom_daemon_audit tests::a_killed_daemon_leaves_a_clean_stream", 18),
-    ("strongroom-store damage damage_is_refused_or_without_effect", 37),
+    ("strongroom-daemon-audit strongroom_daemon_audit tests::a_killed_daemon_leaves_a_clean_stream", 8),
+    ("strongroom-store damage damage_is_refused_or_without_effect", 17),
     ("strongroom-store kill kill_keeps_acknowledged_commits", 7),
     ("twin::safety::ForeignKeys", 28),
 ];

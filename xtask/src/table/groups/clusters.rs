@@ -21,10 +21,10 @@ pub(super) const GROUPS: &[Group] = &[
         ],
     },
     Group {
-        subject: "daemon", level: Level::Larger("the home directories after format 3"),
+        subject: "daemon", level: Level::Larger("the home directories of all formats"),
         tests: &["released::contents", "released::interrupted"],
         needs: &[],
-        paths: &["crates/cluster/src/backup/", "crates/formats/"],
+        paths: &["crates/cluster/src/backup/", "crates/daemon-home/", "crates/formats/", "tests/released/"],
     },
     Group {
         subject: "security", level: Level::Default,
@@ -115,7 +115,7 @@ pub(super) const GROUPS: &[Group] = &[
         paths: &[],
     },
     Group {
-        subject: "failover", level: Level::Larger("60 seconds of stopping nodes under load, instead of 9"),
+        subject: "failover", level: Level::Larger("60 seconds of stopping nodes under load, instead of 6"),
         tests: &["cluster::failover::blackout"],
         needs: &[],
         paths: &["crates/client/src/", "tests/cluster/failover/blackout.rs"],
@@ -125,6 +125,15 @@ pub(super) const GROUPS: &[Group] = &[
         tests: &["cluster::audit::kill", "cluster::durability::kill", "strongroom-store kill"],
         needs: &[],
         paths: &["crates/cluster/src/", "crates/daemon-audit/src/", "crates/store/src/", "*/kill.rs"],
+    },
+    Group {
+        subject: "failover", level: Level::Larger("twice the damaged stores, and a restart at each byte of an audit log"),
+        tests: &[
+            "strongroom-daemon-audit strongroom_daemon_audit tests::a_killed_daemon_leaves_a_clean_stream",
+            "strongroom-store damage damage_is_refused_or_without_effect",
+        ],
+        needs: &[],
+        paths: &["crates/daemon-audit/", "crates/store/"],
     },
     Group {
         subject: "failover", level: Level::Larger("10,000 seeds of the simulator, instead of 1,500"),

@@ -7,6 +7,8 @@ use std::path::PathBuf;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use strongroom_crypto::mac;
+use strongroom_model::{Hash, hex};
 
 use crate::{Home, files};
 
@@ -38,16 +40,25 @@ pub struct Predecessor {
     pub nodes: usize,
 }
 
+/// An identity in the file. Without its checksum, a damaged name would pass for a lost cluster.
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    #[serde(flatten)]
+    identity: Identity,
+    /// Earlier versions wrote none.
+    checksum: Option<String>,
+}
+
 struct State {
     all: BTreeMap<String, Identity>,
     is_saved: bool,
 }
 
 impl Identities {
-    /// Reads the file, if it's intact.
+    /// Reads the file's intact entries.
     pub fn open(home: &Home) -> Self {
         let path = home.path().join("clusters.json");
-        let all = fs::read(&path).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        let all = fs::read(&path).ok().and_then(|text| decode(&text));
         Self { path, state: Mutex::new(State { all: all.unwrap_or_default(), is_saved: true }) }
     }
 
@@ -111,8 +122,7 @@ impl Identities {
         if state.is_saved && state.all == before {
             return;
         }
-        let text = serde_json::to_vec_pretty(&state.all).expect("the keys of the map are text");
-        let saved = files::replace(&self.path, &text, files::PRIVATE);
+        let saved = files::replace(&self.path, &encode(&state.all), files::PRIVATE);
         if let (Err(error), true) = (&saved, state.is_saved) {
             tracing::warn!("{} can't be written, and the daemon retries: {error}", self.path.display());
         }
@@ -120,9 +130,52 @@ impl Identities {
     }
 }
 
+fn encode(all: &BTreeMap<String, Identity>) -> Vec<u8> {
+    let entries = all.iter().map(|(name, identity)| {
+        (name, Entry { identity: identity.clone(), checksum: Some(checksum(name, identity)) })
+    });
+    serde_json::to_vec_pretty(&entries.collect::<BTreeMap<_, _>>()).expect("the keys of the map are text")
+}
+
+fn decode(text: &[u8]) -> Option<BTreeMap<String, Identity>> {
+    let mut entries: BTreeMap<String, Entry> = serde_json::from_slice(text).ok()?;
+    entries.retain(|name, entry| {
+        entry.checksum.as_ref().is_none_or(|sum| *sum == checksum(name, &entry.identity))
+    });
+    Some(entries.into_iter().map(|(name, entry)| (name, entry.identity)).collect())
+}
+
+fn checksum(name: &str, Identity { serial, nodes, predecessor }: &Identity) -> String {
+    // The fields are listed, so that a new one doesn't invalidate existing files.
+    let predecessor = predecessor.as_ref().map(|Predecessor { backup, nodes }| (backup, nodes));
+    let text = serde_json::json!([name, serial, nodes, predecessor]).to_string();
+    hex(&mac::hmac(Hash::Sha256, b"strongroom cluster identity", &[text.as_bytes()])[..8])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const WITHOUT_CHECKSUM: &[u8] =
+        br#"{"pay": {"serial": "0a1b", "nodes": [0, 2], "predecessor": {"backup": "b", "nodes": 3}}}"#;
+
+    #[test]
+    fn file_without_checksums_is_read() {
+        assert_eq!(decode(WITHOUT_CHECKSUM).unwrap()["pay"].nodes, [0, 2]);
+    }
+
+    #[test]
+    fn flipped_bit_invents_no_identity() {
+        let all = decode(WITHOUT_CHECKSUM).unwrap();
+        let text = encode(&all);
+        assert_eq!(decode(&text).unwrap(), all);
+        for bit in 0..text.len() * 8 {
+            let mut damaged = text.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            let read = decode(&damaged).unwrap_or_default();
+            assert!(read.is_empty() || read == all, "bit {bit}: {read:?}");
+        }
+    }
 
     #[test]
     fn change_is_written_once_the_directory_works() {

@@ -77,7 +77,10 @@ fn after_a_failure_the_client_prefers_other_nodes() {
 
     let back = FakeNode::start_in(&paths[1], 1, members(&paths), on(1));
     wait_until("the client has noticed the change", TIMEOUT, || {
-        client.call(Route::Any, 0, &random()).unwrap();
+        // Each of the three nodes gets 64 requests in a row, more than a busy machine has polls for.
+        for _ in 0..192 {
+            client.call(Route::Any, 0, &random()).unwrap();
+        }
         back.connections() > 0
     });
 }

@@ -128,6 +128,13 @@ class Runs(Case):
         version = "strongroom --version"
         self.explore(*TWO_PLANS, "--setup", version, *shell(f"{version} && {api_token('mistaken')}"), code=2)
 
+    def test_path_ends_with_the_directory_of_the_exploring_strongroom(self):
+        self.box.environment["PATH"] = "/usr/bin:/bin"
+        script = 'echo "${PATH##*:}/strongroom"; realpath "$(command -v strongroom)"'
+        self.explore("--list", *shell(f"({script}) > $ROOT/found; {api_token('correct')}"))
+        last, own = self.box.lines("found")
+        self.assertEqual(last, own)
+
     def test_links_into_the_working_directory_lead_into_the_copy(self):
         (self.box.work / "releases").mkdir()
         (self.box.work / "releases/mine").write_text("the user's\n")

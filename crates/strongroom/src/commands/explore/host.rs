@@ -51,10 +51,8 @@ impl Clusters {
         }
         let tokens = RunFolder::create(home, &Options::of(&self.new, home, !self.client.is_empty()))?;
         let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
-        Ok(variables
-            .chain([(RUN_VARIABLE, tokens.0.into())])
-            .chain(run::search_path::variable(folder))
-            .collect())
+        let path = run::search_path::variable_with_siblings(folder);
+        Ok(variables.chain([(RUN_VARIABLE, tokens.0.into()), path]).collect())
     }
 }
 

@@ -49,10 +49,10 @@ impl Interceptor for AwsInterceptor {
         let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let function = function(call);
         let plan = cluster.interceptor().plan.read().clone();
-        let is_recorded = file.is_some() || recorder.is_on();
+        let is_recorded = || file.is_some() || recorder.is_on();
         // Finding them reads all aliases.
         let mut faults = plan.iter().flat_map(|plan| &plan.judge.plan().faults);
-        let needs_names = is_recorded || faults.any(|fault| fault.when.key.is_some());
+        let needs_names = is_recorded() || faults.any(|fault| fault.when.key.is_some());
         let mut key_names = if needs_names { (call.resource_names)() } else { Vec::new() };
         let (outcome, attempt) = self.decide(&cluster, plan.as_ref(), call, &key_names);
         let result = match &plan {
@@ -60,7 +60,8 @@ impl Interceptor for AwsInterceptor {
             None => perform(Delivery::Sent),
         };
         self.list(call, &result, outcome.line, begun);
-        if !is_recorded {
+        // A recording may have begun during the call.
+        if !is_recorded() {
             return result;
         }
 

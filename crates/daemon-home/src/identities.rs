@@ -140,7 +140,11 @@ fn encode(all: &BTreeMap<String, Identity>) -> Vec<u8> {
 fn decode(text: &[u8]) -> Option<BTreeMap<String, Identity>> {
     let mut entries: BTreeMap<String, Entry> = serde_json::from_slice(text).ok()?;
     entries.retain(|name, entry| {
-        entry.checksum.as_ref().is_none_or(|sum| *sum == checksum(name, &entry.identity))
+        let is_intact = entry.checksum.as_ref().is_none_or(|sum| *sum == checksum(name, &entry.identity));
+        if !is_intact {
+            tracing::warn!("ignoring the entry {name:?} of clusters.json: its checksum is wrong");
+        }
+        is_intact
     });
     Some(entries.into_iter().map(|(name, entry)| (name, entry.identity)).collect())
 }

@@ -47,7 +47,7 @@ fn everything_is_as_the_list_says_and_stays_after_restarts() {
 
 #[test]
 fn old_records_can_be_changed_and_old_backups_restored() {
-    for (_, source) in sample("1") {
+    for (_, source) in sample() {
         let mut home = Released::unpack(&source);
         home.start();
         // The key material stays as it was when the rest of the object is written again.

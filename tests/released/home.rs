@@ -49,10 +49,10 @@ pub(super) fn all() -> Vec<(String, PathBuf)> {
     found
 }
 
-/// Returns the home directory of one format, and at the full level all of them.
-pub(super) fn sample(format: &str) -> Vec<(String, PathBuf)> {
-    let found: Vec<_> = all().into_iter().filter(|(name, _)| is_full() || name == format).collect();
-    assert!(!found.is_empty(), "there is no home of format {format}");
+/// Returns the home directory of the oldest format, and at the full level all of them.
+pub(super) fn sample() -> Vec<(String, PathBuf)> {
+    let found: Vec<_> = all().into_iter().filter(|(name, _)| is_full() || name == "1").collect();
+    assert!(!found.is_empty(), "there is no home of format 1");
     found
 }
 

@@ -13,7 +13,7 @@ const MOMENTS: [u64; 10] = [5, 10, 20, 30, 45, 60, 90, 140, 250, 400];
 #[test]
 fn interrupted_migration_resumes_on_next_start() {
     // The oldest format goes through every migration.
-    for (format, source) in sample("1") {
+    for (format, source) in sample() {
         for moment in MOMENTS {
             eprintln!("format {format}: killed after {moment} ms");
             let mut home = Released::unpack(&source);

@@ -172,13 +172,13 @@ impl Xaes {
     /// Returns AES-256-GCM with the key of one nonce.
     fn for_nonce(&self, nonce: &[u8; NONCE_LEN]) -> Aes256Gcm {
         let mut key = Zeroizing::new([0; KEY_LEN]);
-        for (counter, block) in (1u8..).zip(key.chunks_exact_mut(16)) {
+        for (counter, block) in (1u8..).zip(key.as_chunks_mut::<16>().0) {
             block[..4].copy_from_slice(&[0, counter, b'X', 0]);
             block[4..].copy_from_slice(&nonce[..12]);
             for (byte, mask) in block.iter_mut().zip(self.k1.iter()) {
                 *byte ^= mask;
             }
-            self.cipher.encrypt_block(block.try_into().expect("16 bytes"));
+            self.cipher.encrypt_block(block.into());
         }
         Aes256Gcm::new((&*key).into())
     }

@@ -82,7 +82,7 @@ impl State {
         if u32::from_le_bytes(*version) != Self::VERSION {
             return None;
         }
-        let mut numbers = fields.chunks_exact(8).map(|part| part.try_into().map_or(0, u64::from_le_bytes));
+        let mut numbers = fields.as_chunks().0.iter().copied().map(u64::from_le_bytes);
         let mut next = || numbers.next().unwrap_or_default();
         let state = Self {
             generation: next(),
@@ -106,7 +106,7 @@ impl State {
 }
 
 fn limbs(hash: &Hash) -> impl Iterator<Item = u64> {
-    hash.chunks_exact(8).map(|part| part.try_into().map_or(0, u64::from_le_bytes))
+    hash.as_chunks().0.iter().copied().map(u64::from_le_bytes)
 }
 
 #[cfg(test)]

@@ -186,7 +186,7 @@ impl Xts {
 
     /// XORs complete blocks with their tweaks.
     fn mix(&mut self, blocks: &mut [u8]) {
-        for block in blocks.chunks_exact_mut(BLOCK) {
+        for block in blocks.as_chunks_mut::<BLOCK>().0 {
             for (byte, tweak) in block.iter_mut().zip(self.tweak.to_le_bytes()) {
                 *byte ^= tweak;
             }

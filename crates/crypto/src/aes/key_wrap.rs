@@ -158,7 +158,7 @@ fn forward(cipher: &BlockCipher, halves: &mut [u8]) {
     block[..SEMIBLOCK].copy_from_slice(first);
     let mut step: u64 = 0;
     for _ in 0..6 {
-        for half in rest.chunks_exact_mut(SEMIBLOCK) {
+        for half in rest.as_chunks_mut::<SEMIBLOCK>().0 {
             step += 1;
             block[SEMIBLOCK..].copy_from_slice(half);
             cipher.apply(&mut block);
@@ -182,7 +182,7 @@ fn backward(cipher: &BlockCipher, halves: &mut [u8]) -> Zeroizing<[u8; SEMIBLOCK
     } else {
         let mut step = (rest.len() / SEMIBLOCK * 6) as u64;
         for _ in 0..6 {
-            for half in rest.chunks_exact_mut(SEMIBLOCK).rev() {
+            for half in rest.as_chunks_mut::<SEMIBLOCK>().0.iter_mut().rev() {
                 count(&mut block, step);
                 block[SEMIBLOCK..].copy_from_slice(half);
                 cipher.apply(&mut block);

@@ -234,7 +234,7 @@ pub(super) fn triple(key: &[u8]) -> Option<Zeroizing<[u8; 24]>> {
         _ => return None,
     };
     let mut tripled = Zeroizing::new([0; 24]);
-    for (place, part) in tripled.chunks_exact_mut(8).zip(parts) {
+    for (place, part) in tripled.as_chunks_mut::<8>().0.iter_mut().zip(parts) {
         place.copy_from_slice(part);
     }
     Some(tripled)

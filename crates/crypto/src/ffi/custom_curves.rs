@@ -88,7 +88,8 @@ impl Drop for Group {
 fn number(hex: &str) -> Result<Number, Failed> {
     let digits: Option<Vec<u8>> =
         hex.chars().map(|digit| digit.to_digit(16).map(|digit| digit as u8)).collect();
-    let bytes: Vec<u8> = digits.ok_or(Failed)?.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect();
+    let bytes: Vec<u8> =
+        digits.ok_or(Failed)?.as_chunks().0.iter().map(|[high, low]| high << 4 | low).collect();
     Number::from_bytes(&bytes)
 }
 

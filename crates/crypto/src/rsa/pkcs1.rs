@@ -85,8 +85,8 @@ fn alternative(ciphertext: &[u8], secret: &[u8], len: usize) -> (Zeroizing<Vec<u
     // The smallest 2^x - 1 that isn't below the longest length.
     let mask = (longest + 1).next_power_of_two() - 1;
     let mut chosen = 0;
-    for candidate in lengths.chunks_exact(2) {
-        let candidate = u32::from(u16::from_be_bytes([candidate[0], candidate[1]])) & mask;
+    for candidate in lengths.as_chunks().0 {
+        let candidate = u32::from(u16::from_be_bytes(*candidate)) & mask;
         chosen.conditional_assign(&candidate, !candidate.ct_gt(&longest));
     }
     (stretch(&key, b"message", len), chosen)

@@ -148,8 +148,8 @@ proptest! {
         let mut blocks = data[..data.len() / 16 * 16].to_vec();
         let sealed = encrypt(&key, spec(MechanismType::AES_ECB), &Params::None, &blocks).unwrap();
         let cipher = Aes256::new((&key).into());
-        for block in blocks.chunks_exact_mut(16) {
-            cipher.encrypt_block(block.try_into().unwrap());
+        for block in blocks.as_chunks_mut::<16>().0 {
+            cipher.encrypt_block(block.into());
         }
         prop_assert_eq!(sealed.as_slice(), blocks);
     }

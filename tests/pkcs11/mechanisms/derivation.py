@@ -230,6 +230,8 @@ def hkdf(session):
                 theirs = HKDF(hash_, length, salted, info).derive(value)
                 assert derived(session, session.mechanism("CKM_HKDF_DERIVE", params), key, length) == theirs
                 named = session.rng.choice([{}, {APPLICATION: b"ours", OBJECT_ID: bytes.fromhex("06032b6570")}])
+                # Java's KDF.deriveData sends a key type, too.
+                named |= {KEY_TYPE: GENERIC_SECRET} if salted else {}
                 handle = session.derive(session.mechanism("CKM_HKDF_DATA", params), key, {CLASS: DATA, VALUE_LEN: length, **named})
                 assert session.get(handle, APPLICATION, OBJECT_ID) == [named.get(APPLICATION, b""), named.get(OBJECT_ID, b"")]
                 kind, data = session.get(handle, CLASS, VALUE)

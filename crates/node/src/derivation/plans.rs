@@ -48,7 +48,13 @@ pub(super) fn plans(algorithm: Algorithm, params: &Params, template: Attributes)
         (_, Params::Kbkdf(params)) => {
             std::iter::once(template).chain(params.further.iter().cloned()).map(key).collect()
         }
-        (Algorithm::HkdfData, _) => vec![Plan { class: ObjectClass::Data, ..key(template) }],
+        (Algorithm::HkdfData, _) => {
+            // The standard calls it identical to `CKM_HKDF_DERIVE` except for the output, so clients send
+            // the same template.
+            let mut data = template;
+            data.remove(A::KEY_TYPE);
+            vec![Plan { class: ObjectClass::Data, ..key(data) }]
+        }
         (Algorithm::TlsPrf, _) => Vec::new(),
         (_, Params::Tls(Tls::Connection { sizes, .. })) => {
             let mut mac = template.clone();

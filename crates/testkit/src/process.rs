@@ -2,16 +2,15 @@
 
 use std::fmt::Write as _;
 use std::io::{Read, Write as _};
-use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
+use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::wait::is_ready;
+use crate::wait::wait_for_end;
 
 /// The time limit of [`run`] and [`run_any`].
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -216,8 +215,7 @@ impl Drop for Background {
 }
 
 fn has_ended(child: &Child, limit: Duration) -> bool {
-    let process = pidfd_open(Pid::from_child(child), PidfdFlags::empty()).expect("a handle on a child");
-    is_ready(process.as_fd(), limit)
+    wait_for_end(child.id(), limit)
 }
 
 fn collect(mut pipe: impl Read + Send + 'static) -> mpsc::Receiver<Vec<u8>> {
@@ -266,6 +264,6 @@ mod tests {
             assert!(background.is_running());
             background.pid()
         };
-        assert!(crate::wait::wait_for_end(pid, Duration::from_secs(5)));
+        assert!(wait_for_end(pid, Duration::from_secs(5)));
     }
 }

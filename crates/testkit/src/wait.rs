@@ -46,12 +46,27 @@ pub(crate) fn wait_for_end(pid: u32, limit: Duration) -> bool {
     let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) else { return true };
     match pidfd_open(pid, PidfdFlags::empty()) {
         Ok(process) => is_ready(rustix::fd::AsFd::as_fd(&process), limit),
-        Err(_) => true,
+        Err(rustix::io::Errno::SRCH) => true,
+        // Linux before 5.3 lacks the call, and some sandboxes forbid it.
+        Err(_) => poll_for_end(pid, limit),
     }
 }
 
+fn poll_for_end(pid: Pid, limit: Duration) -> bool {
+    let began = Instant::now();
+    let stat = format!("/proc/{}/stat", pid.as_raw_nonzero());
+
+    while std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")) {
+        if began.elapsed() >= limit {
+            return false;
+        }
+        thread::sleep(Duration::from_millis(5));
+    }
+    true
+}
+
 /// Waits until a descriptor can be read. Returns false after `limit`.
-pub(crate) fn is_ready(descriptor: BorrowedFd<'_>, limit: Duration) -> bool {
+fn is_ready(descriptor: BorrowedFd<'_>, limit: Duration) -> bool {
     let deadline = Instant::now() + limit;
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
@@ -62,5 +77,20 @@ pub(crate) fn is_ready(descriptor: BorrowedFd<'_>, limit: Duration) -> bool {
             Err(rustix::io::Errno::INTR) => {}
             Err(error) => panic!("poll failed: {error}"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn end_of_a_process_is_seen_without_pidfd() {
+        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let ended_early = poll_for_end(Pid::from_child(&child), Duration::from_millis(20));
+
+        child.kill().unwrap();
+        assert!(!ended_early && poll_for_end(Pid::from_child(&child), Duration::from_secs(30)));
+        child.wait().unwrap();
     }
 }

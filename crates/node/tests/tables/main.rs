@@ -92,6 +92,7 @@ fn mechanisms() -> String {
         );
     }
     page += "\nThe [Java provider](../guides/java-provider.md#profiles) supports a few more mechanisms under `cloudhsm`.\n";
+    page += "\n`CKM_EDDSA` with an empty context and without `phFlag` is pure Ed25519, since Ed25519ctx needs a context.\n";
     page += "\nUnder `cloudhsm` only `hsm2m.medium` has EdDSA and ML-DSA, and the module accepts them only by AWS's numbers. It generates\n\
              Ed25519 keys with `CKM_EC_KEY_PAIR_GEN`. In FIPS mode, ECDSA signs only with a hash that is as strong as the key. ECDH takes\n\
              the standard's `CKD_SHA*_KDF` in place of `CKD_CLOUDHSM_X963_*`, whose numbers aren't public.\n\n\

@@ -130,8 +130,8 @@ fn wrong(error: &webpki::Error) -> Error {
         Wrong::BadDer | Wrong::BadDerTime | Wrong::TrailingData(_) => CertificateError::BadEncoding,
         Wrong::CertNotValidYet { .. } => CertificateError::NotValidYet,
         Wrong::CertExpired { .. } => CertificateError::Expired,
-        Wrong::UnknownIssuer => CertificateError::UnknownIssuer,
-        Wrong::InvalidSignatureForPublicKey => CertificateError::BadSignature,
+        // The second is a CA with the name of a trusted one, and another key. `verify_v1` says the same.
+        Wrong::UnknownIssuer | Wrong::InvalidSignatureForPublicKey => CertificateError::UnknownIssuer,
         Wrong::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
         other => CertificateError::Other(rustls::OtherError(std::sync::Arc::new(other.clone()))),
     }

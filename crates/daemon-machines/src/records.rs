@@ -104,7 +104,7 @@ fn remove(local: &Path) -> io::Result<()> {
     };
     let moved = local.with_extension("moved");
     // Without its commit marker, the store couldn't be opened.
-    gone(fs::rename(local, &moved))?;
+    gone(strongroom_os::files::rename(local, &moved))?;
     gone(fs::remove_file(local.with_extension("witness")))?;
     gone(fs::remove_dir_all(&moved))
 }

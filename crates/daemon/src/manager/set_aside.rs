@@ -49,6 +49,11 @@ impl SetAside {
         match files::rename(&path, &target) {
             Ok(()) => self.moved.push(place),
             Err(error) if error.kind() == ErrorKind::NotFound => {}
+            // The move has failed in its last steps, so the target may be the only whole copy.
+            Err(error) if target.exists() => {
+                self.is_kept = true;
+                return Err(error);
+            }
             Err(error) => return Err(error),
         }
         Ok(())

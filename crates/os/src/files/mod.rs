@@ -6,6 +6,8 @@
 mod access;
 mod group;
 mod lock;
+#[cfg(unix)]
+mod overlay;
 #[cfg(test)]
 mod tests;
 #[cfg(unix)]
@@ -176,6 +178,9 @@ pub fn replace(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Resu
 
 /// Renames a file or folder, and replaces a file that has the new name. Windows refuses that while a file in
 /// the folder is open, so close them first. It waits a few seconds there for others, such as virus scanners.
+///
+/// A folder in a lower layer of overlayfs takes several steps. After a crash or an error, one of the two
+/// names has all files, and the old one may have some.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     system::rename(from, to)
 }

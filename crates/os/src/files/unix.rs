@@ -51,7 +51,14 @@ pub(super) fn create_in_memory(name: &str, link: &Path) -> Option<File> {
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to)
+    match fs::rename(from, to) {
+        Err(error)
+            if error.kind() == io::ErrorKind::CrossesDevices && from.is_dir() && !from.is_symlink() =>
+        {
+            super::overlay::move_folder(from, to)
+        }
+        renamed => renamed,
+    }
 }
 
 pub(super) fn remove_tree(path: &Path) -> io::Result<()> {

@@ -154,6 +154,17 @@ pub fn plain(arguments: &[&str]) -> Command {
     command
 }
 
+/// Runs `openssl x509 -req ARGUMENTS` in a folder, for a certificate that expired yesterday.
+///
+/// # Panics
+///
+/// When that fails.
+#[track_caller]
+pub fn issue_expired(folder: &Path, arguments: &str) {
+    let mut issue = plain(&["x509", "-req", "-days", "1"]);
+    run(crate::clock::at_another_time(&mut issue, "-2d").args(arguments.split(' ')).current_dir(folder));
+}
+
 #[track_caller]
 fn openssl() -> PathBuf {
     crate::program("openssl", "openssl")

@@ -116,6 +116,19 @@ impl<'a> Workbench<'a> {
             .output()
     }
 
+    /// Asserts that `pkcs11-tool --verify` gets `CKR_SIGNATURE_INVALID`. Its exit code and its words for that
+    /// depend on its version, so this reads the module's log.
+    ///
+    /// # Panics
+    ///
+    /// When it gets anything else.
+    #[track_caller]
+    pub fn assert_invalid_signature(&self, words: &str) {
+        let mut verify = self.within(pkcs11_tool_with_pin(self.cluster, &self.pin), words);
+        let ended = run_any(verify.arg("--verify").env("STRONGROOM_LOG", "debug"));
+        assert!(ended.stderr().contains("CKR_SIGNATURE_INVALID"), "{}", ended.report());
+    }
+
     /// `pkcs11-tool` without a login, ready to run.
     #[track_caller]
     pub fn tool_as_nobody(&self, words: &str) -> Command {
@@ -211,7 +224,9 @@ pub fn ec_public_key(listed: &Listed) -> Vec<u8> {
     assert_eq!(octets.first(), Some(&4), "CKA_EC_POINT is a DER OCTET STRING: {listed:?}");
     // The longest point has 133 bytes, so its length takes one byte, or one and 0x81.
     let point = if octets[1] == 0x81 { &octets[3..] } else { &octets[2..] };
-    let algorithm = [unhex(EC_PUBLIC_KEY), unhex(listed.field("EC_PARAMS"))].concat();
+    // Some versions add the curve's name or OID.
+    let curve = listed.field("EC_PARAMS").split(' ').next().unwrap_or_default();
+    let algorithm = [unhex(EC_PUBLIC_KEY), unhex(curve)].concat();
     let bits = [&[0], point].concat();
     der(0x30, &[der(0x30, &algorithm), der(0x03, &bits)].concat())
 }

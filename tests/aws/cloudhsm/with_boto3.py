@@ -2,6 +2,7 @@
 
 import re
 import sys
+import time
 import urllib.request
 from datetime import datetime, timedelta, timezone
 
@@ -280,7 +281,9 @@ def wrong_certificates():
     stray_signed, stray_anchor = sign(read("stray.csr"), "stray")
     write("customer.csr", csr)
     openssl("x509", "-req", "-in", "customer.csr", "-CA", "customer.crt", "-CAkey", "customer.key", "-CAcreateserial",
-            "-days", "-1", "-sha256", "-out", "expired.crt")
+            "-days", "0", "-sha256", "-out", "expired.crt")
+    # It's valid only in the second in which it was issued.
+    time.sleep(1.1)
     for wrong_signed, wrong_anchor in [
         (signed, other_anchor),
         (other_signed, anchor),

@@ -7,6 +7,7 @@ use std::process::Command;
 
 use serde_json::json;
 use strongroom_testkit::{run, wait_until};
+use strongroom_tests::openssl::issue_expired;
 use strongroom_tests::output::data;
 
 use crate::lifecycle::api::*;
@@ -67,8 +68,7 @@ fn initialize_cluster_explains_wrong_certificates() {
     let by = "-CA customerCA.crt -CAkey customerCA.key -CAcreateserial";
     openssl(folder, "req -newkey rsa:2048 -nodes -keyout other.key -out other.csr -subj /CN=other");
     openssl(folder, &format!("x509 -req -days 30 -in other.csr {by} -out other-key.crt"));
-    // `openssl x509` makes none that has expired, but one whose end is before its beginning it does.
-    openssl(folder, &format!("x509 -req -days -1 -in cluster.csr {by} -out expired.crt"));
+    issue_expired(folder, &format!("-in cluster.csr {by} -out expired.crt"));
     openssl(folder, &format!("x509 -req -sha1 -days 30 -in cluster.csr {by} -out weak.crt"));
     openssl(
         folder,
@@ -79,7 +79,8 @@ fn initialize_cluster_explains_wrong_certificates() {
         "x509 -req -days 30 -in cluster.csr -CA stranger.crt -CAkey stranger.key -CAcreateserial -out by-stranger.crt",
     );
     openssl(folder, "req -new -key customerCA.key -out old.csr -subj /CN=customer");
-    openssl(folder, "x509 -req -days -1 -in old.csr -signkey customerCA.key -out old-anchor.crt");
+    fs::write(folder.join("ca.ext"), "basicConstraints = CA:TRUE").unwrap();
+    issue_expired(folder, "-in old.csr -signkey customerCA.key -extfile ca.ext -out old-anchor.crt");
     openssl(
         folder,
         "req -x509 -newkey rsa:1024 -nodes -days 30 -keyout small.key -out small.crt -subj /CN=customer",

@@ -13,13 +13,14 @@ fn s_server_with_an_rsa_key_speaks_tls_1_2_and_1_3() {
     openssl.generate("rsa:2048", "rsa", "01");
     let certificate = openssl.self_sign("rsa");
     let server = openssl.serve("rsa", &certificate, &["-www"]);
-    let cases: [(&[&str], &[&str]); 3] = [
-        (&["-tls1_3"], &["New, TLSv1.3,", "Peer signature type: RSA-PSS"]),
-        (&["-tls1_2", "-sigalgs", "rsa_pss_rsae_sha256"], &["New, TLSv1.2,", "Peer signature type: RSA-PSS"]),
-        (&["-tls1_2", "-sigalgs", "RSA+SHA256"], &["New, TLSv1.2,", "Peer signature type: RSA\n"]),
-    ];
-    for (arguments, expected) in cases {
-        shake_hands(&mut connect(server.port, &certificate, arguments), expected);
+    // The client accepts only the one signature scheme that it offers.
+    for (version, scheme, name) in [
+        ("-tls1_3", "rsa_pss_rsae_sha256", "New, TLSv1.3,"),
+        ("-tls1_2", "rsa_pss_rsae_sha256", "New, TLSv1.2,"),
+        ("-tls1_2", "RSA+SHA256", "New, TLSv1.2,"),
+    ] {
+        let arguments = [version, "-sigalgs", scheme, "-cipher", "ECDHE"];
+        shake_hands(&mut connect(server.port, &certificate, &arguments), &[name, "HTTP/1.0 200"]);
     }
 }
 
@@ -34,7 +35,7 @@ fn s_server_with_ec_keys_speaks_tls_1_2_and_1_3() {
         let signature = format!("ECDSA+{digest}");
         for (version, name) in [("-tls1_2", "New, TLSv1.2,"), ("-tls1_3", "New, TLSv1.3,")] {
             let mut client = connect(server.port, &certificate, &[version, "-sigalgs", &signature]);
-            shake_hands(&mut client, &[name, "Peer signature type: ECDSA"]);
+            shake_hands(&mut client, &[name, "HTTP/1.0 200"]);
         }
     }
 }

@@ -27,7 +27,12 @@ fn key_pairs_of_every_kind_are_made_listed_and_deleted() {
         } else {
             ("sign, derive", "verify, derive")
         };
-        assert_eq!((private.field("Usage"), public.field("Usage")), (uses, used), "{said}");
+        // Only some versions of the tool show these two.
+        let shown = [
+            private.field("Usage").replace(", signRecover", ""),
+            public.field("Usage").replace(", verifyRecover", ""),
+        ];
+        assert_eq!(shown, [uses, used], "{said}");
     }
 
     assert_eq!(bench.objects().len(), 2 * kinds.len());

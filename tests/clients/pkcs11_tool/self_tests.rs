@@ -59,9 +59,11 @@ fn threads_initialise_and_ask_at_once() {
     let words: Vec<String> = threads.iter().map(|thread| format!("--test-threads {thread}")).collect();
     // What else it does, it does beside them, and takes longer.
     let said = bench.tool(&format!("{} --test", words.join(" ")));
-    assert!(said.contains("test_threads all threads have ended with CKR_OK"), "{said}");
     for number in 0..threads.len() {
-        assert!(said.contains(&format!("Test thread {number} returning rv = 0")), "{number}: {said}");
+        // Versions of the tool print a thread's return code by number or by name.
+        let ending = format!("Test thread {number} returning rv");
+        let is_ok = [" = 0\n", ":CKR_OK\n"].iter().any(|code| said.contains(&format!("{ending}{code}")));
+        assert!(is_ok, "{number}: {said}");
     }
 }
 

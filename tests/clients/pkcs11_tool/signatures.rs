@@ -16,8 +16,7 @@ fn sign_and_verify(bench: &Workbench<'_>, what: &str, input: &str) {
     let last = changed.last_mut().expect("a signature");
     *last ^= 1;
     bench.write("changed", changed);
-    let refused = bench.tool(&format!("--verify {what} -i {input} --signature-file changed"));
-    assert!(refused.contains("Invalid signature"), "{what}: {refused}");
+    bench.assert_invalid_signature(&format!("{what} -i {input} --signature-file changed"));
 }
 
 #[test]
@@ -46,9 +45,9 @@ fn rsa_signatures_hold_elsewhere() {
     sign_and_verify(&bench, "-m SHA256-RSA-PKCS-PSS --salt-len 7 --id 01", "data");
     bench.openssl(&format!("dgst -sha256 -verify {public} {PSS}7 -signature signature data"));
     // Other parameters than the signature was made with.
-    let other =
-        bench.tool("--verify -m SHA256-RSA-PKCS-PSS --salt-len 8 --id 01 -i data --signature-file signature");
-    assert!(other.contains("Invalid signature"), "{other}");
+    bench.assert_invalid_signature(
+        "-m SHA256-RSA-PKCS-PSS --salt-len 8 --id 01 -i data --signature-file signature",
+    );
 
     let mut raw = vec![0; 256];
     raw[1..].fill(0x42);

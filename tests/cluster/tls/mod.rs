@@ -89,7 +89,7 @@ impl Ca {
         run(plain(&arguments).current_dir(&self.folder))
     }
 
-    /// Makes `NAME.key` and `NAME.crt`, signed by the CA, of version 1, as CloudHSM's guide does.
+    /// Makes `NAME.key` and `NAME.crt`, signed by the CA as CloudHSM's guide does.
     fn issue(&self, name: &str, more: &str) {
         self.openssl(&format!(
             "req -newkey rsa:2048 -nodes -keyout {name}.key -out {name}.csr -subj /CN={name}"
@@ -97,5 +97,19 @@ impl Ca {
         self.openssl(&format!(
             "x509 -req -in {name}.csr -CA ca.crt -CAkey ca.key -CAcreateserial -out {name}.crt {more}"
         ));
+    }
+
+    /// Makes a certificate of version 1. Since OpenSSL 3.2, that needs a new option.
+    fn sign_v1(&self, csr: &str, out: &str) {
+        let has_option = self.openssl("req -help").output().contains("-x509v1");
+        let command = if has_option { "req -x509v1 -config /dev/null" } else { "x509 -req" };
+        self.openssl(&format!("{command} -days 3652 -in {csr} -CA ca.crt -CAkey ca.key -out {out}"));
+    }
+
+    /// Does what [`Self::issue`] does, with a certificate that has expired.
+    fn issue_expired(&self, name: &str) {
+        self.issue(name, "-days 1");
+        let arguments = format!("-in {name}.csr -CA ca.crt -CAkey ca.key -out {name}.crt");
+        strongroom_tests::openssl::issue_expired(&self.folder, &arguments);
     }
 }

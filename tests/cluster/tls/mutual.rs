@@ -33,11 +33,9 @@ fn a_cluster_with_a_customers_certificate_is_known_by_it() {
     let pems = cluster.folder().join("pems");
     strongroom(&cluster, &format!("cluster certificates --save {}", pems.display())).expect_success();
     let csr = pems.join("cluster.csr").display().to_string();
-    ca.openssl(&format!(
-        "x509 -req -days 3652 -in {csr} -CA ca.crt -CAkey ca.key -CAcreateserial -out signed.crt"
-    ));
+    ca.sign_v1(&csr, "signed.crt");
     let text = ca.openssl("x509 -in signed.crt -noout -text").stdout();
-    assert!(text.contains("Version: 1 (0x0)"), "as the guide's command makes it: {text}");
+    assert!(text.contains("Version: 1 (0x0)"), "as the guide's command makes it with OpenSSL 3.0: {text}");
     let signed = ca.path("signed.crt").display().to_string();
     strongroom(&cluster, &format!("cluster initialize --signed-cert {signed} --trust-anchor {own}"))
         .expect_success();
@@ -61,9 +59,13 @@ fn mtls_enforcement_refuses_unregistered_clients() {
     let other = Ca::new(&cluster.folder().join("other"));
     std::fs::write(ca.path("server"), "extendedKeyUsage = serverAuth\n").expect("a file");
     ca.issue("client", "-days 30");
-    ca.issue("old", "-days -1");
+    ca.issue_expired("old");
     ca.issue("server", "-days 30 -extfile server");
+    std::fs::write(other.path("v3"), "extendedKeyUsage = clientAuth\n").expect("a file");
+    other.issue("v3", "-days 30 -extfile v3");
     other.issue("client", "-days 30");
+    other.sign_v1("client.csr", "client.crt");
+    ca.sign_v1("client.csr", "client.crt");
     let with = |ca: &Ca, name: &str| {
         let file = cluster.folder().join("far-pair.toml");
         let (certificate, key) = (ca.path(&format!("{name}.crt")), ca.path(&format!("{name}.key")));
@@ -87,6 +89,7 @@ fn mtls_enforcement_refuses_unregistered_clients() {
     assert!(said.contains("without a client certificate"), "{said}");
     for (ca, name, expected) in [
         (&other, "client", "doesn't chain to one that it trusts"),
+        (&other, "v3", "doesn't chain to one that it trusts"),
         (&ca, "old", "isn't valid now"),
         (&ca, "server", "the node refused"),
     ] {

@@ -76,7 +76,7 @@ fn certificates_that_have_expired_or_are_for_something_else_are_refused() {
     ca.issue("good", "-days 30");
     ca.issue("purpose", "-days 30 -extfile purpose");
     // `openssl x509` makes none that has expired, but one whose end is before its beginning it does.
-    ca.issue("expired", "-days -1");
+    ca.issue_expired("expired");
     for (name, expected) in
         [("expired", "expired"), ("purpose", "extended key usage"), ("good", "call_timeout_ms")]
     {

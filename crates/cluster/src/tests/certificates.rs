@@ -106,7 +106,7 @@ fn a_customer_initializes_a_cluster_with_openssl() {
     let made = parts(&cluster);
     assert!(made.cluster.is_none() && made.trust_anchor.is_none() && cluster.tls_identity().is_none());
     let customer = Customer::new(made.csr.as_ref().unwrap());
-    let told = customer.must("req -in cluster.csr -noout -verify -subject -text");
+    let told = customer.must("req -in cluster.csr -noout -verify -subject -text -nameopt oneline");
     let serial = cluster.info().serial;
     assert!(told.contains(&format!("CN = \"HSM:{serial}:PARTN:1, for FIPS mode\"")), "{told}");
     assert!(told.contains("C = US, ST = CA, O = Strongroom EMULATOR, OU = EMULATOR"), "{told}");
@@ -277,7 +277,13 @@ fn an_anchor_of_the_first_version_without_extensions_will_do() {
     let cluster = awaiting(&fixture);
     let customer = Customer::new(parts(&cluster).csr.as_ref().unwrap());
     customer.must("req -nodes -newkey rsa:4096 -keyout v1.key -out v1.csr -subj /CN=v1");
-    customer.must("x509 -req -in v1.csr -signkey v1.key -sha512 -days 10 -out v1.crt");
+    // Since OpenSSL 3.2, only this new option makes version 1.
+    let options = "-in v1.csr -key v1.key -sha512 -days 10 -out v1.crt";
+    let (is_made, _) = customer.openssl(&format!("req -x509v1 -config /dev/null {options}"));
+    if !is_made {
+        customer.must(&format!("x509 -req {options}"));
+    }
+
     customer.sign("cluster.crt", "-days 10 -sha384 -CA v1.crt -CAkey v1.key");
     cluster.initialize(&customer.read("cluster.crt"), &customer.read("v1.crt")).unwrap();
 }

@@ -40,7 +40,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: cargo xtask dist --target all --target windows --target macos
       - run: python3 xtask/release/manifest.py files target/dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: packages
           path: target/dist
@@ -68,7 +68,7 @@ jobs:
         with:
           distribution: temurin
           java-version: "17"
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: packages
           path: target/dist
@@ -86,7 +86,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: packages
           path: target/dist
@@ -101,7 +101,7 @@ jobs:
       contents: write
     timeout-minutes: 30
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: packages
       - run: sha256sum --check SHA256SUMS
@@ -122,7 +122,7 @@ jobs:
       id-token: write
     timeout-minutes: 30
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: packages
       - run: mkdir dist && mv ./*.whl dist
@@ -141,7 +141,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: packages
           path: target/dist

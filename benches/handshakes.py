@@ -27,6 +27,16 @@ BIN = Path(os.environ.get("STRONGROOM_BIN_DIR", Path(__file__).parent.parent / "
 PIN = "bench:bench-secret"
 LIMIT = 60
 SOFTWARE, LIBP11, ENGINE, PROVIDER = WAYS = ("software key", "libp11's engine", "engine", "provider")
+ENGINES = f"""\
+openssl_conf = start
+[start]
+engines = engines
+[engines]
+pkcs11 = pkcs11
+[pkcs11]
+MODULE_PATH = {BIN}/libstrongroom_pkcs11.so
+init = 1
+"""
 PROVIDERS = """\
 openssl_conf = start
 [start]
@@ -79,7 +89,9 @@ class Bench:
         self.folder.chmod(0o755)
         (self.folder / "cloudhsm.so").symlink_to(BIN / "libstrongroom_openssl.so")
         (self.folder / "provider.cnf").write_text(PROVIDERS)
-        self.environment = {"PATH": f"{BIN}:{os.environ['PATH']}:/usr/sbin", "HOME": str(self.folder)}
+        (self.folder / "engine.cnf").write_text(ENGINES)
+        path = f"{BIN}:{BIN.parent}/tools/bin:{os.environ['PATH']}:/usr/sbin"
+        self.environment = {"PATH": path, "HOME": str(self.folder)}
         self.environment |= {"STRONGROOM_HOME": str(self.folder / "home"), "OPENSSL_CONF": os.devnull}
         up = self.start(["strongroom", "up", "--foreground", "--crypto-user", PIN], {})
         assert up.stdout
@@ -89,7 +101,7 @@ class Bench:
         library = {"CLOUDHSM_PIN": PIN, "OPENSSL_ENGINES": str(self.folder), "OPENSSL_MODULES": str(self.folder)}
         self.variables: dict[str, dict[str, str]] = {
             SOFTWARE: {},
-            LIBP11: {"PKCS11_MODULE_PATH": str(BIN / "libstrongroom_pkcs11.so")},
+            LIBP11: {"OPENSSL_CONF": str(self.folder / "engine.cnf")},
             ENGINE: library,
             PROVIDER: library | {"OPENSSL_CONF": str(self.folder / "provider.cnf")},
         }
@@ -112,7 +124,7 @@ class Bench:
         files = f"{self.folder}/{kind.name}{'-soft' if way == SOFTWARE else ''}"
         uri = f"pkcs11:token=default;object={kind.name};type=private?pin-value={PIN}"
         key = f"engine:pkcs11:{uri}" if way == LIBP11 else f"{files}.key"
-        lines = {LIBP11: ["ssl_engine pkcs11;"], ENGINE: ["ssl_engine cloudhsm;"]}.get(way, [])
+        lines = ["ssl_engine cloudhsm;"] if way == ENGINE else []
         lines += ["daemon off;", "worker_processes 2;", f"pid {port}.pid;", "error_log stderr;", "events { }", "http {"]
         lines += [f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")]
         lines += ["access_log off;", "ssl_protocols TLSv1.3;", "ssl_session_cache off;", "ssl_session_tickets off;"]

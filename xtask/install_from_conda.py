@@ -29,8 +29,8 @@ async def install(package: str, release: str, folder: str, other_platform: str =
         wanted = [record for record in records if record.subdir == other_platform]
     else:
         # With conda's libgcc in the folder, the library under test could use that one instead of the system's.
-        # MongoDB never loads that library, so it gets the libraries that it was built with.
-        wanted = [record for record in records if package in (record.name.normalized, "mongodb")]
+        # MongoDB and the AWS CLI never load that library, so they get all their dependencies.
+        wanted = [record for record in records if package in (record.name.normalized, "awscli", "mongodb")]
     # On the folder's file system, the client links the files instead of copying them.
     with tempfile.TemporaryDirectory(dir=folder) as cache:
         await rattler.install(wanted, folder, cache_dir=Path(cache), platform=platform, show_progress=False)

@@ -22,6 +22,7 @@ jobs:
       options: --privileged --init
     timeout-minutes: 180
     env:
+      STRONGROOM_TEST_DENY_WARNINGS: 1
       # When release.yml calls this workflow, the event is the push of a tag, or a run by hand.
       IS_CHANGE: ${{ github.event_name == 'pull_request' || (github.event_name == 'push' && github.ref_type == 'branch') }}
     steps:
@@ -44,6 +45,68 @@ jobs:
       - name: The full level, daily and before a release
         if: env.IS_CHANGE != 'true'
         run: cargo xtask test --full
+
+  # The README's two commands, as an ordinary user types them in a minimal system.
+  debian:
+    strategy:
+      fail-fast: false
+      matrix:
+        release: [bookworm, trixie]
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-slim-${{ matrix.release }}
+      options: --privileged --init
+    timeout-minutes: 90
+    steps:
+      - run: apt-get -qq update && apt-get -qq install git sudo && rustup component add clippy rustfmt
+      - uses: actions/checkout@v5
+      - run: useradd --create-home --shell /bin/bash user && chown -R user .
+      - name: The quickstart, without sudo
+        run: runuser -u user -- cargo xtask quickstart
+      - name: Allow sudo, and user namespaces, which the runner's kernel restricts
+        run: |
+          echo 'user ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/user
+          echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - run: runuser -u user -- cargo xtask test
+
+  # The same without a container, with the runner's own user, Rust, JDK and AWS CLI.
+  ubuntu:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - run: cargo xtask quickstart
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: cargo xtask test
+
+  newest-rust:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:latest
+      options: --privileged --init
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Plain cargo test, before anything is installed
+        run: cargo test --locked && cargo clean
+      - run: rustup component add clippy rustfmt
+      - run: cargo xtask test
+
+  # The manual's recipes with the newest OpenSSL, NGINX, libp11 and pkcs11-provider.
+  newest-clients:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:unstable
+      options: --privileged --init
+    timeout-minutes: 90
+    steps:
+      - run: apt-get -qq update && apt-get -qq install ca-certificates cargo gcc git pkcs11-provider
+      - uses: actions/checkout@v5
+      - run: cargo xtask quickstart
+      - run: cargo xtask test manual::recipes --full
 
   oldest-rust:
     runs-on: ubuntu-24.04

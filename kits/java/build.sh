@@ -1,6 +1,6 @@
 #!/bin/sh
 # Usage: build.sh OUTDIR VERSION. Makes OUTDIR/strongroom-junit-VERSION.jar with Debian's packages junit5 and
-# openjdk-17-jdk-headless. The same sources always make the same bytes.
+# default-jdk-headless. The same sources always make the same bytes.
 set -eu
 mkdir -p "$1"
 jar=$(cd "$1" && pwd)/strongroom-junit-$2.jar
@@ -9,7 +9,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 content=$work/content
 
-javac --release 11 -encoding UTF-8 -Xlint:all -Werror -d "$content" \
+javac --release 11 -encoding UTF-8 -Xlint:all ${STRONGROOM_TEST_DENY_WARNINGS:+-Werror} -d "$content" \
     -cp /usr/share/java/junit-platform-console-standalone.jar \
     src/strongroom/junit/*.java
 # Maven's install:install-file reads the names and the version from here.

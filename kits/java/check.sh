@@ -1,7 +1,7 @@
 #!/bin/sh
 # Usage: check.sh JAR PROVIDER WORKDIR. Tests the JAR that build.sh made, with a copy of the sample in WORKDIR and with
 # the tests in this folder. PROVIDER is the jar of kits/jce. Prints something only if a test fails. STRONGROOM_BIN_DIR
-# or PATH leads to `strongroom`. Needs Debian's packages junit5 and openjdk-17-jdk-headless.
+# or PATH leads to `strongroom`. Needs Debian's packages junit5 and default-jdk-headless.
 set -eu
 mkdir -p "$3"
 work=$(cd "$3" && pwd)
@@ -12,7 +12,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 compile() {
     folder=$1
     shift
-    javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -Xlint:all -Werror -cp "$path" -d "$folder" "$@"
+    javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -Xlint:all ${STRONGROOM_TEST_DENY_WARNINGS:+-Werror} -cp "$path" -d "$folder" "$@"
     path=$path:$folder
 }
 

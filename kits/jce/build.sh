@@ -1,6 +1,6 @@
 #!/bin/sh
 # Usage: build.sh OUTDIR VERSION [LIBRARY...]. Makes OUTDIR/strongroom-jce-VERSION.jar with Debian's package
-# openjdk-17-jdk-headless. A LIBRARY is the libstrongroom_jce.so of one processor, or strongroom_jce.dll; the default
+# default-jdk-headless. A LIBRARY is the libstrongroom_jce.so of one processor, or strongroom_jce.dll; the default
 # is that of `cargo build --release`. The same sources and libraries always make the same bytes.
 set -eu
 fail() {
@@ -44,10 +44,10 @@ done
 cd "$here"
 find src -name '*.java' > "$work/sources"
 # Newer compilers warn that Java 8 is old.
-javac --release 8 -encoding UTF-8 -Xlint:all,-options -Werror -d "$content" "@$work/sources"
+javac --release 8 -encoding UTF-8 -Xlint:all,-options ${STRONGROOM_TEST_DENY_WARNINGS:+-Werror} -d "$content" "@$work/sources"
 # Java 15 and later prefer these classes, which implement interfaces that Java 8 lacks.
 find src15 -name '*.java' > "$work/sources"
-javac --release 15 -encoding UTF-8 -Xlint:all,-options -Werror -cp "$content" -d "$content/META-INF/versions/15" "@$work/sources"
+javac --release 15 -encoding UTF-8 -Xlint:all,-options ${STRONGROOM_TEST_DENY_WARNINGS:+-Werror} -cp "$content" -d "$content/META-INF/versions/15" "@$work/sources"
 cp ../../LICENSE "$content/META-INF"
 printf 'Automatic-Module-Name: com.amazonaws.cloudhsm.jce\nImplementation-Title: Strongroom\nImplementation-Version: %s\n' \
     "$version" > "$work/manifest"

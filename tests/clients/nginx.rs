@@ -177,7 +177,7 @@ fn a_killed_worker_is_replaced_and_the_others_notice_nothing() {
 #[test]
 fn a_new_binary_takes_over_and_the_old_one_leaves() {
     let cluster = Cluster::start();
-    let nginx = Nginx::start_detached(&cluster, &["PKCS11_MODULE_PATH", "STRONGROOM_CONFIG"]);
+    let nginx = Nginx::start_detached(&cluster, &["OPENSSL_CONF", "STRONGROOM_CONFIG"]);
     let all = |what: &str| {
         for label in ["rsa", "ec"] {
             for protocol in PROTOCOLS {

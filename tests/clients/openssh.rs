@@ -98,6 +98,23 @@ impl<'a> OpenSsh<'a> {
     }
 }
 
+/// Returns the command for the server. As root it needs a user and a folder, which only an installation
+/// creates. It gets them in mounts of its own.
+fn sshd(ssh: &OpenSsh<'_>) -> Command {
+    let sshd = program("sshd", "openssh-server");
+    if !geteuid().is_root() {
+        return Command::new(sshd);
+    }
+
+    let users = ssh.path("passwd");
+    fs::write(&users, "root:*:0:0::/:/bin/sh\nsshd:*:65534:65534::/run/sshd:/bin/false\n").expect("a file");
+    let script =
+        r#"mount --bind "$0" /etc/passwd && mount -t tmpfs none /run && mkdir -m 755 /run/sshd && exec "$@""#;
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script]).arg(users).arg(sshd);
+    strongroom_tests::alone::with_own_mounts(shell)
+}
+
 /// An `sshd` that lets in whoever has one of the authorized keys; it ends when this is dropped.
 struct Server {
     port: u16,
@@ -108,11 +125,6 @@ struct Server {
 impl Server {
     #[track_caller]
     fn start(ssh: &OpenSsh<'_>, authorized: &str) -> Self {
-        let sshd = program("sshd", "openssh-server");
-        if geteuid().is_root() {
-            // A service manager makes it otherwise; sshd doesn't start without.
-            fs::create_dir_all("/run/sshd").expect("sshd's folder");
-        }
         let host_key = ssh.path("host_key");
         run(ssh.client("ssh-keygen").args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(&host_key));
         let port = free_port();
@@ -134,7 +146,7 @@ impl Server {
         ];
         fs::write(&configuration, settings.join("\n") + "\n").expect("sshd's configuration");
         let log = ssh.path("sshd.log");
-        let mut command = Command::new(sshd);
+        let mut command = sshd(ssh);
         command.args(["-D", "-e", "-f"]).arg(configuration);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&log).expect("a log"));
         let background = Background::start(&mut command);

@@ -108,8 +108,8 @@ class Root(unittest.TestCase):
         for line in [*lines, *(line for line in lines if line.startswith(("audit", "backup", "root-keys", "store")))]:
             with self.subTest(line):
                 self.assertEqual(self.calls_as_root(line), [])
-        strangers = [path for path in self.home.rglob("*") if path.lstat().st_uid != OWNER]
-        self.assertEqual(strangers, [])
+        find = ["find", self.home, "-ignore_readdir_race", "-not", "-uid", str(OWNER)]
+        self.assertEqual(subprocess.check_output(find, text=True, timeout=60), "")
 
     def test_key_command_of_the_owner_runs_as_the_owner(self):
         self.succeed("strongroom down")

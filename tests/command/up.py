@@ -96,7 +96,8 @@ class Up(DaemonCase):
         volume = self.cluster.file()
         volume.mkdir()
         volume.chmod(0o777)
-        owner = [] if os.geteuid() == 0 else ["sudo", "-n"]
+        # An ordinary user gives it to one of their subordinate IDs.
+        owner = [] if os.geteuid() == 0 else ["unshare", "--map-auto", "--map-root-user"]
         subprocess.run([*owner, "chown", "65534", volume], check=True, timeout=LIMIT)
         said = self.cluster.run("strongroom", "serve", "--home", volume, ok=False).said
         self.assertIn(f"`--home {volume}/strongroom`", said)

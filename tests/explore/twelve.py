@@ -10,6 +10,9 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from daemon import WERROR
+
 SOURCES = Path(__file__).resolve().parent / "programs"
 BUILT = Path(tempfile.mkdtemp(prefix="explore-programs"))
 atexit.register(shutil.rmtree, BUILT)
@@ -88,9 +91,9 @@ def build(source):
         return [sys.executable, str(path)]
     if path.suffix == ".java":
         flags = [f"-J{flag}" for flag in QUICK_JVM]
-        subprocess.run(["javac", *flags, "-Xlint:all", "-Werror", "-d", BUILT, path], check=True, timeout=120)
+        subprocess.run(["javac", *flags, "-Xlint:all", *WERROR, "-d", BUILT, path], check=True, timeout=120)
         return ["java", *QUICK_JVM, "-cp", str(BUILT), path.stem]
-    flags = ["-g", "-Wall", "-Wextra", "-Werror", "-pthread", "-I/usr/include/p11-kit-1"]
+    flags = ["-g", "-Wall", "-Wextra", *WERROR, "-pthread", "-I/usr/include/p11-kit-1"]
     subprocess.run(["cc", *flags, "-o", BUILT / path.stem, path, "-ldl"], check=True, timeout=120)
     return [str(BUILT / path.stem)]
 

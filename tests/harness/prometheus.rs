@@ -81,10 +81,7 @@ impl Prometheus {
     }
 }
 
-/// Returns the command `prometheus` or `promtool`, which `cargo xtask tools` unpacks in the target directory.
+/// Returns the command `prometheus` or `promtool`.
 pub(super) fn program(name: &str) -> Command {
-    let running = std::env::current_exe().expect("the path of the running program");
-    let mut places = running.ancestors().map(|folder| folder.join("prometheus/usr/bin").join(name));
-    let found = places.find(|path| path.is_file());
-    Command::new(found.unwrap_or_else(|| strongroom_tests::program(name, "prometheus")))
+    Command::new(strongroom_tests::program(name, "prometheus"))
 }

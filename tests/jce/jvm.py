@@ -6,6 +6,9 @@ The jar is that of `cargo xtask dist`, or the one in STRONGROOM_JCE_JAR.
 
 import functools
 import os
+import re
+import shutil
+import subprocess
 import sys
 from pathlib import Path
 from typing import NamedTuple
@@ -14,7 +17,7 @@ import tomllib
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "support"))
-from daemon import BIN, FULL, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, end, free_port, main, wait_until
+from daemon import BIN, FULL, LIMIT, PASSWORD, PIN, USER, WERROR, Daemon, DaemonCase, end, free_port, main, wait_until
 
 __all__ = ["BIN", "FULL", "LIMIT", "PASSWORD", "PIN", "USER", "end", "free_port", "main", "wait_until"]
 
@@ -28,16 +31,13 @@ class Jdk(NamedTuple):
     """An installation of Java."""
 
     version: int
+    programs: Path
 
     def program(self, name="java"):
         """Returns the path of `java`, `keytool` or another program."""
-        if self.version == 17:
-            homes = sorted(Path("/usr/lib/jvm").glob("java-17-openjdk-*"))
-        else:
-            homes = [TARGET / "java" / str(self.version)]
-        found = [home / "bin" / name for home in homes if (home / "bin" / name).is_file()]
-        assert found, f"{name} of Java {self.version} is missing: run `cargo xtask tools --full`"
-        return found[0]
+        path = self.programs / name
+        assert path.is_file(), f"{name} of Java {self.version} is missing: run `cargo xtask tools --full`"
+        return path
 
     @property
     def options(self):
@@ -49,8 +49,17 @@ class Jdk(NamedTuple):
         return [self.program(name), *(f"-J{option}" for option in self.options)]
 
 
-JDK8, JDK11, JDK17, JDK21, JDK25 = [Jdk(version) for version in (8, 11, 17, 21, 25)]
-JDKS = [JDK8, JDK11, JDK17, JDK21, JDK25] if FULL else [JDK17]
+def system_jdk():
+    """Returns the JDK whose compiler is in PATH."""
+    javac = shutil.which("javac")
+    assert javac, "there is no JDK: run `cargo xtask tools`"
+    printed = subprocess.check_output([javac, "--version"], text=True, timeout=LIMIT)
+    return Jdk(int(re.search(r"javac (\d+)", printed)[1]), Path(javac).resolve().parent)
+
+
+JDK = system_jdk()
+JDK8, JDK11, JDK21, JDK25 = [Jdk(version, TARGET / f"java/{version}/bin") for version in (8, 11, 21, 25)]
+JDKS = [JDK8, JDK11, JDK, JDK21, JDK25] if FULL else [JDK]
 
 
 @functools.cache
@@ -95,17 +104,17 @@ class Cluster(Daemon):
         classes = self.file()
         classes.mkdir()
         # The manifests of Debian's jars name files that don't exist, hence -path.
-        options = ["--release", release, "-Xlint:all,-path", "-Werror", "-encoding", "UTF-8", "-proc:none"]
+        options = ["--release", release, "-Xlint:all,-options,-path", *WERROR, "-encoding", "UTF-8", "-proc:none"]
         options += ["-cp", self.class_path(*path), "-d", classes]
-        self.run(*JDK17.tool("javac"), *options, *sources, limit=3 * LIMIT)
+        self.run(*JDK.tool("javac"), *options, *sources, limit=3 * LIMIT)
         return classes
 
-    def java_line(self, *arguments, path=(), jdk=JDK17):
+    def java_line(self, *arguments, path=(), jdk=JDK):
         """Returns a command. `arguments` are options, the class and its arguments; `path` comes before the jar."""
         temporary = f"-Djava.io.tmpdir={self.root}"
         return [jdk.program(), *jdk.options, "-ea", temporary, "-cp", self.class_path(*path), *arguments]
 
-    def java(self, *arguments, path=(), jdk=JDK17, env=None, **options):
+    def java(self, *arguments, path=(), jdk=JDK, env=None, **options):
         """Runs the command of `java_line`, with the options of `run`. The default for `env` is `environment()`."""
         return self.run(*self.java_line(*arguments, path=path, jdk=jdk), env=env or self.environment(), **options)
 

@@ -1,6 +1,6 @@
 """Compiles and runs the Java tests in the folders beside this file.
 
-With STRONGROOM_TEST_FULL=1, all tests run on all versions of Java, and all of Wycheproof's files run.
+With NEXTEST_PROFILE=full, all tests run on all versions of Java, and all of Wycheproof's files run.
 """
 
 import json
@@ -11,7 +11,7 @@ import subprocess
 import jvm
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from jvm import BIN, HERE, JDK17, LIMIT, PIN
+from jvm import BIN, HERE, JDK, LIMIT, PIN
 
 LIBRARIES = jvm.debian_jars(
     *("junit-platform-console", "junit-jupiter-engine", "junit-jupiter-params", "bcprov", "bcpkix", "bcutil")
@@ -68,9 +68,14 @@ class Case(jvm.Case):
     def java(self, *arguments, **options):
         return self.cluster.java(*self.properties, *arguments, path=self.path, limit=8 * LIMIT, **options)
 
-    def junit(self, *options, jdk=JDK17, **variables):
+    def junit(self, *options, jdk=JDK, **variables):
         """Runs the folder's tests. `options` are for the JVM, `variables` for `environment`."""
-        arguments = ["org.junit.platform.console.ConsoleLauncher", "--scan-class-path", self.path[0], *self.selection]
+        arguments = ["org.junit.platform.console.ConsoleLauncher"]
+        # The launcher has subcommands since JUnit 5.10.
+        if re.search(r"(?m)^ +execute ", self.java(*arguments, "--help", "--disable-ansi-colors").stdout.decode()):
+            arguments.append("execute")
+
+        arguments += ["--scan-class-path", self.path[0], *self.selection]
         arguments += ["--disable-banner", "--details=summary", "--disable-ansi-colors", "--fail-if-no-tests"]
         env = self.cluster.environment(SEED=os.environ.get("SEED"), **variables)
         ended = self.java(*CHEAP_FILES, *options, *arguments, jdk=jdk, env=env, ok=None)

@@ -12,7 +12,7 @@ import ssl
 import subprocess
 import zipfile
 
-from jvm import HERE, JDK17, JDKS, LIMIT, Case, class_path, debian_jars, end, main, wait_until
+from jvm import HERE, JDK, JDKS, LIMIT, Case, class_path, debian_jars, end, main, wait_until
 
 STORE_PASSWORD = "of-the-file"
 TOMCAT = "annotations-api api catalina coyote jaspic-api jni juli servlet-api util util-scan"
@@ -40,7 +40,7 @@ class Tools(Case):
     `both.store` has the two.
     """
 
-    jdk = JDK17
+    jdk = JDK
 
     @classmethod
     def setUpClass(cls):
@@ -251,8 +251,8 @@ class Manual(Case):
         page = (HERE / "../../docs/guides/java-provider.md").read_text()
         [program], commands = (re.findall(rf"(?ms)^```{kind}\n(.*?)^```", page) for kind in ("java", "sh"))
         self.cluster.file(program, "Hello.java")
-        path = f"{JDK17.program().parent}:{self.cluster.plain['PATH']}"
-        env = self.cluster.environment(JAR=class_path(), PATH=path, JAVA_TOOL_OPTIONS=" ".join(JDK17.options))
+        path = f"{JDK.program().parent}:{self.cluster.plain['PATH']}"
+        env = self.cluster.environment(JAR=class_path(), PATH=path, JAVA_TOOL_OPTIONS=" ".join(JDK.options))
         ended = self.cluster.run("bash", "-ec", "".join(commands), env=env)
         self.assertNotIn("password", ended.stderr, "a command asks a question")
         self.assertRegex(ended.stdout.decode(), r"(?s)^signed with \d+ bytes\n.*jar signed")

@@ -28,15 +28,23 @@ def names() -> list[str]:
     return ["README.md", *sorted(str(path.relative_to(ROOT)) for path in (ROOT / "docs").rglob("*.md"))]
 
 
-def blocks(page: str) -> list[tuple[str, str]]:
-    """Returns the language and the content of each code block, also of those in lists."""
-    found = re.findall(r"(?ms)^ *```([^\n]*)\n(.*?)^ *```", (ROOT / page).read_text())
+def blocks(page: str, heading: str = "") -> list[tuple[str, str]]:
+    """Returns the language and the content of each code block, also of those in lists.
+
+    With a heading, it returns only those before the next heading of any level.
+    """
+    text = (ROOT / page).read_text()
+    if heading:
+        text = text.split(f"# {heading}\n")[1].split("\n##")[0]
+
+    found = re.findall(r"(?ms)^ *```([^\n]*)\n(.*?)^ *```", text)
     return [(language, textwrap.dedent(content)) for language, content in found]
 
 
-def commands(page: str) -> list[Command]:
-    """Returns the commands of all blocks, in their order."""
-    return [command for language, block in blocks(page) if language not in NOT_TYPED for command in split(block)]
+def commands(page: str, heading: str = "") -> list[Command]:
+    """Returns the commands of those blocks, in their order."""
+    typed = [block for language, block in blocks(page, heading) if language not in NOT_TYPED]
+    return [command for block in typed for command in split(block)]
 
 
 def split(block: str) -> list[Command]:

@@ -40,7 +40,7 @@ class Reader(unittest.TestCase):
         self.placeholders: dict[str, str] = {}
         self.left = [command for command in pages.commands(self.page) if not is_untyped(self.page, command.text)]
         self.environment = {
-            "PATH": f"{BIN}:/usr/sbin:/usr/bin:/sbin:/bin",
+            "PATH": f"{BIN}:/usr/sbin:/usr/bin:/sbin:/bin:{os.environ['PATH']}",
             "HOME": str(self.folder),
             "TMPDIR": str(self.folder),
             "STRONGROOM_HOME": str(self.home),

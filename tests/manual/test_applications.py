@@ -17,9 +17,7 @@ class FirstKey(Reader):
         self.check_out()
         self.through("strongroom up", "2 nodes", "token label +default", r"client\.toml")
         self.through("--list-objects", "Private Key Object", "label: +web")
-        self.through("openssl req")
-        self.type("openssl x509 -in web.pem -noout -subject -pubkey | tee web.pub", "localhost")
-        self.type("echo hello | openssl dgst -sha256 -verify web.pub -signature sig", "Verified OK")
+        self.through("openssl dgst", "Verified OK")
 
 
 class Clients(Reader):

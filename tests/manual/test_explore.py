@@ -1,16 +1,21 @@
 """The sample of docs/guides/explore.md has three findings, and none after its corrections."""
 
 import re
+import sys
 
 import pages
 from reader import Reader, main
+
+sys.path.append(str(pages.ROOT / "tests/support"))
+from daemon import WERROR
 
 
 class Explore(Reader):
     page = "docs/guides/explore.md"
 
     def follow(self):
-        self.type(f"cp -r {pages.ROOT}/kits/explore . && cd explore && alias cc='cc -Wall -Wextra -Werror'")
+        self.type(f"cp -r {pages.ROOT}/kits/explore . && cd explore")
+        self.type(f"alias cc='cc -Wall -Wextra {' '.join(WERROR)}'")
         findings = [r"\s+".join(map(re.escape, line.split())) for line in self.blocks("text")[0].splitlines()]
         self.assertIn(dict(pages.blocks("README.md"))["text"], self.blocks("text")[0])
         self.assertNotRegex(self.through("explore --setup", *findings, ok=False), "(?m)^F4")

@@ -25,7 +25,7 @@ PHONE = 390
 LAPTOP = 1400
 # Opening all pages takes too long for the default level. These have pictures, wide tables, and long lines of code.
 SAMPLE = ("README", "mechanisms", "performance", "sign.c")
-FULL = "STRONGROOM_TEST_FULL" in os.environ
+FULL = os.environ.get("NEXTEST_PROFILE") == "full"
 # mdBook lets the content scroll inside the window, so the window's own width doesn't show what sticks out.
 OVERFLOW = """Math.max(...[document.documentElement, document.querySelector("#mdbook-content")]
     .map((element) => element.scrollWidth - element.clientWidth))"""

@@ -41,8 +41,8 @@ class InJava(unittest.TestCase):
         path = jvm.class_path(folder, extension, *jvm.debian_jars("junit-platform-console-standalone"))
         launcher = ["org.junit.platform.console.ConsoleLauncher", "--select-class", "OrdersTest", "--fail-if-no-tests"]
         for line in (
-            [*jvm.JDK17.tool("javac"), "-Xlint:all,-path", "-Werror", "-cp", path, "OrdersTest.java"],
-            [jvm.JDK17.program(), *jvm.JDK17.options, "-cp", path, *launcher],
+            [*jvm.JDK.tool("javac"), "-Xlint:all,-path", *jvm.WERROR, "-cp", path, "OrdersTest.java"],
+            [jvm.JDK.program(), *jvm.JDK.options, "-cp", path, *launcher],
         ):
             env = os.environ | {"STRONGROOM_BIN_DIR": str(BIN)}
             ended = subprocess.run(

@@ -4,6 +4,9 @@
 PLAYED = {
     ("docs/guides/ci.md", "sudo apt-get"): ("tests/packages/test_ci.py", "test_package_replaces_the_wheel"),
     ("docs/guides/clients.md", "ssh -I"): ("tests/clients/openssh.rs", "ssh_logs_in_with_keys_of_every_kind"),
+    ("docs/guides/clients.md", "export OPENSSL_CONF"): ("tests/manual/test_recipes.py", "provider"),
+    ("docs/guides/clients.md", "openssl req -key"): ("tests/manual/test_recipes.py", "provider"),
+    ("docs/guides/clients.md", "openssl dgst -sign"): ("tests/manual/test_recipes.py", "provider"),
     ("docs/guides/containers.md", "COPY"): ("tests/packages/test_containers.py", "test_compose_application_signs"),
     ("docs/guides/explore.md", "strongroom explore --setup ./setup --server"): (
         "tests/explore/test_servers.py",

@@ -172,12 +172,13 @@ class Case(clusters.Case):
 def main_as_root():
     """Runs the tests as root, because only then can servers give their workers another user."""
     if os.geteuid() != 0:
-        os.execvp("sudo", ["sudo", "-n", "env", f"STRONGROOM_BIN_DIR={BIN}", sys.executable, "-B", *sys.argv])
+        variables = [f"STRONGROOM_BIN_DIR={BIN}", f"PATH={os.environ['PATH']}"]
+        os.execvp("sudo", ["sudo", "-n", "env", *variables, sys.executable, "-B", *sys.argv])
     clusters.main()
 
 
 def program(name):
-    path = shutil.which(name, path="/usr/sbin:/usr/bin")
+    path = shutil.which(name, path=f"/usr/sbin:/usr/bin:{os.environ['PATH']}")
     assert path, f"{name} is missing: run `cargo xtask tools`"
     return path
 

@@ -101,7 +101,8 @@ class Registry(unittest.TestCase):
         }
         file = self.folder / "registry.yml"
         file.write_text(json.dumps(settings))
-        self.addCleanup(end, subprocess.Popen(["docker-registry", "serve", file]))
+        env = {"PATH": f"{TARGET}/tools/bin:{SYSTEM_PATH}"}
+        self.addCleanup(end, subprocess.Popen(["docker-registry", "serve", file], env=env))
         wait_until(registry_listens, lambda: "the registry doesn't listen")
 
     def test_registry_gets_the_archives_own_index(self) -> None:

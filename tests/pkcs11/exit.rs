@@ -102,18 +102,20 @@ fn ten_processes_start_log_in_and_sign_at_once() {
 
 #[test]
 fn the_daemon_keeps_nothing_of_clients_that_are_gone() {
-    let (cluster, program) = cluster();
-    let all = ["no_finalize", "exit_in_thread", "client"];
-    all.iter().for_each(|scenario| drop(play(&cluster, &program, scenario)));
-    let settled = || {
-        std::thread::sleep(Duration::from_millis(100));
-        descriptors(cluster.daemon_pid())
-    };
-    let before = settled();
-    for _ in 0..5 {
+    strongroom_tests::alone_as_root(|| {
+        let (cluster, program) = cluster();
+        let all = ["no_finalize", "exit_in_thread", "client"];
         all.iter().for_each(|scenario| drop(play(&cluster, &program, scenario)));
-    }
-    assert_eq!(settled(), before, "descriptors of the daemon");
+        let settled = || {
+            std::thread::sleep(Duration::from_millis(100));
+            descriptors(cluster.daemon_pid())
+        };
+        let before = settled();
+        for _ in 0..5 {
+            all.iter().for_each(|scenario| drop(play(&cluster, &program, scenario)));
+        }
+        assert_eq!(settled(), before, "descriptors of the daemon");
+    });
 }
 
 #[test]

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use cryptoki_sys::*;
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
-use strongroom_tests::alone;
 use strongroom_tests::process::{descriptors, memory, threads};
 use strongroom_tests::raw::{Mechanism, Pair, Raw, Rv, Session, Template};
+use strongroom_tests::{alone, alone_as_root};
 
 /// Signs and verifies.
 fn sign(session: Session<'_>, pair: Pair, digest: [u8; 32]) -> Rv<()> {
@@ -150,7 +150,7 @@ fn c_finalize_during_calls_only_ends_their_sessions() {
 
 #[test]
 fn two_hundred_short_threads_leave_nothing_behind() {
-    alone(|| {
+    alone_as_root(|| {
         let cluster = Cluster::start();
         let raw = Raw::start(&cluster);
         let session = raw.logged_in(&cluster);

@@ -7,14 +7,15 @@ import subprocess
 import threading
 from pathlib import Path
 
-from installation import FULL, LIMIT, NO_SCHEDULE, ApiError, Case, end, main, wait_until
+from installation import FULL, LIMIT, NO_SCHEDULE, WERROR, ApiError, Case, end, main, wait_until
 
 
 class Crashes(Case):
     def setUp(self):
         super().setUp()
         self.killed = home = self.home(config=NO_SCHEDULE)
-        home.shell(f"cc -Wall -Werror -shared -fPIC -o kill.so {Path(__file__).with_name('kill_at_step.c')}")
+        source = Path(__file__).with_name("kill_at_step.c")
+        home.shell(f"cc -Wall {' '.join(WERROR)} -shared -fPIC -o kill.so {source}")
         home.fill()
         self.before, self.image = home.describe_all(), home.store_elsewhere()
         home.down()

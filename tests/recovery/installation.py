@@ -16,9 +16,9 @@ import urllib.request
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
-from daemon import BIN, FULL, LIMIT, PIN, end, free_port, main, wait_until
+from daemon import BIN, FULL, LIMIT, PIN, WERROR, end, free_port, main, wait_until
 
-__all__ = ["FULL", "LIMIT", "PIN", "end", "free_port", "main", "wait_until"]
+__all__ = ["FULL", "LIMIT", "PIN", "WERROR", "end", "free_port", "main", "wait_until"]
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGETS = {"kms": "TrentService", "acm-pca": "ACMPrivateCA", "cloudhsm": "BaldrApiService"}
@@ -278,7 +278,13 @@ def section(page, heading):
 
 def files_of(folder):
     """Returns the content of all files in a folder, by their relative paths."""
-    return {str(path.relative_to(folder)): path.read_bytes() for path in sorted(folder.rglob("*")) if path.is_file()}
+    files = {}
+    for path in sorted(folder.rglob("*")):
+        # A running daemon replaces a file by renaming a draft.
+        with contextlib.suppress(FileNotFoundError):
+            if path.is_file():
+                files[str(path.relative_to(folder))] = path.read_bytes()
+    return files
 
 
 def advised(text):

@@ -65,7 +65,8 @@ class Project(unittest.TestCase):
         self.tokens = self.folder / "tokens"
         self.tokens.mkdir()
         self.configure()
-        self.env = {"PATH": f"{self.bin}:/usr/sbin:/usr/bin", "HOME": str(self.folder), "TMPDIR": str(self.root)}
+        path = f"{self.bin}:/usr/sbin:/usr/bin:{os.environ['PATH']}"
+        self.env = {"PATH": path, "HOME": str(self.folder), "TMPDIR": str(self.root)}
         self.env |= {"SOFTHSM2_CONF": "softhsm2.conf", "LIB": str(self.library), "SOFTHSM": str(SOFTHSM)}
         self.addCleanup(self.stop_daemons)
 

@@ -32,6 +32,15 @@ pub fn alone<F: FnOnce()>(test: F) {
     run_alone(name, within, test);
 }
 
+/// As [`alone`], as root or as the root of a user namespace. Nobody else may look into a daemon's `/proc`.
+///
+/// # Panics
+///
+/// As [`alone_with_own_mounts`].
+pub fn alone_as_root<F: FnOnce()>(test: F) {
+    if rustix::process::geteuid().is_root() { alone(test) } else { alone_with_own_mounts(test) }
+}
+
 /// As [`alone`], in a mount namespace of its own, as root or as somebody who looks like it.
 ///
 /// # Panics

@@ -17,7 +17,9 @@ from pathlib import Path
 
 BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
 # The full level of `cargo xtask test` has more versions and counts. xtask/src/table must list each test that asks.
-FULL = "STRONGROOM_TEST_FULL" in os.environ
+FULL = os.environ.get("NEXTEST_PROFILE") == "full"
+# xtask/src/warnings.rs decides whether warnings about C and Java are fatal.
+WERROR = ["-Werror"] if "STRONGROOM_TEST_DENY_WARNINGS" in os.environ else []
 LIMIT = 60
 USER, PASSWORD = "web", "never-print-this"
 PIN = f"{USER}:{PASSWORD}"

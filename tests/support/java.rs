@@ -1,4 +1,4 @@
-//! Java 17's SunPKCS11 with keys in a cluster: `keytool`, `jarsigner` and the programs in
+//! Java's SunPKCS11 with keys in a cluster: `keytool`, `jarsigner` and the programs in
 //! `tests/clients/java`.
 
 use std::fs::{self, File};
@@ -8,8 +8,8 @@ use std::process::Command;
 
 use strongroom_testkit::{Cluster, run};
 
-/// The JDK's package in Debian 12.
-const PACKAGE: &str = "openjdk-17-jdk-headless";
+/// The JDK's package in Debian.
+const PACKAGE: &str = "default-jdk-headless";
 
 /// Java in front of a cluster's token.
 #[derive(Debug)]
@@ -125,7 +125,11 @@ fn classes() -> PathBuf {
         let compiler = crate::program("javac", PACKAGE);
         let mut compiler = Command::new(compiler);
         compiler.args(["-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC"]);
-        run(compiler.args(["-Xlint:all", "-Werror", "-d"]).arg(&classes).args(files));
+        run(compiler
+            .args(crate::werror())
+            .args(["-Xlint:all", "--release", "17", "-d"])
+            .arg(&classes)
+            .args(files));
         File::create(done).expect("a file");
     }
     classes

@@ -2,5 +2,5 @@
 
 /// Returns whether the test runs at the full level. `xtask/src/table` must list each test that asks.
 pub fn is_full() -> bool {
-    std::env::var_os("STRONGROOM_TEST_FULL").is_some()
+    std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full")
 }

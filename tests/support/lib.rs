@@ -29,12 +29,13 @@ pub mod unittest;
 pub mod workbench;
 
 use std::env;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use strongroom_testkit::{Cluster, wait_until};
 
-pub use alone::{alone, alone_with_own_mounts, alone_with_own_network};
+pub use alone::{alone, alone_as_root, alone_with_own_mounts, alone_with_own_network};
 
 /// Returns the seed for a test's random inputs, and prints it. It's the same in each run, unless `SEED` sets another.
 ///
@@ -59,6 +60,23 @@ pub fn wait_for_requests(cluster: &Cluster, node: u16, requests: u64) {
     });
 }
 
+/// Returns `PATH` with the programs that `cargo xtask tools` has unpacked, and with the system's servers.
+pub fn search_path() -> OsString {
+    let running = env::current_exe().expect("the path of the running program");
+    // A test runs from target/PROFILE/deps.
+    let unpacked = running.ancestors().nth(3).map(|target| target.join("tools/bin"));
+    let own = env::var_os("PATH").unwrap_or_default();
+
+    let folders =
+        unpacked.into_iter().chain(env::split_paths(&own)).chain(["/usr/sbin".into(), "/usr/bin".into()]);
+    env::join_paths(folders).expect("a target directory without a colon")
+}
+
+/// Returns the option that makes warnings about C and Java fatal, if `xtask/src/warnings.rs` asks for that.
+pub fn werror() -> Option<&'static str> {
+    env::var_os("STRONGROOM_TEST_DENY_WARNINGS").map(|_| "-Werror")
+}
+
 /// The path of a client's program.
 ///
 /// # Panics
@@ -66,10 +84,7 @@ pub fn wait_for_requests(cluster: &Cluster, node: u16, requests: u64) {
 /// When it isn't installed; the message names the Debian package that has it.
 #[track_caller]
 pub fn program(name: &str, package: &str) -> PathBuf {
-    let path = env::var_os("PATH").unwrap_or_default();
-    // Servers lie where an ordinary user's path doesn't lead.
-    env::split_paths(&path)
-        .chain(["/usr/sbin".into(), "/usr/bin".into()])
+    env::split_paths(&search_path())
         .map(|folder| folder.join(name))
         .find(|program| program.is_file())
         .unwrap_or_else(|| {

@@ -2,6 +2,7 @@
 //! [`alone_with_own_network`](crate::alone_with_own_network).
 
 use std::ffi::OsStr;
+use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
@@ -36,7 +37,8 @@ impl Machine {
         let machine = Self { number, keeper };
         let pid = machine.keeper.pid();
         wait_until("the machine has its name", Duration::from_secs(10), || {
-            run(machine.command("hostname").env("LC_ALL", "C")).stdout().starts_with("machine-")
+            // Until then it may still be in this machine's namespaces, which only root can enter.
+            fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "sleep\n")
         });
         ip(&format!("link add m{number} type veth peer name eth0 netns {pid}"));
         ip(&format!("link set m{number} master net up"));

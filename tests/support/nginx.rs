@@ -271,10 +271,15 @@ fn prepare(cluster: &Cluster, env: &[&str]) -> (Command, Vec<Site>) {
 }
 
 fn command(cluster: &Cluster, folder: &Path) -> Command {
+    let guide = crate::pages::page("docs/guides/clients.md");
+    let (_, rest) = guide.split_once("cat > engine.cnf <<END\n").expect("the guide's file for the engine");
+    let (text, _) = rest.split_once("END\n").expect("the end of that file");
+    let openssl_conf = folder.join("engine.cnf");
+    fs::write(&openssl_conf, text.replace("$MODULE", &cluster.module().to_string_lossy())).expect("a file");
+
     let mut command = cluster.command(crate::program("nginx", "nginx"));
     command
-        .env("PKCS11_MODULE_PATH", cluster.module())
-        .env_remove("OPENSSL_CONF")
+        .env("OPENSSL_CONF", openssl_conf)
         .arg("-e")
         .arg(folder.join("errors.log"))
         .arg("-p")
@@ -301,7 +306,6 @@ daemon off;
 worker_processes 2;
 pid {folder}/nginx.pid;
 error_log {folder}/errors.log notice;
-ssl_engine pkcs11;
 events {{ }}
 http {{
 {temporary}

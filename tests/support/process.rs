@@ -25,7 +25,7 @@ pub fn threads(pid: u32) -> usize {
     count(&format!("/proc/{pid}/task"))
 }
 
-/// How many descriptors are open.
+/// How many descriptors are open. For a daemon, the test must run in [`alone_as_root`](crate::alone_as_root).
 ///
 /// # Panics
 ///

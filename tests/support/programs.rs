@@ -15,7 +15,7 @@ use strongroom_testkit::{Background, Cluster, DEFAULT_TIMEOUT, Finished, run, ru
 pub fn build(name: &str, folder: &Path) -> PathBuf {
     let built = folder.join(name);
     let mut compiler = Command::new(crate::program("gcc", "gcc"));
-    compiler.args(["-O1", "-g", "-Wall", "-Wextra", "-Werror", "-pthread", "-o"]).arg(&built);
+    compiler.args(crate::werror()).args(["-O1", "-g", "-Wall", "-Wextra", "-pthread", "-o"]).arg(&built);
     run(compiler.arg(source(&format!("{name}.c"))).arg("-ldl"));
     built
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use strongroom_testkit::{Finished, bin_dir, python, run_with};
 
-/// The variable in which `cargo xtask test` passes the seconds after which it kills a test.
-const TIMEOUT: &str = "STRONGROOM_TEST_TIMEOUT";
-/// The timeout without that variable, which is enough for the longest test.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The time after which nextest kills a test that is in none of the groups of `.config/nextest.toml`.
+const USUAL_TIMEOUT: Duration = Duration::from_secs(600);
+/// The timeout in the group `one-hour`, and without nextest.
+const LONG_TIMEOUT: Duration = Duration::from_secs(3600);
 /// How much sooner than its test a program is stopped, so that the failure shows its output.
 const TIME_TO_REPORT: Duration = Duration::from_secs(60);
 
@@ -28,8 +28,10 @@ pub fn command(file: &str) -> Command {
 /// When it fails, or exceeds the test's timeout.
 #[track_caller]
 pub fn run(command: &mut Command) -> Finished {
-    let seconds = env::var(TIMEOUT).ok().and_then(|seconds| seconds.parse().ok());
-    let timeout = seconds.map_or(DEFAULT_TIMEOUT, Duration::from_secs).saturating_sub(TIME_TO_REPORT);
+    let has_no_group = env::var("NEXTEST_TEST_GROUP").as_deref() == Ok("@global");
+    let timeout = if has_no_group { USUAL_TIMEOUT } else { LONG_TIMEOUT } - TIME_TO_REPORT;
+
+    command.env("PATH", crate::search_path());
     command.env("STRONGROOM_BIN_DIR", bin_dir()).env("PYTHONDONTWRITEBYTECODE", "1");
     run_with(command, b"", timeout).expect_success()
 }

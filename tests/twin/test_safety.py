@@ -12,7 +12,7 @@ import PyKCS11 as p11
 import tomllib
 
 sys.path.append(str(Path(__file__).resolve().parent.parent / "support"))
-from daemon import BIN, LIMIT, PASSWORD, PIN, USER, Daemon, DaemonCase, main, wait_until
+from daemon import BIN, LIMIT, PASSWORD, PIN, USER, WERROR, Daemon, DaemonCase, main, wait_until
 
 MODULE = BIN / "libstrongroom_pkcs11.so"
 PROBE_LIMIT = 300
@@ -33,7 +33,7 @@ class Device(Daemon):
         super().__init__(profile=profile, nodes=1)
 
     def compile(self, source, name):
-        flags = ["-shared", "-fPIC", "-Wall", "-Wextra", "-Werror", "-I/usr/include/p11-kit-1"]
+        flags = ["-shared", "-fPIC", "-Wall", "-Wextra", *WERROR, "-I/usr/include/p11-kit-1"]
         self.run("cc", *flags, source, "-o", name, "-ldl")
         return self.root / name
 

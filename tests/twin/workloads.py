@@ -16,6 +16,9 @@ from pathlib import Path
 
 import tokens
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from daemon import WERROR
+
 HERE = Path(__file__).resolve().parent
 CASES = 184
 # The seconds after which a case has failed, and after which a file of tests ends the measurement.
@@ -131,7 +134,7 @@ def outcome(verdict, error=""):
 
 def build_adapter(folder):
     adapter = str(folder / "adapter.so")
-    flags = ["-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-I/usr/include/p11-kit-1"]
+    flags = ["-Wall", "-Wextra", *WERROR, "-shared", "-fPIC", "-I/usr/include/p11-kit-1"]
     subprocess.run(["cc", *flags, "-o", adapter, HERE / "adapter.c", "-ldl"], check=True, timeout=tokens.LIMIT)
     return adapter
 

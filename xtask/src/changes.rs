@@ -1,5 +1,6 @@
 //! What has changed: the files by git, and their crates by cargo.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
@@ -15,8 +16,29 @@ pub(crate) struct Crate {
     pub(crate) name: String,
     /// Its path from the root, with a slash at the end.
     pub(crate) folder: String,
-    /// The packages that it or its tests use directly.
-    pub(crate) dependencies: Vec<String>,
+    /// The packages that it or its tests use directly, and whether it's built from them.
+    pub(crate) dependencies: BTreeMap<String, bool>,
+}
+
+impl Crate {
+    /// Returns whether one of its files is no part of what others are built from.
+    pub(crate) fn is_only_for_tests(&self, file: &str) -> bool {
+        ["tests/", "examples/", "benches/"]
+            .iter()
+            .any(|folder| file.starts_with(&format!("{}{folder}", self.folder)))
+    }
+}
+
+/// Returns a crate, and all that are built from it, directly or not.
+pub(crate) fn dependents<'a>(of: &'a Crate, crates: &'a [Crate]) -> Vec<&'a Crate> {
+    let mut found = BTreeMap::new();
+    let mut pending = vec![of];
+    while let Some(next) = pending.pop() {
+        if found.insert(&next.name, next).is_none() {
+            pending.extend(crates.iter().filter(|one| one.dependencies.get(&next.name) == Some(&true)));
+        }
+    }
+    found.into_values().collect()
 }
 
 /// Returns the packages of the workspace, except those of the end-to-end tests.
@@ -25,11 +47,14 @@ pub(crate) fn crates() -> Result<Vec<Crate>, TaskError> {
     let root = metadata["workspace_root"].as_str().map_or_else(root, Into::into);
     let read = |package: &serde_json::Value| {
         let folder = Path::new(package["manifest_path"].as_str()?).parent()?.strip_prefix(&root).ok()?;
-        let dependencies = package["dependencies"].as_array()?.iter().filter_map(|one| one["name"].as_str());
+        let mut dependencies = BTreeMap::new();
+        for one in package["dependencies"].as_array()? {
+            *dependencies.entry(one["name"].as_str()?.to_owned()).or_default() |= one["kind"] != "dev";
+        }
         Some(Crate {
             name: package["name"].as_str().filter(|name| !END_TO_END.contains(name))?.to_owned(),
             folder: format!("{}/", folder.display()),
-            dependencies: dependencies.map(str::to_owned).collect(),
+            dependencies,
         })
     };
     Ok(metadata["packages"].as_array().into_iter().flatten().filter_map(read).collect())

@@ -10,7 +10,7 @@ use std::time::Instant;
 use serde_json::Value;
 
 use crate::step::{TaskError, announce, cannot, cargo, output, took};
-use crate::{root, target};
+use crate::{root, system, target, warnings};
 
 /// A compiled program that holds tests.
 #[derive(Debug)]
@@ -23,10 +23,6 @@ pub(crate) struct TestProgram {
 
 /// The variable that makes cargo compile our crates with `rustc.sh`.
 const WRAPPER: &str = "RUSTC_WORKSPACE_WRAPPER";
-/// The packages and features of every build, so that cargo compiles once. Another selection would change the
-/// features of dependencies, and cargo would compile nearly everything again. `external-tools` adds the tests
-/// of a crate that start other programs.
-pub(crate) const WORKSPACE: &[&str] = &["--workspace", "--features", "strongroom/etcd,external-tools"];
 /// The targets that every run of tests builds.
 const TARGETS: &[&str] = &["--lib", "--bins", "--tests", "--examples"];
 /// The targets of `quickstart`. The example makes cargo resolve features as it does for tests.
@@ -46,6 +42,17 @@ pub(crate) struct Build {
 }
 
 impl Build {
+    /// Fails if the build had warnings, as far as they are fatal with this compiler.
+    pub(crate) fn check_warnings(&self) -> Result<(), TaskError> {
+        if !has_clippy() {
+            warnings::lacks_component("clippy")?;
+        }
+        if self.warnings == 0 {
+            return Ok(());
+        }
+        warnings::judge(Err(TaskError::new(format!("\nFailed: the build has {} warnings", self.warnings))))
+    }
+
     /// Prints the size of the default level's build, and fails if it has outgrown its limits.
     pub(crate) fn check_size(&self) -> Result<(), TaskError> {
         let size = format!(
@@ -70,31 +77,26 @@ impl Build {
 /// Lints don't fail it, because each new version of Clippy has more of them.
 pub(crate) fn product() -> Result<(), TaskError> {
     let mut build = cargo(&["build"]);
-    build.args(WORKSPACE).args(PRODUCT);
-    with_lints(&mut build);
-    if output(Command::new("clippy-driver").arg("--version")).is_err() {
-        build.env_remove(WRAPPER);
-    }
-    run("build", &mut build, false).map(drop)
+    run("build", of_workspace(&mut build).args(PRODUCT), false).map(drop)
 }
 
-/// Compiles and lints the workspace with its tests, and then the `further` targets. Warnings fail it.
-/// Returns the first of these builds.
+/// Compiles and lints the workspace with its tests, and then the `further` targets. Returns the first of
+/// these builds, with the warnings of both.
 pub(crate) fn workspace(further: &[&str], incremental: bool) -> Result<Build, TaskError> {
     let build = |what: &str, targets: &[&str]| {
         let mut build = cargo(&["build", "--keep-going"]);
-        build.args(WORKSPACE).args(targets);
+        of_workspace(&mut build).args(targets);
         if incremental {
             // `rustc.sh` reads it. With cargo's own setting, each change between the two kinds of build would
             // compile all crates again.
             build.env("STRONGROOM_INCREMENTAL", target().join("debug/incremental"));
         }
-        without_warnings(what, with_lints(&mut build))
+        run(what, &mut build, true)
     };
-    let first = build("build and lint", TARGETS)?;
+    let mut first = build("build and lint", TARGETS)?;
     // Beside `--tests`, cargo ignores `--test NAME`.
     if !further.is_empty() {
-        build(&format!("build and lint {}", further.join(" ")), further)?;
+        first.warnings += build(&format!("build and lint {}", further.join(" ")), further)?.warnings;
     }
     Ok(first)
 }
@@ -102,11 +104,11 @@ pub(crate) fn workspace(further: &[&str], incremental: bool) -> Result<Build, Ta
 /// Lints what [`workspace`] compiles without further targets, and generates no code. Warnings fail it.
 pub(crate) fn lint() -> Result<(), TaskError> {
     let mut check = cargo(&["check", "--locked", "--keep-going"]);
-    without_warnings("lint", with_lints(check.args(WORKSPACE).args(TARGETS))).map(drop)
+    without_warnings("lint", of_workspace(&mut check).args(TARGETS)).map(drop)
 }
 
 /// Runs rustdoc on the crates that were compiled into a folder, such as `target/debug`, since they last
-/// passed. Warnings fail it.
+/// passed.
 pub(crate) fn check_documentation(binaries: &Path) -> Result<(), TaskError> {
     let what = "check the crates' documentation";
     announce(what);
@@ -124,7 +126,8 @@ pub(crate) fn check_documentation(binaries: &Path) -> Result<(), TaskError> {
             let passed = rustdoc.status().is_ok_and(|status| status.success());
             let _ = fs::remove_dir_all(&pages);
             if !passed {
-                return Err(TaskError::new(format!("\nFailed: rustdoc of {}", entry.file_name().display())));
+                let failure = format!("\nFailed: rustdoc of {}", entry.file_name().display());
+                warnings::judge(Err(TaskError::new(failure)))?;
             }
         }
         fs::remove_file(&file).map_err(|error| cannot("remove", &file, &error))?;
@@ -133,12 +136,10 @@ pub(crate) fn check_documentation(binaries: &Path) -> Result<(), TaskError> {
     Ok(())
 }
 
-/// Runs a `cargo build` as a step. Warnings fail it.
+/// Runs a `cargo build` as a step, and checks its warnings.
 pub(crate) fn without_warnings(what: &str, command: &mut Command) -> Result<Build, TaskError> {
     let build = run(what, command, true)?;
-    if build.warnings > 0 {
-        return Err(TaskError::new(format!("\nFailed: build: {} warnings", build.warnings)));
-    }
+    build.check_warnings()?;
     Ok(build)
 }
 
@@ -188,9 +189,36 @@ fn is_about_missing_sdk(message: &Value) -> bool {
     message["message"]["message"].as_str().is_some_and(|text| text.contains("to find MacOSX.sdk failed"))
 }
 
+/// Gives cargo the packages, features and settings of every build, so that it compiles once. Another
+/// selection would change the features of dependencies, and cargo would compile nearly everything again.
+pub(crate) fn of_workspace(command: &mut Command) -> &mut Command {
+    // The feature adds the tests of a crate that start other programs.
+    command.args(["--workspace", "--features", "external-tools"]);
+    if system::has(system::PROTOC) {
+        with_protoc(command).args(["--features", "strongroom/etcd"]);
+    }
+    with_lints(command)
+}
+
+/// Has a build find `protoc` if that was unpacked.
+pub(crate) fn with_protoc(command: &mut Command) -> &mut Command {
+    let unpacked = system::launchers().join("protoc");
+    if unpacked.is_file() {
+        command.env("PROTOC", unpacked);
+    }
+    command
+}
+
+fn has_clippy() -> bool {
+    output(Command::new("clippy-driver").arg("--version")).is_ok()
+}
+
 /// Has cargo lint the crates of the workspace while it compiles them.
 pub(crate) fn with_lints(command: &mut Command) -> &mut Command {
-    command.env(WRAPPER, root().join("xtask/rustc.sh"));
+    if has_clippy() {
+        command.env(WRAPPER, root().join("xtask/rustc.sh"));
+    }
+
     // Nobody edits between a build and its tests, so data for the next build would be written in vain. Panics name their line
     // without debug information.
     command.envs([

@@ -1,4 +1,4 @@
-//! Programs from conda-forge: the test runner, cargo-deny, actionlint, Docker Compose, mdBook, MongoDB, the
+//! Programs from conda-forge: the test runner, linters, Docker Compose, mdBook, MongoDB, the AWS CLI, the
 //! versions of OpenSSL, Java and Terraform that Debian lacks, and Java and Python for Windows.
 
 use std::fs;
@@ -12,7 +12,8 @@ use crate::target;
 /// The client of conda-forge, from PyPI.
 pub(crate) const RATTLER: &str = "py-rattler==0.30.0";
 
-/// A release of a package. The system provides the libraries that it needs, except for MongoDB's and those for Windows.
+/// A release of a package. The system provides the libraries that it needs, except for MongoDB, the AWS CLI
+/// and Windows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Package {
     name: &'static str,
@@ -23,7 +24,7 @@ pub(crate) struct Package {
     program: &'static str,
 }
 
-/// Compiling it would take minutes. The version is pinned because `nextest.rs` uses two experimental features.
+/// For a machine that has none. Compiling it would take minutes.
 pub(crate) const NEXTEST: Package = Package {
     name: "cargo-nextest",
     release: "0.9.132",
@@ -36,6 +37,13 @@ pub(crate) const CARGO_DENY: Package =
 
 pub(crate) const ACTIONLINT: Package =
     Package { name: "actionlint", release: "1.7.12", folder: "actionlint", program: "bin/actionlint" };
+
+pub(crate) const SHELLCHECK: Package =
+    Package { name: "shellcheck", release: "0.9.0", folder: "shellcheck", program: "bin/shellcheck" };
+
+/// For a distribution that has none, such as Ubuntu 24.04.
+pub(crate) const AWS_CLI: Package =
+    Package { name: "awscli", release: "2.36.47", folder: "awscli", program: "bin/aws" };
 
 /// Its command `config` checks a file without a container engine.
 pub(crate) const DOCKER_COMPOSE: Package = Package {

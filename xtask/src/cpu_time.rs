@@ -72,14 +72,12 @@ mod linux {
                 _ => thread::sleep(POLL_INTERVAL),
             }
         }
-        let variable =
-            |name| env::var(name).map_err(|_| io::Error::other(format!("nextest has set no {name}")));
-        let line = format!(
-            "{} {} {}\n",
-            seconds_of_children()?,
-            variable("NEXTEST_BINARY_ID")?,
-            variable("NEXTEST_TEST_NAME")?
-        );
+
+        // Nextest also starts each program to list its tests.
+        let (Ok(binary), Ok(name)) = (env::var("NEXTEST_BINARY_ID"), env::var("NEXTEST_TEST_NAME")) else {
+            return Ok(status);
+        };
+        let line = format!("{} {binary} {name}\n", seconds_of_children()?);
         // One write, because other tests append at the same time.
         fs::OpenOptions::new().append(true).open(log)?.write_all(line.as_bytes())?;
         Ok(status)

@@ -3,12 +3,12 @@
 use std::process::Command;
 
 use crate::conda::CARGO_DENY;
-use crate::packages;
 use crate::step::{TaskError, step};
+use crate::system;
 
 /// Runs cargo-deny, which downloads RustSec's database of advisories. So no test calls this.
 pub(crate) fn run() -> Result<(), TaskError> {
-    packages::install(&["git", "python3-venv"])?;
+    system::install(&["git", "python3-venv"])?;
     CARGO_DENY.install()?;
     let mut deny = Command::new(CARGO_DENY.program());
     deny.args(["--locked", "--workspace", "--all-features", "check", "--config", "xtask/deny.toml"]);

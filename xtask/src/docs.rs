@@ -6,14 +6,14 @@ use std::process::Command;
 
 use crate::conda::MDBOOK;
 use crate::step::{TaskError, step};
-use crate::{compile, packages, target};
+use crate::{compile, packages, system, target};
 
 /// What the screenshots need from Debian: the browser, the header for `kits/explore`, and the compressor.
 pub(crate) const TOOLS: &[&str] = &["chromium", "chromium-driver", "libp11-kit-dev", "pngquant"];
 
 /// Replaces the screenshots in `docs/images`.
 pub(crate) fn pictures() -> Result<(), TaskError> {
-    packages::install(&[packages::BUILD, TOOLS].concat())?;
+    system::install(&[&["python3-venv"], TOOLS].concat())?;
     packages::install_python()?;
     let binaries = match env::var_os("STRONGROOM_BIN_DIR") {
         Some(folder) => PathBuf::from(folder),
@@ -27,7 +27,7 @@ pub(crate) fn pictures() -> Result<(), TaskError> {
 
 /// Builds the site in the target directory, and changes nothing else.
 pub(crate) fn site() -> Result<(), TaskError> {
-    packages::install(&["python3-venv"])?;
+    system::install(&["python3-venv"])?;
     MDBOOK.install()?;
     let site = target().join("site");
     step("build the site", script(Path::new("python3"), "book.py").arg(MDBOOK.program()).arg(&site))?;

@@ -5,22 +5,22 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::conda::{ACTIONLINT, DOCKER_COMPOSE, RATTLER};
+use crate::conda::{ACTIONLINT, DOCKER_COMPOSE, RATTLER, SHELLCHECK};
 use crate::step::{TaskError, cannot, output, step};
 use crate::{packages, target};
 
 /// The files that are older than these checks, one in each line.
 const EXEMPT: &str = "xtask/unlinted.txt";
 /// The tools from Debian.
-pub(crate) const TOOLS: &[&str] = &["python3-venv", "shellcheck"];
+pub(crate) const TOOLS: &[&str] = &["git", "python3-venv"];
 /// The tools from PyPI. `pytest` and the client of conda-forge have types that the files use.
 const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", RATTLER, "pytest==9.2.0", "ruff==0.17.8"];
 /// The tools from PyPI that bring the schemas of GitLab CI and Kubernetes, and so need no network.
 const SCHEMA_TOOLS: &[&str] = &["check-jsonschema==0.40.0", "kubernetes-validate==1.37.0"];
 
-/// Installs the tools.
+/// Installs the linters. Their versions are pinned, because each release finds something new.
 pub(crate) fn install() -> Result<(), TaskError> {
-    packages::install(TOOLS)?;
+    SHELLCHECK.install()?;
     ACTIONLINT.install()?;
     packages::install_python_in(&folder(), PYTHON_TOOLS)
 }
@@ -55,9 +55,11 @@ pub(crate) fn run() -> Result<(), TaskError> {
     }
     step("mypy", Command::new(tools.join("bin/mypy")).arg("--cache-dir").arg(tools.join("cache")))?;
     if !scripts.is_empty() {
-        step("shellcheck", Command::new("shellcheck").arg("--").args(&scripts))?;
+        step("shellcheck", Command::new(SHELLCHECK.program()).arg("--").args(&scripts))?;
     }
-    step("actionlint", Command::new(ACTIONLINT.program()).args(files.iter().filter(|file| is_workflow(file))))
+    let mut actionlint = Command::new(ACTIONLINT.program());
+    actionlint.arg("-shellcheck").arg(SHELLCHECK.program());
+    step("actionlint", actionlint.args(files.iter().filter(|file| is_workflow(file))))
 }
 
 fn folder() -> PathBuf {

@@ -27,8 +27,10 @@ mod rust_target;
 mod selection;
 mod step;
 mod suites;
+mod system;
 mod table;
 mod test;
+mod warnings;
 mod windows;
 
 use std::env;
@@ -43,7 +45,7 @@ cargo xtask quickstart [--home DIR]   build, bring up a cluster, serve HTTPS wit
 cargo xtask test                      install what the tests need, then lint, build, and run the default level
 cargo xtask test --full               the same with the slow tests, other systems, all versions and all vectors
 cargo xtask test --since COMMIT       the default level, and what `check` adds for the changes since a commit
-cargo xtask test NAME [--full]        only a subject, such as `kms`; a crate, such as `node`; or tests whose names begin so
+cargo xtask test NAME [--full]        only the folders, modules and crates of that name, such as `kms`, or tests whose names begin so
 cargo xtask check [--since COMMIT]    only what the changed files can affect, and the tests that failed last time
 cargo xtask check --list [...]        only print the patterns of those tests
 cargo xtask deny                      check the dependencies' advisories, licenses and sources
@@ -83,7 +85,9 @@ fn main() -> ExitCode {
             ["check", rest @ ..] => test::check(rest),
             ["deny"] => deny::run(),
             ["oldest-rust"] => oldest_rust::run(),
-            ["lint"] => lint::install().and_then(|()| lint::run()),
+            ["lint"] => {
+                system::install(lint::TOOLS).and_then(|()| lint::install()).and_then(|()| lint::run())
+            }
             ["tools"] => test::tools(false),
             ["tools", "--full"] => test::tools(true),
             ["docs"] => docs::pictures().and_then(|()| docs::site()),

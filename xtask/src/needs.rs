@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::step::TaskError;
-use crate::{conda, dist, lint, packages, suites, target, windows};
+use crate::{conda, dist, lint, nextest, packages, suites, system, target, windows};
 
 /// Something that tests need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,8 +18,10 @@ pub(crate) enum Need {
     Wheels,
     /// Node with its client of PKCS#11.
     Node,
-    /// Prometheus and `promtool`.
-    Prometheus,
+    /// The AWS CLI, in any version.
+    AwsCli,
+    /// OpenSSL, NGINX, libp11 and pkcs11-provider of Debian 13.
+    Debian13,
     /// The tests of python-pkcs11.
     PythonSuite,
     /// The tests of the crate cryptoki.
@@ -53,8 +55,9 @@ impl Need {
         match self {
             Self::Debian(packages) => packages,
             Self::Node => &["g++", "make"],
-            Self::System => &["mmdebstrap"],
-            Self::Jar => &["openjdk-17-jdk-headless"],
+            Self::Conda(_) | Self::Python => &["python3-venv"],
+            Self::System | Self::Debian13 => &["mmdebstrap"],
+            Self::Jar => &[system::JDK],
             Self::Packages => dist::TOOLS,
             Self::Wine => &["wine", "wine64"],
             Self::WindowsPackage => dist::WINDOWS_TOOLS,
@@ -79,7 +82,8 @@ impl Need {
             Self::Python => packages::install_python(),
             Self::Wheels => packages::download_wheels(),
             Self::Node => packages::install_node(),
-            Self::Prometheus => packages::unpack_prometheus(),
+            Self::AwsCli => install_aws_cli(),
+            Self::Debian13 => packages::unpack_debian_13(),
             Self::PythonSuite => suites::install_python(),
             Self::RustSuite => suites::install_rust(),
             Self::System => packages::make_system(),
@@ -102,20 +106,18 @@ pub(crate) fn targets(needs: &BTreeSet<Need>) -> Vec<&'static str> {
     needs.iter().flat_map(|need| need.targets()).copied().collect()
 }
 
-/// Fails if packages are missing that this user can't install. Without apt-get, only those of the build
-/// count, and a test that lacks a tool fails by itself.
-pub(crate) fn check(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
-    let advice = "Plain `cargo test` needs only a C compiler, and runs most tests of the crates.";
-    let wanted = [packages::BUILD, &installable(needs)].concat();
-    packages::check(&wanted).map_err(|error| TaskError::new(format!("{error}\n{advice}")))
-}
-
 /// Installs the test runner and the needs. After that, nothing needs the network. It goes on after a failure,
 /// so that only the tests with that need fail, and returns all failures.
 pub(crate) fn install(needs: &BTreeSet<Need>) -> Result<(), TaskError> {
-    let mut results = vec![packages::install(&installable(needs)), conda::NEXTEST.install()];
-    results.extend(needs.iter().map(|need| need.install()));
-    TaskError::all(results)
+    let from_system = system::install(&debian(needs));
+
+    let downloads = needs.iter().map(|need| need.install());
+    let downloaded = TaskError::all(downloads.chain([nextest::install()])).map_err(|error| {
+        TaskError::new(format!(
+            "{error}\n\nMissing: what these steps install. To retry them, run:\n  cargo xtask tools"
+        ))
+    });
+    TaskError::all([downloaded, from_system])
 }
 
 /// Makes the packages that are needed, of the last build.
@@ -144,6 +146,11 @@ pub(crate) fn debian(needs: &BTreeSet<Need>) -> Vec<&'static str> {
     all.into_iter().collect()
 }
 
-fn installable(needs: &BTreeSet<Need>) -> Vec<&'static str> {
-    if packages::has_apt() { debian(needs) } else { Vec::new() }
+fn install_aws_cli() -> Result<(), TaskError> {
+    if system::install(&["awscli"]).is_ok() {
+        return Ok(());
+    }
+
+    conda::AWS_CLI.install()?;
+    system::add_launcher(&conda::AWS_CLI.program(), "")
 }

@@ -9,22 +9,17 @@ use std::{fs, thread};
 
 use serde_json::Value;
 
-use crate::compile::{WORKSPACE, with_lints};
-use crate::step::{TaskError, announce, cannot, json, metadata, output, took, without_package_variables};
-use crate::table::{self, ALONE, FIRST, QUIET, VERY_LONG};
-use crate::{conda, cpu_time, target};
+use crate::compile::of_workspace;
+use crate::step::{
+    TaskError, announce, cannot, cargo, json, metadata, output, step, took, without_package_variables,
+};
+use crate::{conda, cpu_time, system, target, warnings};
 
 /// The packages of end-to-end tests.
 pub(crate) const END_TO_END: [&str; 2] = ["strongroom-tests", "strongroom-sdk-tests"];
 /// The program for the classes of Python's `unittest`. Their names begin with their folder.
 const PYTHON: &str = "python";
-/// The variable that tells a test after how many seconds it's killed.
-const TIMEOUT: &str = "STRONGROOM_TEST_TIMEOUT";
-/// The seconds that a test may take, and one of [`VERY_LONG`].
-const USUAL_TIMEOUT: u32 = 600;
-const LONG_TIMEOUT: u32 = 3600;
-/// The variable that gives a test the counts and versions of the full level.
-const FULL: &str = "STRONGROOM_TEST_FULL";
+const CONFIGURATION: &str = ".config/nextest.toml";
 /// The variable that selects portable mode; see `crates/os/src/mode.rs`.
 const PORTABLE: &str = "STRONGROOM_TEST_PORTABLE";
 
@@ -37,6 +32,8 @@ const CPU_LOG: &str = "cpu-time.txt";
 pub(crate) struct Test {
     /// The name in the table: `FOLDER::NAME` for an end-to-end test, or `PACKAGE PROGRAM NAME`.
     pub(crate) id: String,
+    /// Whether the profile `default` leaves it out.
+    pub(crate) is_slow: bool,
     /// Nextest's ID of its program.
     binary: String,
     /// Its name in the program.
@@ -49,29 +46,13 @@ impl Test {
     }
 }
 
-/// A test to run.
-#[derive(Clone, Debug)]
-pub(crate) struct Job {
-    pub(crate) test: Test,
-    /// Whether it gets the counts and versions of the full level.
-    pub(crate) full: bool,
-}
-
 /// One call of nextest.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pass {
-    what: &'static str,
-    /// The name of its JUnit file.
-    report: &'static str,
-    portable: bool,
-}
-
-impl Pass {
-    pub(crate) const FIRST: Self = Self { what: "tests", report: "junit.xml", portable: false };
-    pub(crate) const PORTABLE: Self =
-        Self { what: "tests in portable mode", report: "portable.xml", portable: true };
-    pub(crate) const REPETITION: Self =
-        Self { what: "measure unexpectedly slow tests again", report: "repetition.xml", portable: false };
+    pub(crate) what: &'static str,
+    /// Whether it has the profile `full`.
+    pub(crate) full: bool,
+    pub(crate) portable: bool,
 }
 
 /// How a test ended.
@@ -80,6 +61,7 @@ pub(crate) struct Outcome {
     pub(crate) id: String,
     pub(crate) full: bool,
     pub(crate) portable: bool,
+    pub(crate) is_slow: bool,
     pub(crate) passed: bool,
     /// The CPU time of all its processes. A test that was killed has none.
     pub(crate) cpu_seconds: f64,
@@ -89,20 +71,23 @@ pub(crate) struct Outcome {
 
 /// The last build. Nextest reads its description from files, so the build's environment doesn't reach the tests.
 pub(crate) struct Nextest {
+    program: PathBuf,
     folder: PathBuf,
 }
 
 impl Nextest {
     /// Describes the last build, with or without the program in `tests/sdk`.
     pub(crate) fn new(with_sdk: bool) -> Result<Self, TaskError> {
-        let nextest = Self { folder: target().join("nextest") };
+        let program =
+            find().ok_or_else(|| TaskError::new("\nFailed: no test can run without cargo-nextest"))?;
+        let nextest = Self { program, folder: target().join("nextest") };
         let metadata = nextest.write("cargo.json", &metadata()?.to_string())?;
-        let mut list = program("list");
-        list.args(["--list-type", "binaries-only", "--message-format", "json"]).args(WORKSPACE);
+        let mut list = nextest.without_build("list");
+        list.args(["--list-type", "binaries-only", "--message-format", "json"]);
         if with_sdk {
             list.args(["--lib", "--bins", "--test", "*"]);
         }
-        nextest.write("binaries.json", &output(with_lints(list.arg("--cargo-metadata").arg(metadata)))?)?;
+        nextest.write("binaries.json", &output(of_workspace(list.arg("--cargo-metadata").arg(metadata)))?)?;
         // A copy, because any `cargo xtask` in another terminal replaces the original.
         let wrapper = nextest.folder.join(WRAPPER);
         let _ = fs::remove_file(&wrapper);
@@ -113,7 +98,11 @@ impl Nextest {
 
     /// Returns all tests of the workspace.
     pub(crate) fn list(&self) -> Result<Vec<Test>, TaskError> {
-        let listed = json(self.command("list").args(["--message-format", "json"]))?;
+        let list =
+            |profile| json(self.command("list").args(["--message-format", "json", "--profile", profile]));
+        let listed = list("full")?;
+        let default = list("default")?;
+
         let mut tests = Vec::new();
         for (binary, suite) in listed["rust-suites"].as_object().into_iter().flatten() {
             let package = suite["package-name"].as_str().unwrap_or_default();
@@ -121,6 +110,8 @@ impl Nextest {
             for (name, _) in suite["testcases"].as_object().into_iter().flatten() {
                 tests.push(Test {
                     id: id(package, program, name),
+                    is_slow: default["rust-suites"][binary]["testcases"][name]["filter-match"]["status"]
+                        != "matches",
                     binary: binary.clone(),
                     name: name.clone(),
                 });
@@ -129,20 +120,33 @@ impl Nextest {
         Ok(tests)
     }
 
-    /// Runs the jobs, and returns an outcome for each. One that nextest says nothing of has failed.
-    pub(crate) fn run(&self, jobs: &[Job], pass: Pass) -> Result<Vec<Outcome>, TaskError> {
-        let Pass { what, report, portable } = pass;
+    /// Runs tests, and returns an outcome for each. One that nextest says nothing of has failed.
+    pub(crate) fn run(&self, tests: &[&Test], pass: Pass) -> Result<Vec<Outcome>, TaskError> {
+        if tests.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let Pass { what, full, portable } = pass;
         announce(what);
         let began = Instant::now();
-        let log = self.write(CPU_LOG, "")?;
+        let profile = if full { "full" } else { "default" };
+        // Most tests wait for much of their time.
+        let threads = 2 * thread::available_parallelism().map_or(2, usize::from);
         let mut run = self.command("run");
-        run.arg("--config-file").arg(self.write("nextest.toml", &configuration(jobs, &self.folder, report))?);
-        if jobs.len() == 1 {
+        run.args(["--profile", profile, "--test-threads", &threads.to_string()]);
+        run.arg("--ignore-default-filter").args(filters(tests));
+        if tests.len() == 1 {
             run.args(["--success-output", "immediate"]);
         }
-        run.args(["--message-format", "libtest-json"]).env("NEXTEST_EXPERIMENTAL_LIBTEST_JSON", "1");
-        run.env("STRONGROOM_BIN_DIR", target().join("debug")).env_remove(FULL);
+
+        let log = self.write(CPU_LOG, "")?;
+        let runner = serde_json::json!([self.folder.join(WRAPPER), cpu_time::TASK, log]);
+        run.arg(format!("--config=target.'cfg(all())'.runner={runner}"));
+        run.args(["--message-format", "libtest-json", "--message-format-version", "0.1"]);
+        run.env("NEXTEST_EXPERIMENTAL_LIBTEST_JSON", "1").env("STRONGROOM_BIN_DIR", target().join("debug"));
+        warnings::for_c_and_java(&mut run);
         run.env_remove(PORTABLE).envs(portable.then_some((PORTABLE, "1")));
+
         let lost = |error| TaskError::new(format!("cargo-nextest can't be run: {error}"));
         let mut child = run.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().map_err(lost)?;
         let mut events = BTreeMap::new();
@@ -151,27 +155,38 @@ impl Nextest {
         }
         let status = child.wait().map_err(lost)?;
         took(what, began);
+        // The next pass would overwrite it.
+        let report = self.folder.join(what.replace(' ', "-")).with_extension("xml");
+        let _ = fs::copy(format!("target/nextest/{profile}/junit.xml"), report);
+
         let log = fs::read_to_string(&log).map_err(|error| cannot("read", &log, &error))?;
         let cpu_times = cpu_time::parse(&log);
-        let outcome = |job: &Job| Outcome {
+        let outcome = |test: &&Test| Outcome {
             cpu_seconds: cpu_times
-                .get(&(job.test.binary.as_str(), job.test.name.as_str()))
+                .get(&(test.binary.as_str(), test.name.as_str()))
                 .copied()
                 .unwrap_or_default(),
-            id: job.test.id.clone(),
-            full: job.full,
+            id: test.id.clone(),
+            full,
+            is_slow: test.is_slow,
             portable,
-            ..events.remove(&job.test.id).unwrap_or_default()
+            ..events.remove(&test.id).unwrap_or_default()
         };
-        let outcomes: Vec<_> = jobs.iter().map(outcome).collect();
+        let outcomes: Vec<_> = tests.iter().map(outcome).collect();
         if !status.success() && outcomes.iter().all(|outcome| outcome.passed) {
             return Err(TaskError::new(format!("\nFailed: cargo-nextest ({status})")));
         }
         Ok(outcomes)
     }
 
+    fn without_build(&self, subcommand: &str) -> Command {
+        let mut command = without_package_variables(Command::new(&self.program));
+        command.args(["nextest", subcommand]);
+        command
+    }
+
     fn command(&self, subcommand: &str) -> Command {
-        let mut command = program(subcommand);
+        let mut command = self.without_build(subcommand);
         command.arg("--cargo-metadata").arg(self.folder.join("cargo.json"));
         command.arg("--binaries-metadata").arg(self.folder.join("binaries.json"));
         command
@@ -185,10 +200,41 @@ impl Nextest {
     }
 }
 
-fn program(subcommand: &str) -> Command {
-    let mut command = without_package_variables(Command::new(conda::NEXTEST.program()));
-    command.args(["nextest", subcommand]);
-    command
+/// Installs nextest, unless the machine has one that is new enough.
+pub(crate) fn install() -> Result<(), TaskError> {
+    if find().is_some() {
+        return Ok(());
+    }
+    let Err(error) = system::install(&["python3-venv"]).and_then(|()| conda::NEXTEST.install()) else {
+        return Ok(());
+    };
+
+    // No test runs without it.
+    eprintln!("{error}");
+    let mut compile =
+        cargo(&["install", "--locked", "--debug", "cargo-nextest", "--version", conda::NEXTEST.release]);
+    step("compile cargo-nextest instead", compile.arg("--root").arg(target().join("cargo-nextest")))
+}
+
+/// Fails if the configuration names a test that doesn't exist. A renamed one would silently lose its level
+/// or its schedule.
+pub(crate) fn check_configuration(tests: &[Test]) -> Result<(), TaskError> {
+    let text = fs::read_to_string(CONFIGURATION)
+        .map_err(|error| cannot("read", Path::new(CONFIGURATION), &error))?;
+
+    for (name, _) in text.split("test(/^").skip(1).filter_map(|rest| rest.split_once("/)")) {
+        if !tests.iter().any(|test| test.name.starts_with(name)) {
+            return Err(TaskError::new(format!("no test is called {name}, which {CONFIGURATION} lists")));
+        }
+    }
+    Ok(())
+}
+
+/// Returns a nextest of at least the version that the configuration asks for.
+fn find() -> Option<PathBuf> {
+    let fits =
+        |program: &PathBuf| output(Command::new(program).args(["nextest", "show-config", "version"])).is_ok();
+    [conda::NEXTEST.program(), "cargo-nextest".into()].into_iter().find(fits)
 }
 
 fn id(package: &str, program: &str, name: &str) -> String {
@@ -214,89 +260,17 @@ fn event(line: &str) -> Option<Outcome> {
     })
 }
 
-/// Returns nextest's configuration. For each setting, the first override that matches a test counts.
-fn configuration(jobs: &[Job], folder: &Path, report: &str) -> String {
-    let listed =
-        |patterns: &[&str]| filterset(jobs.iter().filter(|job| table::any_matches(patterns, &job.test.id)));
-    // Most tests wait for much of their time.
-    let threads = 2 * thread::available_parallelism().map_or(2, usize::from);
-    format!(
-        r#"experimental = ["wrapper-scripts"]
-
-[store]
-dir = {folder}
-
-[profile.default]
-default-filter = '{all}'
-test-threads = {threads}
-fail-fast = false
-slow-timeout = {{ period = "60s", terminate-after = {usual_periods} }}
-junit = {{ path = "{report}", store-success-output = true }}
-
-{wrappers}
-[[profile.default.overrides]]
-filter = '{very_long}'
-slow-timeout = {{ period = "300s", terminate-after = {long_periods} }}
-
-[[profile.default.overrides]]
-filter = '{alone}'
-threads-required = "num-test-threads"
-priority = -1
-
-[[profile.default.overrides]]
-filter = '{quiet}'
-priority = -2
-
-[[profile.default.overrides]]
-filter = '{first}'
-priority = 1
-"#,
-        folder = Value::from(folder.to_string_lossy()),
-        all = filterset(jobs),
-        usual_periods = USUAL_TIMEOUT / 60,
-        long_periods = LONG_TIMEOUT / 300,
-        wrappers = wrappers(jobs, folder),
-        very_long = listed(VERY_LONG),
-        alone = listed(ALONE),
-        quiet = listed(QUIET),
-        first = listed(FIRST),
-    )
-}
-
-/// Returns the part of the configuration that gives each test its level and timeout, and measures it.
-fn wrappers(jobs: &[Job], folder: &Path) -> String {
-    let mut by_variables = BTreeMap::<Vec<String>, Vec<&Job>>::new();
-    for job in jobs {
-        let timeout = if table::any_matches(VERY_LONG, &job.test.id) { LONG_TIMEOUT } else { USUAL_TIMEOUT };
-        let mut variables = vec![format!("{TIMEOUT}={timeout}")];
-        if job.full {
-            variables.push(format!("{FULL}=1"));
-        }
-        by_variables.entry(variables).or_default().push(job);
-    }
-    let file = |name: &str| folder.join(name).display().to_string();
-    let wrapper = |(number, (variables, jobs))| {
-        let measure = vec![file(WRAPPER), cpu_time::TASK.to_owned(), file(CPU_LOG)];
-        let command = Value::from([vec!["env".to_owned()], variables, measure].concat());
-        format!(
-            "[scripts.wrapper.wrapper-{number}]\ncommand = {command}\n\n\
-             [[profile.default.scripts]]\nfilter = '{}'\nrun-wrapper = \"wrapper-{number}\"\n\n",
-            filterset(jobs)
-        )
-    };
-    by_variables.into_iter().enumerate().map(wrapper).collect()
-}
-
-/// Returns the expression that matches exactly these jobs. Names of tests need no escaping.
-fn filterset<'a>(jobs: impl IntoIterator<Item = &'a Job>) -> String {
+/// Returns the options that select exactly these tests, one for each program. Their names need no escaping.
+fn filters(tests: &[&Test]) -> Vec<String> {
     let mut binaries = BTreeMap::<&str, Vec<&str>>::new();
-    for Job { test, .. } in jobs {
+    for test in tests {
         binaries.entry(&test.binary).or_default().push(&test.name);
     }
-    let terms = binaries
+
+    binaries
         .iter()
-        .map(|(binary, names)| format!(" | (binary_id(={binary}) & test(/^({})$/))", names.join("|")));
-    terms.fold("none()".to_owned(), |all, term| all + &term)
+        .map(|(binary, names)| format!("-Ebinary_id(={binary}) & test(/^({})$/)", names.join("|")))
+        .collect()
 }
 
 #[cfg(test)]

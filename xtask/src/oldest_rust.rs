@@ -1,7 +1,7 @@
 //! `cargo xtask oldest-rust`: checks what the README's commands compile with the Rust that it names.
 
 use crate::step::{TaskError, output, rustc};
-use crate::{compile, packages};
+use crate::{compile, system};
 
 /// The workspace's `rust-version`.
 const OLDEST: &str = env!("CARGO_PKG_RUST_VERSION");
@@ -15,7 +15,7 @@ pub(crate) fn run() -> Result<(), TaskError> {
             version.trim()
         )));
     }
-    packages::install(packages::BUILD)?;
+    system::install(&[system::PROTOC])?;
     compile::lint()
 }
 

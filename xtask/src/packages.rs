@@ -1,37 +1,12 @@
-//! What has to be installed: Debian packages, and in folders of their own packages for Python and Node.
+//! Packages for Python and Node, and small Debian systems, each in a folder of the target directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::step::{TaskError, cannot, create_folder, output, step};
+use crate::system::{self, as_root};
 use crate::target;
-
-/// What every build needs: the compilers of C and of etcd's protocol, and Python for the client of
-/// conda-forge.
-pub(crate) const BUILD: &[&str] =
-    &["gcc", "libc6-dev", "libprotobuf-dev", "protobuf-compiler", "python3-venv"];
-
-/// What `quickstart` uses beside that.
-pub(crate) const QUICKSTART: &[&str] = &["curl", "libengine-pkcs11-openssl", "nginx", "opensc", "openssl"];
-
-/// The program that shows that this system is Debian, or derived from it.
-const APT_GET: &str = "/usr/bin/apt-get";
-
-/// Commands that succeed if a package's content is there. On a system without apt-get, the packages that have
-/// no probe count as installed, and whatever needs a missing one fails and names it.
-const PROBES: &[(&str, &str)] = &[
-    ("curl", "command -v curl"),
-    ("gcc", "command -v cc"),
-    ("libc6-dev", "echo '#include <stdio.h>' | cc -E -"),
-    ("libengine-pkcs11-openssl", "openssl engine pkcs11"),
-    ("libprotobuf-dev", "\"${PROTOC:-protoc}\" -o /dev/null google/protobuf/descriptor.proto"),
-    ("nginx", "PATH=$PATH:/usr/sbin command -v nginx"),
-    ("opensc", "command -v pkcs11-tool"),
-    ("openssl", "command -v openssl"),
-    ("protobuf-compiler", "command -v \"${PROTOC:-protoc}\""),
-    ("python3-venv", "python3 -c 'import ensurepip, venv'"),
-];
 
 /// What the small Debian system has in which the tests install Strongroom's packages.
 const SYSTEM: &[&str] = &[
@@ -85,58 +60,6 @@ const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 /// The Debian release that packages are tested in, and whose C library the container image has.
 const DEBIAN: &str = "bookworm";
 
-/// Packages that Debian starts a service of when it installs them, and the services.
-const SERVICES: &[(&str, &str)] = &[
-    ("docker-registry", "docker-registry"),
-    ("etcd-server", "etcd"),
-    ("haproxy", "haproxy"),
-    ("nginx", "nginx"),
-    ("openssh-server", "ssh"),
-];
-
-/// Returns whether this system installs Debian's packages.
-pub(crate) fn has_apt() -> bool {
-    Path::new(APT_GET).is_file()
-}
-
-/// Fails if Debian packages are missing that this user or this system can't install.
-pub(crate) fn check(wanted: &[&str]) -> Result<(), TaskError> {
-    let missing = missing(wanted);
-    if missing.is_empty() {
-        return Ok(());
-    }
-    if !has_apt() {
-        return Err(TaskError::new(format!(
-            "this system has no apt-get, so install these packages yourself; the names are Debian's:\n  {}",
-            missing.join(" ")
-        )));
-    }
-    as_root("apt-get").map(drop)
-}
-
-/// Installs the Debian packages that are missing.
-pub(crate) fn install(wanted: &[&str]) -> Result<(), TaskError> {
-    let missing = missing(wanted);
-    if missing.is_empty() {
-        return Ok(());
-    }
-    check(&missing)?;
-    step("apt-get update", as_root("apt-get")?.args(["-qq", "update"]))?;
-    let mut install = as_root("apt-get")?;
-    install.args(["-qq", "-y", "--no-install-recommends", "install"]).args(&missing);
-    step(&format!("apt-get install {}", missing.join(" ")), &mut install)?;
-    // Nobody asked for a web server or remote logins on this machine.
-    if Path::new("/run/systemd/system").exists() {
-        for (_, service) in SERVICES.iter().filter(|(package, _)| missing.contains(package)) {
-            step(
-                &format!("stop the service {service}"),
-                as_root("systemctl")?.args(["disable", "--now", service]),
-            )?;
-        }
-    }
-    Ok(())
-}
-
 /// Makes `debian.tar` in the target directory: a Debian system like this one, with [`SYSTEM`].
 pub(crate) fn make_system() -> Result<(), TaskError> {
     let archive = target().join("debian.tar");
@@ -162,34 +85,22 @@ pub(crate) fn bootstrap(what: &str, options: &[&str], archive: &Path) -> Result<
     fs::rename(&part, archive).map_err(|error| cannot("move", archive, &error))
 }
 
-/// Unpacks Debian's Prometheus in the folder `prometheus` of the target directory. Installing it would start a service that
-/// listens at all addresses. Without apt-get, the tests take the system's own Prometheus.
-pub(crate) fn unpack_prometheus() -> Result<(), TaskError> {
-    if !has_apt() {
-        return Ok(());
-    }
-    let folder = target().join("prometheus");
-    // The package is deleted last, so that an interrupted run leaves nothing that looks complete.
-    let package = || {
-        let mut files = fs::read_dir(&folder).into_iter().flatten().flatten().map(|file| file.path());
-        files.find(|file| file.extension().is_some_and(|extension| extension == "deb"))
-    };
-    if package().is_some() || !folder.join("usr/bin/promtool").is_file() {
-        let _ = fs::remove_dir_all(&folder);
-        create_folder(&folder)?;
-        let mut download = Command::new("apt-get");
-        download.args(["-qq", "download", "prometheus"]).current_dir(&folder);
-        // The lists of packages may be missing or old.
-        if output(&mut download).is_err() {
-            step("apt-get update", as_root("apt-get")?.args(["-qq", "update"]))?;
-            step("apt-get download prometheus", &mut download)?;
-        }
-        let package =
-            package().ok_or_else(|| TaskError::new("`apt-get download prometheus` has left no package"))?;
-        step("unpack Prometheus", Command::new("dpkg-deb").arg("--extract").arg(&package).arg(&folder))?;
-        fs::remove_file(&package).map_err(|error| cannot("remove", &package, &error))?;
-    }
-    Ok(())
+/// Unpacks the programs of Debian 13 that load OpenSSL's engine and provider, in the folder `debian-13` of
+/// the target directory.
+pub(crate) fn unpack_debian_13() -> Result<(), TaskError> {
+    const INCLUDE: &str = "--include=bash,coreutils,curl,dash,diffutils,grep,iproute2,libengine-pkcs11-openssl,\
+                           libgcc-s1,nginx,opensc,openssl,pkcs11-provider,util-linux";
+    fill_once(&target().join("debian-13"), INCLUDE, |folder| {
+        let archive = folder.join("system.tar");
+        let mut download = as_root("mmdebstrap")?;
+        step(
+            "download Debian 13",
+            download.args(["--quiet", "--variant=extract", INCLUDE, "trixie"]).arg(&archive),
+        )?;
+
+        output(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(folder).arg("./usr"))?;
+        fs::remove_file(&archive).map_err(|error| cannot("remove", &archive, &error))
+    })
 }
 
 /// Returns the interpreter of the Python environment in the target directory.
@@ -248,11 +159,11 @@ pub(crate) fn is_filled(folder: &Path, source: &str) -> bool {
 pub(crate) fn install_python_in(folder: &Path, packages: &[&str]) -> Result<(), TaskError> {
     let python = folder.join("bin/python3");
     if !has_python_packages(&python, packages) {
-        // Debian's own interpreter: another one in the path may lack the venv module.
-        let system_python = if has_apt() { "/usr/bin/python3" } else { "python3" };
+        let system_python = output(Command::new("sh").args(["-c", system::FIND_PYTHON]))
+            .map_err(|_| TaskError::new("\nFailed: there is no Python 3.11 or later with the module venv"))?;
         step(
             "make a Python environment",
-            Command::new(system_python).args(["-m", "venv", "--clear"]).arg(folder),
+            Command::new(system_python.trim()).args(["-m", "venv", "--clear"]).arg(folder),
         )?;
         step(
             &format!("pip install {}", packages.join(" ")),
@@ -270,7 +181,7 @@ pub(crate) fn install_node() -> Result<(), TaskError> {
     if !has_node_packages(&folder) {
         // Other distributors' Node brings npm along; Debian's is a package of its own, and so are the headers.
         if output(Command::new("npm").arg("--version")).is_err() {
-            install(&["nodejs", "npm", "libnode-dev"])?;
+            system::install(&["nodejs", "npm", "libnode-dev"])?;
         }
         create_folder(&folder)?;
         let wanted: Vec<String> = NODE.iter().map(|(name, version)| format!("{name}@{version}")).collect();
@@ -305,48 +216,4 @@ fn has_python_packages(python: &Path, packages: &[&str]) -> bool {
         return false;
     };
     packages.iter().all(|package| installed.lines().any(|line| line.eq_ignore_ascii_case(package)))
-}
-
-fn missing<'a>(wanted: &[&'a str]) -> Vec<&'a str> {
-    wanted.iter().copied().filter(|package| !is_installed(package)).collect()
-}
-
-fn is_installed(package: &str) -> bool {
-    if !has_apt() {
-        let probe = PROBES.iter().find(|(name, _)| *name == package);
-        return probe.is_none_or(|(_, line)| output(Command::new("sh").args(["-c", line])).is_ok());
-    }
-    output(Command::new("dpkg-query").args(["--show", "--showformat=${db:Status-Status}", package]))
-        .is_ok_and(|status| status == "installed")
-}
-
-/// A program as root, without a prompt: nobody may be there to answer it.
-pub(crate) fn as_root(program: &str) -> Result<Command, TaskError> {
-    let mut command = if output(Command::new("id").arg("-u"))?.trim() == "0" {
-        Command::new(program)
-    } else {
-        if output(Command::new("sudo").args(["-n", "true"])).is_err() {
-            return Err(TaskError::new(
-                "packages have to be installed, which needs root: run `sudo -v` first, then this again in the same terminal",
-            ));
-        }
-        let mut command = Command::new("sudo");
-        command.args(["-n", "DEBIAN_FRONTEND=noninteractive", program]);
-        command
-    };
-    command.env("DEBIAN_FRONTEND", "noninteractive");
-    Ok(command)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn each_package_of_the_quickstart_has_a_probe() {
-        let probed: BTreeSet<_> = PROBES.iter().map(|(package, _)| package).collect();
-        assert_eq!(probed, BUILD.iter().chain(QUICKSTART).collect());
-    }
 }

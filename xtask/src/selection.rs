@@ -1,25 +1,22 @@
-//! Which tests a run has, by the table: those of a level, of a name, or of changed files.
+//! Which tests a run has: those of a level, of a name, or of changed files.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::changes::Crate;
+use crate::changes::{Crate, dependents};
 use crate::needs::Need;
 use crate::root;
-use crate::table::{Group, LINTS, Level, any_matches, groups, has_level, is_default, matches};
+use crate::table::{CORE, DOCS, FOLDERS, LINTS, Level, Row, is_larger, is_only_full, matches, rows};
 
+/// The pattern of all tests.
+const ALL: &str = "";
 /// The tests that any file can break.
-const ALWAYS: [&str; 2] = ["workspace::layers", "workspace::tidy"];
+const ALWAYS: [&str; 2] = ["workspace", "xtask"];
 
 /// The chosen tests.
 #[derive(Debug, Default)]
 pub(crate) struct Selection {
-    /// Whether it has the whole default level.
-    pub(crate) whole: bool,
-    /// Patterns of tests to run with the counts of the default level, slow ones too.
-    default: BTreeSet<String>,
-    /// Patterns of tests to run at the full level.
-    full: BTreeSet<String>,
+    patterns: BTreeMap<String, Level>,
     /// What is only compiled and linted.
     lints: BTreeSet<Need>,
 }
@@ -27,25 +24,37 @@ pub(crate) struct Selection {
 impl Selection {
     /// Chooses a whole level.
     pub(crate) fn level(full: bool) -> Self {
-        let mut selection = Self { whole: true, ..Self::default() };
+        let mut selection = Self::default();
+        selection.add_default_level();
+
         if full {
-            for group in groups() {
-                selection.add_group(group);
-            }
+            selection.add(ALL, Level::Full);
             selection.lints.extend(LINTS.iter().map(|(need, _)| need));
         }
         selection
     }
 
-    /// Chooses the tests of a subject, of a crate, and those whose names begin so.
+    /// Chooses the tests whose IDs begin with a name, and those of the crates and modules with that name.
     pub(crate) fn named(name: &str, full: bool) -> Self {
         let mut selection = Self::default();
-        let of_subject = groups().filter(|group| group.subject == name).flat_map(|group| group.tests);
-        let crates =
-            ["strongroom", "strongroom-aws", "strongroom-daemon"].map(|prefix| format!("{prefix}-{name}"));
-        for pattern in of_subject.copied().chain([name]).chain(crates.iter().map(String::as_str)) {
-            // Whoever names a test that only the full level has wants to run it.
-            selection.add(pattern, full || (pattern == name && name.contains("::") && is_only_full(name)));
+        selection.add_by_name(name, full);
+
+        for prefix in ["strongroom", "strongroom-aws", "strongroom-daemon"] {
+            selection.add_by_name(&format!("{prefix}-{name}"), full);
+        }
+
+        let module = name.replace('-', "_");
+        for folder in FOLDERS.iter().flat_map(|row| row.tests) {
+            let files = [module.clone(), format!("{module}.rs"), format!("test_{module}.py")];
+            if files.iter().any(|file| root().join("tests").join(folder).join(file).exists()) {
+                selection.add_by_name(&format!("{folder}::{module}::"), full);
+            }
+        }
+
+        if name == "docs" {
+            for pattern in DOCS {
+                selection.add_by_name(pattern, full);
+            }
         }
         selection
     }
@@ -54,91 +63,130 @@ impl Selection {
     pub(crate) fn affected<'a>(files: &'a [String], crates: &[Crate]) -> (Self, Vec<&'a str>) {
         let mut selection = Self::default();
         for pattern in ALWAYS {
-            selection.add(pattern, false);
+            selection.add(pattern, Level::Default);
         }
-        let unknown: Vec<_> =
-            files.iter().map(String::as_str).filter(|file| !selection.add_file(file, crates)).collect();
-        selection.whole = !unknown.is_empty();
+
+        let mut unknown = Vec::new();
+        for file in files {
+            if !selection.add_file(file, crates) {
+                selection.add_default_level();
+                unknown.push(file.as_str());
+            }
+        }
         (selection, unknown)
     }
 
-    /// Adds the tests of a pattern.
-    pub(crate) fn add(&mut self, pattern: &str, full: bool) {
-        if full { &mut self.full } else { &mut self.default }.insert(pattern.to_owned());
+    pub(crate) fn add_default_level(&mut self) {
+        self.add(ALL, Level::Default);
     }
 
-    /// Returns whether a test runs at the full level, or `None` if it doesn't run.
-    pub(crate) fn runs_in_full(&self, test: &str) -> Option<bool> {
-        if any_matches(&self.full, test) {
-            // So that `check` doesn't repeat a failed test of the default level with the needs of the full one.
-            return Some(has_level(test, Level::is_full));
+    /// Adds the tests of a pattern, slow ones too.
+    pub(crate) fn add_by_name(&mut self, pattern: &str, full: bool) {
+        // Whoever names a test that only the full level has wants to run it.
+        let is_full = full || (pattern.contains("::") && is_only_full(pattern));
+        self.add(pattern, if is_full { Level::Full } else { Level::Slow });
+    }
+
+    pub(crate) fn has_default_level(&self) -> bool {
+        self.patterns.contains_key(ALL)
+    }
+
+    /// Returns whether a test runs in nextest's profile `full`, or `None` if it doesn't run.
+    pub(crate) fn runs_in_full(&self, id: &str, is_slow: bool) -> Option<bool> {
+        match self.highest_level(|pattern| matches(pattern, id))? {
+            Level::Full => Some(is_larger(id) || is_only_full(id)),
+            Level::Slow if !is_only_full(id) => Some(false),
+            Level::Default if !is_slow => Some(false),
+            Level::Slow | Level::Default => None,
         }
-        let is_asked_for = any_matches(&self.default, test) && !is_only_full(test);
-        (is_asked_for || (self.whole && is_default(test))).then_some(false)
     }
 
     /// Returns what the chosen tests need.
     pub(crate) fn needs(&self) -> BTreeSet<Need> {
-        let of_groups = groups().filter(|group| self.runs(group)).flat_map(|group| group.needs);
-        of_groups.chain(&self.lints).copied().collect()
+        let mut needs = self.lints.clone();
+        for (row, level) in rows() {
+            let overlaps =
+                |one: &str| row.tests.iter().any(|other| matches(one, other) || matches(other, one));
+            if self.highest_level(overlaps) >= Some(level) {
+                needs.extend(row.needs);
+            }
+        }
+        needs
     }
 
-    /// Returns the groups beyond the default level that concern the chosen tests, and don't run.
-    pub(crate) fn left_out(&self) -> impl Iterator<Item = &'static Group> {
-        groups().filter(|group| (self.whole || overlaps(&self.default, group)) && !self.runs(group))
+    fn highest_level(&self, counts: impl Fn(&str) -> bool) -> Option<Level> {
+        self.patterns.iter().filter(|(pattern, _)| counts(pattern)).map(|(_, level)| *level).max()
     }
 
-    /// Returns whether some tests of a group run at its level.
-    fn runs(&self, group: &Group) -> bool {
-        overlaps(&self.full, group)
-            || (!group.level.is_full() && overlaps(&self.default, group))
-            || (self.whole && group.level == Level::Default)
+    fn add(&mut self, pattern: &str, level: Level) {
+        let highest = self.patterns.entry(pattern.to_owned()).or_insert(level);
+        *highest = level.max(*highest);
     }
 
-    fn add_group(&mut self, group: &Group) {
-        for pattern in group.tests {
-            self.add(pattern, group.level.is_full());
+    fn add_row(&mut self, row: &Row, level: Level) {
+        for pattern in row.tests {
+            self.add(pattern, level);
         }
     }
 
     /// Adds the tests that a file can affect. Returns whether they are known.
     fn add_file(&mut self, file: &str, crates: &[Crate]) -> bool {
+        let covers_it = |paths: &[&str]| paths.iter().any(|path| covers(path, file));
+        self.lints.extend(LINTS.iter().filter(|(_, paths)| covers_it(paths)).map(|(need, _)| need));
+
+        let its_crate = crates.iter().find(|one| file.starts_with(&one.folder));
+        let is_test_of_crate = its_crate.is_some_and(|one| one.is_only_for_tests(file));
         let mut is_known = false;
-        for group in groups().filter(|group| group.paths.iter().any(|path| covers(path, file))) {
-            self.add_group(group);
-            // Other levels only add to the tests of a file.
-            is_known |= group.level == Level::Default;
+        for (row, level) in rows().filter(|(row, _)| covers_it(row.paths)) {
+            if level == Level::Full || !is_test_of_crate {
+                self.add_row(row, level.max(Level::Slow));
+                is_known = true;
+            }
         }
-        let linted = LINTS.iter().filter(|(_, paths)| paths.iter().any(|path| covers(path, file)));
-        self.lints.extend(linted.map(|(need, _)| need));
+
+        if let Some(changed) = its_crate {
+            self.add(&changed.name, Level::Slow);
+            if !is_test_of_crate {
+                self.add_dependents(changed, crates);
+            }
+            return true;
+        }
+
         if let Some(pattern) = end_to_end_tests_of(file) {
-            self.add(&pattern, false);
-            is_known = true;
-        }
-        for changed in crates.iter().filter(|one| file.starts_with(&one.folder)) {
-            self.add(&changed.name, false);
-            let inner = &file[changed.folder.len()..];
-            if ["tests/", "examples/", "benches/"].iter().any(|folder| inner.starts_with(folder)) {
-                return true;
-            }
-            for dependent in crates.iter().filter(|other| other.dependencies.contains(&changed.name)) {
-                self.add(&dependent.name, false);
-            }
+            self.add_by_name(&pattern, false);
+            return true;
         }
         is_known
+    }
+
+    /// Adds the default level's tests of all that is built from a crate.
+    fn add_dependents(&mut self, changed: &Crate, crates: &[Crate]) {
+        for affected in dependents(changed, crates) {
+            for user in crates.iter().filter(|one| one.dependencies.contains_key(&affected.name)) {
+                self.add(&user.name, Level::Default);
+            }
+
+            let folder = affected.folder.as_str();
+            for row in FOLDERS.iter().filter(|row| row.paths.contains(&folder)) {
+                self.add_row(row, Level::Default);
+            }
+            if CORE.contains(&folder) {
+                self.add_default_level();
+            }
+        }
     }
 }
 
 impl fmt::Display for Selection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.whole {
-            writeln!(f, "the default level")?;
-        }
-        for pattern in self.default.difference(&self.full) {
-            writeln!(f, "{pattern}")?;
-        }
-        for pattern in &self.full {
-            writeln!(f, "{pattern} (full)")?;
+        for (pattern, level) in &self.patterns {
+            match level {
+                Level::Default if pattern == ALL => writeln!(f, "the default level")?,
+                Level::Default if self.has_default_level() => {}
+                Level::Default => writeln!(f, "{pattern}")?,
+                Level::Slow => writeln!(f, "{pattern} (with slow tests)")?,
+                Level::Full => writeln!(f, "{pattern} (full)")?,
+            }
         }
         Ok(())
     }
@@ -153,7 +201,7 @@ pub(crate) fn covers(path: &str, file: &str) -> bool {
 /// of its folder.
 fn end_to_end_tests_of(file: &str) -> Option<String> {
     let (folder, rest) = file.strip_prefix("tests/")?.split_once('/')?;
-    if !groups().flat_map(|group| group.tests).any(|pattern| matches(folder, pattern)) {
+    if !FOLDERS.iter().any(|row| row.tests.contains(&folder)) {
         return None;
     }
     let first = rest.split('/').next()?;
@@ -162,15 +210,6 @@ fn end_to_end_tests_of(file: &str) -> Option<String> {
     let is_module = root().join("tests").join(folder).join(first).join("mod.rs").is_file();
     let module = in_rust.or(in_python).or(is_module.then_some(first));
     Some(module.map_or_else(|| folder.to_owned(), |module| format!("{folder}::{module}::")))
-}
-
-fn is_only_full(test: &str) -> bool {
-    has_level(test, |level| matches!(level, Level::Full(_)))
-}
-
-/// Returns whether a test can match one of the patterns and one of a group's.
-fn overlaps(patterns: &BTreeSet<String>, group: &Group) -> bool {
-    patterns.iter().any(|one| group.tests.iter().any(|other| matches(one, other) || matches(other, one)))
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Running a program as a step of a chore.
 
 use std::ffi::OsStr;
-use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
+use std::{fmt, fs};
 
 use serde_json::Value;
 
@@ -26,7 +26,9 @@ impl TaskError {
 
     /// Fails with the errors of all results that have one.
     pub(crate) fn all(results: impl IntoIterator<Item = Result<(), Self>>) -> Result<(), Self> {
-        let errors: Vec<String> = results.into_iter().filter_map(Result::err).map(|error| error.0).collect();
+        let mut errors: Vec<String> =
+            results.into_iter().filter_map(Result::err).map(|error| error.0).collect();
+        errors.dedup();
         if errors.is_empty() { Ok(()) } else { Err(Self(errors.join("\n"))) }
     }
 }
@@ -138,6 +140,29 @@ fn describe(command: &Command) -> String {
 
 /// Creates a folder and those above it, and returns it.
 pub(crate) fn create_folder<P: AsRef<Path>>(path: P) -> Result<P, TaskError> {
-    std::fs::create_dir_all(&path).map_err(|error| cannot("create", path.as_ref(), &error))?;
+    fs::create_dir_all(&path).map_err(|error| cannot("create", path.as_ref(), &error))?;
     Ok(path)
+}
+
+/// Returns the files in a folder, in alphabetical order.
+pub(crate) fn files(folder: &Path) -> Result<Vec<PathBuf>, TaskError> {
+    let entries = fs::read_dir(folder).map_err(|error| cannot("read", folder, &error))?;
+    let mut files: Vec<PathBuf> =
+        entries.flatten().map(|entry| entry.path()).filter(|path| path.is_file()).collect();
+    files.sort();
+    Ok(files)
+}
+
+/// Creates or replaces a file.
+pub(crate) fn write(path: &Path, text: &str) -> Result<(), TaskError> {
+    fs::write(path, text).map_err(|error| cannot("write", path, &error))
+}
+
+/// Returns a text as one word of the shell.
+pub(crate) fn quoted(text: impl AsRef<OsStr>) -> String {
+    let text = text.as_ref().to_string_lossy();
+    if text.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._+-".contains(letter)) {
+        return text.into_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
 }

@@ -1,15 +1,13 @@
 //! `cargo xtask test` and `cargo xtask check`: format, install, build, lint and run the chosen tests.
 
-use std::collections::BTreeSet;
 use std::thread;
 
-use crate::compile::{self, WORKSPACE, with_lints};
+use crate::compile::{self, of_workspace};
 use crate::needs::{self, Need};
-use crate::nextest::{Job, Nextest, Outcome, Pass, Test};
+use crate::nextest::{self, Nextest, Outcome, Pass, Test};
 use crate::selection::Selection;
-use crate::step::{self, TaskError, announce, cargo, step};
-use crate::table::{self, Level};
-use crate::{USAGE, budget, changes, comments, failures, lint, packages, portable, target};
+use crate::step::{self, TaskError, announce, cargo, output, step};
+use crate::{USAGE, budget, changes, comments, failures, lint, portable, system, table, target, warnings};
 
 /// How many of the slowest tests are listed at the end.
 const SLOWEST: usize = 10;
@@ -19,6 +17,14 @@ const REPETITIONS: usize = 2;
 const NAMED_FILES: usize = 5;
 /// The only crate with examples in its documentation; a test in `tests/workspace/tidy.rs` checks that.
 const WITH_EXAMPLES: &str = "crates/testkit/";
+
+const PASSES: [Pass; 4] = [
+    Pass { what: "tests", full: false, portable: false },
+    Pass { what: "tests in portable mode", full: false, portable: true },
+    Pass { what: "full tests", full: true, portable: false },
+    Pass { what: "full tests in portable mode", full: true, portable: true },
+];
+const REPETITION: Pass = Pass { what: "measure unexpectedly slow tests again", full: false, portable: false };
 
 /// What a run does.
 struct Plan {
@@ -40,14 +46,14 @@ pub(crate) fn test(arguments: &[&str]) -> Result<(), TaskError> {
         ["--full"] => Selection::level(true),
         ["--since", commit] => {
             let mut selection = affected(&changed_files(Some(commit))?)?;
-            selection.whole = true;
+            selection.add_default_level();
             selection
         }
         [name] if !name.starts_with('-') => Selection::named(name, false),
         [name, "--full"] | ["--full", name] if !name.starts_with('-') => Selection::named(name, true),
         _ => return Err(TaskError::new(USAGE)),
     };
-    let whole = selection.whole;
+    let whole = selection.has_default_level();
     let rustdoc = whole && !arguments.is_empty();
     run(&Plan { selection, lint: whole, examples: whole, rustdoc, incremental: !whole })
 }
@@ -63,14 +69,14 @@ pub(crate) fn check(arguments: &[&str]) -> Result<(), TaskError> {
     let mut selection = affected(&files)?;
     for (id, full) in failures::read() {
         eprintln!("Failed last time: {id}");
-        selection.add(&id, full);
+        selection.add_by_name(&id, full);
     }
     if arguments.contains(&"--list") {
         eprint!("{selection}");
         return Ok(());
     }
-    let lint = selection.whole || files.iter().any(|file| lint::is_checked(file));
-    let examples = selection.whole || files.iter().any(|file| file.starts_with(WITH_EXAMPLES));
+    let lint = selection.has_default_level() || files.iter().any(|file| lint::is_checked(file));
+    let examples = selection.has_default_level() || files.iter().any(|file| file.starts_with(WITH_EXAMPLES));
     let rustdoc = files.iter().any(|file| file.ends_with(".rs"));
     run(&Plan { selection, lint, examples, rustdoc, incremental: true })
 }
@@ -79,9 +85,10 @@ pub(crate) fn check(arguments: &[&str]) -> Result<(), TaskError> {
 pub(crate) fn tools(full: bool) -> Result<(), TaskError> {
     let mut needs = Selection::level(full).needs();
     needs.insert(Need::Linters);
-    packages::install(packages::BUILD)?;
-    needs::install(&needs)?;
-    step("download crates", &mut cargo(&["fetch", "--locked"]))
+    needs.insert(Need::Debian(&[system::PROTOC]));
+
+    let installed = needs::install(&needs);
+    TaskError::all([step("download crates", &mut cargo(&["fetch", "--locked"])), installed])
 }
 
 /// Returns the changed files, unless they have comments that are too wide.
@@ -103,26 +110,36 @@ fn affected(files: &[String]) -> Result<Selection, TaskError> {
     Ok(selection)
 }
 
-/// Runs the plan. Once the build has passed, no failure keeps the tests from running.
+/// Runs the plan. Only a failed build keeps the tests from running.
 fn run(plan: &Plan) -> Result<(), TaskError> {
     let mut needs = plan.selection.needs();
     if plan.lint {
         needs.insert(Need::Linters);
     }
-    // Not after the build, which takes minutes.
-    needs::check(&needs)?;
-    step("formatting", &mut cargo(&["fmt", "--all", "--check"]))?;
-    packages::install(packages::BUILD)?;
-    let targets = needs::targets(&needs);
+
+    let formatted = check_formatting();
+    let protoc = system::install(&[system::PROTOC]);
     // Downloads and compilers hardly delay each other.
-    let install = || TaskError::all([needs::install(&needs), if plan.lint { lint::run() } else { Ok(()) }]);
-    let (installed, build) = side_by_side(install, || compile::workspace(&targets, plan.incremental));
+    let install = || (needs::install(&needs), if plan.lint { lint::run() } else { Ok(()) });
+    let ((installed, linted), build) =
+        side_by_side(install, || compile::workspace(&needs::targets(&needs), plan.incremental));
     let build = build?;
     // Each of the two keeps one core busy.
     let (packed, documented) = side_by_side(|| needs::pack(&needs), || check_documentation(plan));
 
     let tested = run_tests(&plan.selection, needs.contains(&Need::SdkTests));
-    TaskError::all([installed, packed, documented, build.check_size(), tested])
+    let namespaces = if tested.is_err() { system::check_namespaces() } else { Ok(()) };
+
+    // What is missing comes last, because it explains the failures before it.
+    let checked = TaskError::all([formatted, linted, build.check_warnings(), build.check_size(), documented]);
+    TaskError::all([tested, checked, packed, protoc, installed, namespaces])
+}
+
+fn check_formatting() -> Result<(), TaskError> {
+    if output(&mut cargo(&["fmt", "--version"])).is_err() {
+        return warnings::lacks_component("rustfmt");
+    }
+    warnings::judge(step("formatting", &mut cargo(&["fmt", "--all", "--check"])))
 }
 
 fn side_by_side<A: Send, B>(one: impl FnOnce() -> A + Send, other: impl FnOnce() -> B) -> (A, B) {
@@ -136,7 +153,7 @@ fn side_by_side<A: Send, B>(one: impl FnOnce() -> A + Send, other: impl FnOnce()
 fn check_documentation(plan: &Plan) -> Result<(), TaskError> {
     if plan.examples {
         let mut examples = cargo(&["test", "--doc", "--quiet"]);
-        step("examples in the documentation", with_lints(examples.args(WORKSPACE)))?;
+        step("examples in the documentation", of_workspace(&mut examples))?;
     }
     if plan.rustdoc { compile::check_documentation(&target().join("debug")) } else { Ok(()) }
 }
@@ -144,33 +161,38 @@ fn check_documentation(plan: &Plan) -> Result<(), TaskError> {
 fn run_tests(selection: &Selection, with_sdk: bool) -> Result<(), TaskError> {
     let nextest = Nextest::new(with_sdk)?;
     let tests = nextest.list()?;
-    table::check(&tests, with_sdk, portable::patterns().chain(budget::patterns()))?;
-    let job = |test: &Test| Some(Job { full: selection.runs_in_full(&test.id)?, test: test.clone() });
-    let jobs: Vec<Job> = tests.iter().filter_map(job).collect();
-    if jobs.is_empty() {
-        return Err(TaskError::new(format!(
-            "no test of this level has that name: add --full, or name a crate, the beginning of a test's name, or one of {}",
-            table::subjects().join(", ")
-        )));
+    let tables = TaskError::all([
+        table::check(&tests, with_sdk, portable::patterns().chain(budget::patterns())),
+        nextest::check_configuration(&tests),
+        budget::check_listed(&tests),
+    ]);
+
+    let mut outcomes = Vec::new();
+    for pass in PASSES {
+        let is_chosen = |test: &&Test| selection.runs_in_full(&test.id, test.is_slow) == Some(pass.full);
+        let mut chosen: Vec<&Test> = tests.iter().filter(is_chosen).collect();
+        if pass.portable {
+            chosen.retain(|test| portable::runs(&test.id));
+        }
+        outcomes.extend(nextest.run(&chosen, pass)?);
     }
-    let jobs_where = |is_wanted: &dyn Fn(&str) -> bool| -> Vec<Job> {
-        jobs.iter().filter(|job| is_wanted(&job.test.id)).cloned().collect()
-    };
-    let mut outcomes = nextest.run(&jobs, Pass::FIRST)?;
-    let again = jobs_where(&portable::runs);
-    if !again.is_empty() {
-        outcomes.extend(nextest.run(&again, Pass::PORTABLE)?);
+    if outcomes.is_empty() {
+        return Err(TaskError::new(
+            "no test of this level has that name: add --full, or name a crate, a folder or module of tests/, or \
+             the beginning of a test's name",
+        ));
     }
+
     // The search for an RSA key's primes, for one, sometimes takes several times as long as usual.
     for _ in 0..REPETITIONS {
         let slow = budget::Usage::of(&outcomes).unexpectedly_slow();
-        let again = jobs_where(&|id| slow.iter().any(|(slow, _)| slow == id));
-        if !again.is_empty() {
-            keep_cheaper(&mut outcomes, nextest.run(&again, Pass::REPETITION)?);
-        }
+        let again: Vec<_> = tests.iter().filter(|test| slow.iter().any(|(id, _)| *id == test.id)).collect();
+        keep_cheaper(&mut outcomes, nextest.run(&again, REPETITION)?);
     }
+
     failures::update(&tests, &outcomes)?;
-    conclude(selection, outcomes)
+    let left_out = tests.iter().filter(|test| selection.runs_in_full(&test.id, test.is_slow).is_none());
+    TaskError::all([conclude(outcomes, left_out.count()), tables])
 }
 
 /// Replaces each outcome by its repetition, if that was cheaper or has failed.
@@ -184,7 +206,7 @@ fn keep_cheaper(outcomes: &mut [Outcome], repetitions: Vec<Outcome>) {
 }
 
 /// Prints the slow tests, the time of each step, what was left out, the budget, and the sum.
-fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), TaskError> {
+fn conclude(mut outcomes: Vec<Outcome>, left_out: usize) -> Result<(), TaskError> {
     outcomes.sort_by(|one, other| other.cpu_seconds.total_cmp(&one.cpu_seconds));
     let list = budget::write_times(&outcomes)?;
     announce(&format!("tests with the most CPU time; {} has all", list.display()));
@@ -192,15 +214,12 @@ fn conclude(selection: &Selection, mut outcomes: Vec<Outcome>) -> Result<(), Tas
         eprintln!("{:6.1} s  {}", outcome.cpu_seconds, outcome.id);
     }
     step::print_times();
-    let mut left_out = selection.left_out().peekable();
-    if left_out.peek().is_some() {
-        announce("left to `cargo xtask test --full`");
+    if left_out > 0 {
+        announce(&format!(
+            "left to `cargo xtask test --full`: {left_out} tests, larger counts, other versions"
+        ));
     }
-    for group in left_out {
-        if let Level::Slow(what) | Level::Full(what) | Level::Larger(what) = group.level {
-            eprintln!("{}: {what}", group.subject);
-        }
-    }
+
     let usage = budget::Usage::of(&outcomes);
     announce("budget of the default level, in CPU seconds");
     eprint!("{usage}");
@@ -215,13 +234,5 @@ fn report(failed: &[&Outcome]) -> Result<(), TaskError> {
     }
     let mut lines = vec!["\nFailed: tests; `cargo xtask check` repeats them".to_owned()];
     lines.extend(failed.iter().copied().map(failures::summary));
-    if !packages::has_apt() {
-        let needs: BTreeSet<Need> =
-            failed.iter().flat_map(|one| Selection::named(&one.id, one.full).needs()).collect();
-        lines.push(format!(
-            "This system has no apt-get, so nothing was installed. These tests can need what Debian has in:\n  {}",
-            needs::debian(&needs).join(" ")
-        ));
-    }
     Err(TaskError::new(lines.join("\n")))
 }

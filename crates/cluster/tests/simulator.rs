@@ -38,7 +38,7 @@ fn run_all(seeds: u64, settings: &Settings) -> (Tally, Option<FailedRun>) {
 
 #[test]
 fn no_seed_breaks_an_invariant() {
-    let seeds = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 10_000 } else { 1_500 };
+    let seeds = if std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full") { 10_000 } else { 1_500 };
     let (tally, failure) = run_all(seeds, &Settings::default());
     if let Some(failure) = failure {
         panic!(

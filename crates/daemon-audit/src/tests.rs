@@ -243,7 +243,7 @@ fn a_killed_daemon_leaves_a_clean_stream() {
     sink.write(&group).unwrap();
     drop(sink);
     let grown = fs::read(bench.log()).unwrap();
-    let step = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 1 } else { 13 };
+    let step = if std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full") { 1 } else { 13 };
     // Between the records and the head; and in the middle of the records.
     for len in log.len()..=grown.len() {
         fs::write(bench.log(), &grown[..len]).unwrap();

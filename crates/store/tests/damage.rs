@@ -96,7 +96,7 @@ fn damage_is_refused_or_without_effect() {
     let images: Vec<Arc<Image>> =
         (0..IMAGES).map(|at| Arc::new(make_image(&mut rng, &home.path().join(at.to_string())))).collect();
     let mut tally: BTreeMap<&str, BTreeMap<&str, u64>> = BTreeMap::new();
-    let trials = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 2 * IMAGES } else { IMAGES };
+    let trials = if std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full") { 2 * IMAGES } else { IMAGES };
     for (name, fault) in FAULTS {
         for trial in 0..trials {
             let image = images[(trial % IMAGES) as usize].clone();

@@ -16,7 +16,7 @@ use common::{Model, acknowledged, be_writer, changes, spawn_writer};
 #[test]
 fn kill_keeps_acknowledged_commits() {
     be_writer();
-    let rounds: u32 = if std::env::var_os("STRONGROOM_TEST_FULL").is_some() { 120 } else { 24 };
+    let rounds: u32 = if std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full") { 120 } else { 24 };
     let seed = rand::random();
     eprintln!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);

@@ -7,7 +7,7 @@ use strongroom_testkit::{Finished, run_any, wait_until};
 use strongroom_tests::aws_service::Service;
 
 fn call(service: &Service, command: &str, arguments: &[&str]) -> Finished {
-    let mut aws = service.client("/usr/bin/aws");
+    let mut aws = service.client(strongroom_tests::program("aws", "awscli"));
     // This version doesn't heed the variable.
     aws.args(["--endpoint-url", &service.endpoint(), "--output", "json", "cloudhsmv2", command])
         .args(arguments);

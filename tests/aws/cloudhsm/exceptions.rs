@@ -20,7 +20,7 @@ fn aws_cli_prints_modeled_exceptions() {
     let (_server, endpoint) = server();
     // Its model of 2022 lacks one; it says the name anyway.
     for name in names() {
-        let mut aws = client_at(&endpoint, "/usr/bin/aws");
+        let mut aws = client_at(&endpoint, strongroom_tests::program("aws", "awscli"));
         aws.env("AWS_MAX_ATTEMPTS", "1").args(["--endpoint-url", &endpoint, "cloudhsmv2", "tag-resource"]);
         aws.args(["--resource-id", RESOURCE, "--tag-list", &format!("Key={name},Value=x")]);
         let said = run_any(&mut aws).expect_failure().stderr();

@@ -18,8 +18,8 @@ def time(moment):
 
 class Reported(Case):
     def copy(self, key, **env):
-        """Returns a report by Debian's AWS CLI."""
-        line = ["/usr/bin/aws", "--endpoint-url", self.service.endpoint, "s3", "cp", f"s3://reports/{key}"]
+        """Returns a report by the AWS CLI."""
+        line = ["aws", "--endpoint-url", self.service.endpoint, "s3", "cp", f"s3://reports/{key}"]
         target = self.service.file()
         self.service.run(*line, target, env=self.service.env | env)
         return target.read_text()

@@ -4,6 +4,7 @@ import sys
 from pathlib import Path
 
 from common import REVOCATION, Case, main, root, subordinate
+from daemon import WERROR
 
 HERE = Path(__file__).resolve().parent
 PARTITIONED = REVOCATION | {"CrlConfiguration": REVOCATION["CrlConfiguration"] | {"CrlType": "PARTITIONED"}}
@@ -14,7 +15,7 @@ class Verifiers(Case):
         # Starting takes most of the time.
         quick = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
         source = HERE / "Revocation.java"
-        self.service.run("javac", *(f"-J{option}" for option in quick), "-Xlint:all", "-Werror", "-d", ".", source)
+        self.service.run("javac", *(f"-J{option}" for option in quick), "-Xlint:all", *WERROR, "-d", ".", source)
         return ["java", *quick, "-cp", ".", "Revocation"]
 
     def go(self):

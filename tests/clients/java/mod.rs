@@ -1,4 +1,4 @@
-//! Java 17's SunPKCS11 with keys in a cluster.
+//! Java's SunPKCS11 with keys in a cluster.
 
 #![allow(clippy::print_stdout, reason = "measured figures belong in the test's output")]
 

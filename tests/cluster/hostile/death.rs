@@ -7,17 +7,17 @@ use std::time::Duration;
 use rustix::process::Signal;
 use strongroom_model::{Attributes, Blob, Role};
 use strongroom_testkit::{Background, Cluster, wait_until};
-use strongroom_tests::alone;
 use strongroom_tests::process::{descriptors, threads};
 use strongroom_tests::programs::{build, prepare};
 use strongroom_tests::raw::Raw;
+use strongroom_tests::{alone, alone_as_root};
 use strongroom_wire::{Envelope, Login, Numbered, Request, Response};
 
 use crate::hostile::wire::{BYSTANDERS, Stranger, beside_others, frame};
 
 #[test]
 fn killed_client_leaks_nothing() {
-    alone(|| {
+    alone_as_root(|| {
         let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let program = build("exit", cluster.folder());

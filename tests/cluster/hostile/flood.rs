@@ -6,13 +6,13 @@ use strongroom_model::{ReturnCode, limits};
 use strongroom_testkit::{Cluster, run_any, wait_until};
 use strongroom_tests::process::{descriptors, memory};
 use strongroom_tests::raw::Raw;
-use strongroom_tests::{alone, programs};
+use strongroom_tests::{alone_as_root, programs};
 
 use crate::hostile::wire::{BYSTANDERS, Stranger, beside_others};
 
 #[test]
 fn connection_limit_rejects_new_clients_temporarily() {
-    alone(|| {
+    alone_as_root(|| {
         let needed = 2 * limits::MAX_CONNECTIONS as u64 + 200;
         let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
         assert!(

@@ -8,9 +8,9 @@ use rand::rngs::StdRng;
 use rand::{Rng, RngExt, SeedableRng};
 use strongroom_model::{Attributes, limits};
 use strongroom_testkit::{Cluster, wait_until};
-use strongroom_tests::alone;
 use strongroom_tests::process::{descriptors, memory, threads};
 use strongroom_tests::raw::Raw;
+use strongroom_tests::{alone, alone_as_root};
 use strongroom_wire::{Envelope, Hello, InstanceId, Numbered, PREVIOUS_PROTOCOL, Request};
 
 use crate::hostile::wire::{BYSTANDERS, Stranger, beside_others, frame, framed, hello};
@@ -67,7 +67,7 @@ fn garbage_closes_connection() {
 
 #[test]
 fn random_bytes_and_damaged_messages_leave_nothing_behind() {
-    alone(|| {
+    alone_as_root(|| {
         let mut rng = StdRng::seed_from_u64(strongroom_tests::seed());
         let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
@@ -145,7 +145,7 @@ fn promised_lengths_cost_nothing_and_kept_ones_are_given_back() {
 
 #[test]
 fn slow_client_times_out() {
-    alone(|| {
+    alone_as_root(|| {
         let cluster = Cluster::builder().secure_password_hashes().start();
         let raw = Raw::start(&cluster);
         let socket = cluster.sockets()[0];

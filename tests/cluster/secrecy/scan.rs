@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs::{self, File};
+use std::io::ErrorKind;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -33,7 +34,7 @@ impl Secrets {
         assert!(secret.len() >= CHUNK, "{name} is too short to be told from chance");
         let backwards: Vec<u8> = secret.iter().rev().copied().collect();
         for (form, bytes) in [("", secret), (" backwards", &backwards)] {
-            for piece in bytes.chunks_exact(CHUNK) {
+            for piece in bytes.as_chunks::<CHUNK>().0 {
                 self.needle(format!("{name}{form}"), piece);
                 self.needle(format!("{name}{form} in hex"), hex(piece).as_bytes());
                 self.needle(format!("{name}{form} in capital hex"), hex(piece).to_uppercase().as_bytes());
@@ -84,7 +85,11 @@ impl Secrets {
     pub(crate) fn find_in_files(&self, folder: &Path, skip: impl Fn(&Path) -> bool) -> Vec<String> {
         let mut found = Vec::new();
         for file in files(folder).into_iter().filter(|file| !skip(file)) {
-            let bytes = fs::read(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+            let bytes = match fs::read(&file) {
+                // A running daemon replaces a file by renaming a draft.
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                read => read.unwrap_or_else(|error| panic!("{}: {error}", file.display())),
+            };
             let here = self.find_in(&bytes).into_iter();
             found.extend(here.map(|name| format!("{}: {name}", file.display())));
         }
@@ -137,11 +142,11 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 /// RFC 4648, of a number of bytes that needs no padding.
 fn base64(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let group = |group: &[u8]| {
+    let group = |group: &[u8; 3]| {
         let bits = group.iter().fold(0, |bits, byte| bits << 8 | usize::from(*byte));
         [18, 12, 6, 0].map(|shift| char::from(DIGITS[bits >> shift & 63]))
     };
-    bytes.chunks_exact(3).flat_map(group).collect()
+    bytes.as_chunks().0.iter().flat_map(group).collect()
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Members of etcd, daemons and links fail at random, while clients work on all machines.
 //!
-//! `SECONDS=600 SEED=1 cargo xtask test several_machines::failures` takes ten minutes.
+//! `SECONDS=600 SEED=1 cargo xtask test cluster::several_machines::failures` takes ten minutes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;

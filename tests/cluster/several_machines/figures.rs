@@ -1,6 +1,6 @@
 //! How long it takes to create a key, and how many signatures there are, with the store on this machine and in etcd.
 //!
-//! `cargo xtask test several_machines::figures` prints the figures.
+//! `cargo xtask test cluster::several_machines::figures` prints the figures.
 
 use std::env;
 use std::path::PathBuf;

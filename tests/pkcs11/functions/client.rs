@@ -32,7 +32,7 @@ fn build(cluster: &Cluster, flags: &[&str]) -> PathBuf {
     let client = cluster.folder().join("functions");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("pkcs11/functions/functions.c");
     let mut compiler = Command::new(program("gcc", "gcc"));
-    compiler.args(["-O1", "-g", "-Wall", "-Wextra", "-Werror"]).args(flags);
+    compiler.args(["-O1", "-g", "-Wall", "-Wextra"]).args(strongroom_tests::werror()).args(flags);
     run(compiler.arg("-I").arg(headers()).arg("-o").arg(&client).arg(source).arg("-ldl"));
     client
 }

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{fmt, fs};
 
-use crate::nextest::Outcome;
+use crate::nextest::{Outcome, Test};
 use crate::step::{TaskError, cannot};
-use crate::table::{self, any_matches, matches};
+use crate::table::{any_matches, matches};
 use crate::target;
 use allowances::{ALLOWANCES, Allowance, PORTABLE, SLOW_TESTS};
 
@@ -40,7 +40,7 @@ pub(crate) struct Usage {
 impl Usage {
     /// Adds up the tests that have passed, as far as they ran as at the default level.
     pub(crate) fn of(outcomes: &[Outcome]) -> Self {
-        let counts = |one: &&Outcome| one.passed && !one.full && table::is_default(&one.id);
+        let counts = |one: &&Outcome| one.passed && !one.full && !one.is_slow;
         let outcomes: Vec<&Outcome> = outcomes.iter().filter(counts).collect();
         let slowdown = slowdown(&outcomes);
         let mut usage = Self { slowdown, used: BTreeMap::new(), unlisted: Vec::new() };
@@ -82,7 +82,7 @@ impl Usage {
             return Ok(());
         }
         Err(TaskError::new(format!(
-            "\nFailed: budget\n{}\nMake the tests cheaper, put them into a group with `Level::Slow` in xtask/src/table, \
+            "\nFailed: budget\n{}\nMake the tests cheaper, list them as slow in .config/nextest.toml, \
              or take the seconds from another group in xtask/src/budget/allowances.rs.",
             excesses.join("\n")
         )))
@@ -118,6 +118,16 @@ impl fmt::Display for Usage {
 pub(crate) fn patterns() -> impl Iterator<Item = &'static str> {
     let groups = ALLOWANCES.iter().flat_map(|group| group.tests).copied();
     groups.chain(SLOW_TESTS.iter().map(|(pattern, _)| *pattern))
+}
+
+/// Fails if a test has an allowance of its own, but isn't in the default level.
+pub(crate) fn check_listed(tests: &[Test]) -> Result<(), TaskError> {
+    match tests.iter().find(|test| test.is_slow && listed_seconds(&test.id).is_some()) {
+        Some(test) => {
+            Err(TaskError::new(format!("the default level must have {}, which SLOW_TESTS lists", test.id)))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Writes the CPU time of each test into a file, and returns its path.

@@ -30,8 +30,7 @@ fn allowances_have_the_fixed_sum() {
 }
 
 #[test]
-fn slow_tests_belong_to_the_default_level_and_fit_their_groups() {
-    assert!(SLOW_TESTS.iter().all(|(id, _)| table::is_default(id)));
+fn slow_tests_fit_their_groups() {
     let known: Vec<_> = SLOW_TESTS.iter().map(|(id, seconds)| passed(id, f64::from(*seconds))).collect();
     for (name, used, allowed) in Usage::of(&known).rows() {
         assert!(used <= allowed, "{name}");
@@ -65,7 +64,8 @@ fn small_excesses_of_all_groups_exceed_the_sum() {
 #[test]
 fn tests_beyond_the_default_level_use_no_allowance() {
     let larger = Outcome { full: true, ..passed(NEW_TEST, 5000.0) };
-    assert_eq!(judge(1.0, [larger, passed("manual::tutorial::Tutorial", 5000.0)]), Ok(()));
+    let slow = Outcome { is_slow: true, ..passed(NEW_TEST, 5000.0) };
+    assert_eq!(judge(1.0, [larger, slow]), Ok(()));
 }
 
 #[test]

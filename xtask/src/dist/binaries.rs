@@ -9,7 +9,7 @@ use super::processor::Processor;
 use super::stage::Stage;
 use super::{python_folder, write};
 use crate::step::{TaskError, cannot, cargo, output, step};
-use crate::{packages, rust_target, target};
+use crate::{compile, rust_target, system, target};
 
 /// The names of the files.
 pub(super) const COMMAND: &str = "strongroom";
@@ -46,10 +46,10 @@ impl Binaries {
 
     /// Builds them for old systems. Zig has the old C library's symbols, and compiles C for any processor.
     pub(super) fn build(processor: Processor) -> Result<Self, TaskError> {
-        packages::install(packages::BUILD)?;
+        system::install(&[system::PROTOC])?;
         rust_target::add(&processor.triple())?;
         let mut build = zigbuild(&format!("{}.{GLIBC}", processor.triple()));
-        build.args(["--release", "--features", "strongroom/etcd"]);
+        compile::with_protoc(&mut build).args(["--release", "--features", "strongroom/etcd"]);
         for package in ["strongroom", "strongroom-pkcs11", "strongroom-openssl", "strongroom-jce"] {
             build.args(["--package", package]);
         }

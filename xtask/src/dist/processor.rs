@@ -6,8 +6,8 @@ use std::io::Read;
 use std::path::Path;
 use std::process::Command;
 
-use crate::packages;
 use crate::step::TaskError;
+use crate::system;
 
 /// A processor, with its names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,10 +72,10 @@ impl Processor {
     /// Installs what [`Self::objcopy`] and [`Self::command`] need.
     pub(super) fn install_tools(self) -> Result<(), TaskError> {
         if self.is_native() {
-            return packages::install(&["binutils"]);
+            return system::install(&["binutils"]);
         }
         let binutils = format!("binutils-{}", self.triplet().replace('_', "-"));
-        packages::install(&[&binutils, &format!("libgcc-s1-{}-cross", self.debian), "qemu-user-static"])
+        system::install(&[&binutils, &format!("libgcc-s1-{}-cross", self.debian), "qemu-user-static"])
     }
 
     /// Returns the `objcopy` that reads this processor's binaries.

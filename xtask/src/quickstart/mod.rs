@@ -1,19 +1,25 @@
 //! `cargo xtask quickstart`: from a fresh clone to HTTPS with a key in a cluster, and what comes next.
 
+mod bridge;
 mod nginx;
 
-use std::fs;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{fs, thread};
 
 use serde_json::Value;
 
-use crate::step::{TaskError, announce, cannot, create_folder, output};
-use crate::{compile, packages, target};
+use crate::step::{TaskError, announce, cannot, create_folder, json, output, quoted, write};
+use crate::{compile, system, target};
+use bridge::Bridge;
 
 const RSA_KEY: &str = "quickstart-rsa";
 const EC_KEY: &str = "quickstart-ec";
+
+/// The CPU time of a first build, and its longest chain of crates, which more cores don't shorten.
+const BUILD_CPU_MINUTES: usize = 16;
+const MIN_BUILD_MINUTES: usize = 3;
 
 /// What `strongroom up` said, as far as it's needed here.
 struct Cluster {
@@ -25,12 +31,17 @@ struct Cluster {
     pin: String,
     /// A file with the PIN, for `pin-source`: it keeps the PIN out of command lines and configurations.
     pin_file: PathBuf,
+    bridge: Bridge,
+    /// The file for `OPENSSL_CONF`.
+    openssl_conf: PathBuf,
 }
 
 /// Runs it. Doing it again uses the cluster and the keys that are there.
 pub(crate) fn run(home: Option<&Path>) -> Result<(), TaskError> {
-    packages::install(&[packages::BUILD, packages::QUICKSTART].concat())?;
+    let bridge = find_tools()?;
+    say_how_long();
     compile::product()?;
+
     let folder = target().join("quickstart");
     create_folder(&folder)?;
     announce("bring up a cluster of two nodes");
@@ -38,19 +49,49 @@ pub(crate) fn run(home: Option<&Path>) -> Result<(), TaskError> {
         Some(home) => home.to_path_buf(),
         None => demonstration_home(&folder)?,
     };
-    let cluster = Cluster::up(&home, &folder)?;
-    announce("make an RSA and an EC key in the cluster, with pkcs11-tool");
-    cluster.make_key(RSA_KEY, "rsa:2048", "01")?;
-    cluster.make_key(EC_KEY, "EC:prime256v1", "02")?;
+    let cluster = Cluster::up(&home, &folder, bridge)?;
+
+    announce("make an RSA and an EC key in the cluster");
+    cluster.make_key(RSA_KEY, "rsa --modulus-size-bits 2048 --public-exponent 65537", "01")?;
+    cluster.make_key(EC_KEY, "ec --curve secp256r1", "02")?;
+
     announce("issue a certificate for the RSA key, with OpenSSL");
     let certificate = folder.join("certificate.pem");
     cluster.issue_certificate(&certificate)?;
+
     announce("serve one HTTPS request with that key, by NGINX");
     let page = nginx::serve_once(&cluster, &folder, &certificate)?;
     eprint!("{page}");
+
     announce("it works");
     cluster.say_what_comes_next(&folder);
     Ok(())
+}
+
+/// Finds or unpacks all programs, so that none turns out to be missing after the build.
+fn find_tools() -> Result<Bridge, TaskError> {
+    announce("find OpenSSL, NGINX, and OpenSSL's engine or provider for PKCS#11");
+    let programs = system::install(&["nginx", "openssl"]);
+    let bridge = match (programs, Bridge::find()) {
+        (Err(one), Err(other)) => return Err(TaskError::new(format!("{other}\n{one}"))),
+        (programs, bridge) => programs.and(bridge)?,
+    };
+    let (Bridge::Engine(library) | Bridge::Provider(library)) = &bridge;
+    eprintln!("OpenSSL loads the module through {}", library.display());
+
+    // With it, `cargo xtask test` can use this build.
+    if system::install(&[system::PROTOC]).is_err() {
+        eprintln!("There is no protoc, so this build can't use etcd. The quickstart doesn't need that.");
+    }
+    Ok(bridge)
+}
+
+fn say_how_long() {
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let minutes = BUILD_CPU_MINUTES.div_ceil(cores).max(MIN_BUILD_MINUTES);
+    eprintln!(
+        "\nThe first build takes about {minutes} minutes with this machine's cores. The rest takes seconds."
+    );
 }
 
 /// A home of our own. A daemon that an earlier run left there may be of an older build, so it's ended.
@@ -65,14 +106,11 @@ fn strongroom() -> PathBuf {
 }
 
 impl Cluster {
-    fn up(home: &Path, folder: &Path) -> Result<Self, TaskError> {
+    fn up(home: &Path, folder: &Path, bridge: Bridge) -> Result<Self, TaskError> {
         let strongroom = strongroom();
-        let printed = output(
+        let printed = json(
             Command::new(&strongroom).arg("up").arg("--home").arg(home).env_remove("STRONGROOM_CONFIG"),
         )?;
-        let printed: Value = serde_json::from_str(&printed).map_err(|error| {
-            TaskError::new(format!("`strongroom up` printed what isn't JSON ({error}): {printed}"))
-        })?;
         let data = &printed["data"];
         let text = |value: &Value, what: &str| {
             value
@@ -80,84 +118,84 @@ impl Cluster {
                 .map(str::to_string)
                 .ok_or_else(|| TaskError::new(format!("`strongroom up` told no {what}")))
         };
+
         let pin = text(&data["crypto_users"][0]["pin"], "PIN of a crypto user")?;
         let pin_file = folder.join("pin");
         write_private(&pin_file, &pin)?;
+
+        let module = text(&data["module"], "module")?;
+        let openssl_conf = folder.join("openssl.cnf");
+        write(&openssl_conf, &bridge.configuration(&module, &pin_file))?;
+
         Ok(Self {
             strongroom,
             home: home.to_path_buf(),
-            module: text(&data["module"], "module")?,
+            module,
             config: text(&data["config"], "configuration")?,
             token: text(&data["token_label"], "token label")?,
             pin,
             pin_file,
+            bridge,
+            openssl_conf,
         })
     }
 
     /// A program that uses the cluster.
     fn command(&self, program: &str) -> Command {
-        let mut command = Command::new(program);
-        command.env("STRONGROOM_CONFIG", &self.config).env("PKCS11_MODULE_PATH", &self.module);
+        let mut command = system::command(program);
+        command.env("STRONGROOM_CONFIG", &self.config).env("OPENSSL_CONF", &self.openssl_conf);
         command
     }
 
-    fn pkcs11_tool(&self) -> Command {
-        let mut command = self.command("pkcs11-tool");
-        // `env:` keeps the PIN out of the list of processes.
-        command.args(["--module", &self.module, "--login", "--pin", "env:QUICKSTART_PIN"]);
-        command.env("QUICKSTART_PIN", &self.pin);
+    /// Returns `strongroom key` with arguments that have no blanks, as the crypto user.
+    fn key_command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(&self.strongroom);
+        command.env("STRONGROOM_HOME", &self.home).env("STRONGROOM_CONFIG", &self.config);
+        command.env("STRONGROOM_ROLE", "crypto-user").env("STRONGROOM_PIN", &self.pin);
+        command.arg("key").args(arguments.split(' '));
         command
     }
 
     fn make_key(&self, label: &str, kind: &str, id: &str) -> Result<(), TaskError> {
-        let listed = output(self.pkcs11_tool().args(["--list-objects", "--type", "privkey"]))?;
-        if listed.contains(label) {
+        let filter = format!("--filter attr.label={label} attr.class=private-key");
+        if output(&mut self.key_command(&format!("list {filter}")))?.contains(label) {
             eprintln!("{label} is there already");
-            return Ok(());
+        } else {
+            output(&mut self.key_command(&format!(
+                "generate-asymmetric-pair {kind} --public-label {label} --public-attributes id=0x{id} verify=true \
+                 --private-label {label} --private-attributes id=0x{id} sign=true"
+            )))?;
+            eprintln!("{label}");
         }
-        let mut generate = self.pkcs11_tool();
-        generate.args(["--keypairgen", "--key-type", kind, "--label", label, "--id", id]);
-        output(&mut generate)?;
-        eprintln!("{label} ({kind})");
+
+        if let Bridge::Provider(_) = self.bridge {
+            let mut export =
+                self.key_command(&format!("generate-file {filter} --encoding pkcs11-uri-pem --path"));
+            let _ = fs::remove_file(self.key(label));
+            output(export.arg(self.key(label)))?;
+        }
         Ok(())
     }
 
-    /// The key as a PKCS#11 URI (RFC 7512).
-    fn uri(&self, label: &str) -> String {
-        format!(
-            "pkcs11:token={};object={label};type=private?pin-source=file:{}",
-            self.token,
-            self.pin_file.display()
-        )
+    /// Returns OpenSSL's name for a key: a PKCS#11 URI (RFC 7512) for the engine, and a file that has one for
+    /// the provider. NGINX before 1.29 gives a provider only files.
+    fn key(&self, label: &str) -> String {
+        match self.bridge {
+            Bridge::Engine(_) => {
+                let pin_file = self.pin_file.display();
+                format!("pkcs11:token={};object={label};type=private?pin-source=file:{pin_file}", self.token)
+            }
+            Bridge::Provider(_) => self.pin_file.with_file_name(format!("{label}.key")).display().to_string(),
+        }
     }
 
     fn issue_certificate(&self, certificate: &Path) -> Result<(), TaskError> {
         let mut request = self.command("openssl");
-        request
-            .args([
-                "req",
-                "-new",
-                "-x509",
-                "-engine",
-                "pkcs11",
-                "-keyform",
-                "engine",
-                "-key",
-                &self.uri(RSA_KEY),
-            ])
-            .args([
-                "-sha256",
-                "-days",
-                "30",
-                "-subj",
-                "/CN=localhost",
-                "-addext",
-                "subjectAltName=DNS:localhost",
-            ])
-            .arg("-out")
-            .arg(certificate);
+        request.args(["req", "-new", "-x509", "-key", &self.key(RSA_KEY)]).args(self.bridge.options());
+        request.args(["-sha256", "-days", "30", "-subj", "/CN=localhost"]);
+        request.args(["-addext", "subjectAltName=DNS:localhost", "-out"]).arg(certificate);
         output(&mut request)?;
-        let mut show = Command::new("openssl");
+        let mut show = system::command("openssl");
         show.args(["x509", "-noout", "-subject", "-enddate", "-fingerprint", "-sha256", "-in"])
             .arg(certificate);
         eprint!("{}", output(&mut show)?);
@@ -165,9 +203,11 @@ impl Cluster {
     }
 
     fn say_what_comes_next(&self, folder: &Path) {
-        let strongroom = self.strongroom.display();
-        let home = self.home.display();
-        let uri = self.uri(EC_KEY);
+        let strongroom = quoted(&self.strongroom);
+        let home = quoted(&self.home);
+        let sign = [&["openssl dgst"], self.bridge.options(), &["-sha256 -sign", &quoted(self.key(EC_KEY))]]
+            .concat()
+            .join(" ");
         eprintln!(
             "
 The cluster keeps running. In this shell:
@@ -177,18 +217,18 @@ The cluster keeps running. In this shell:
 
 Then, for example:
 
-  pkcs11-tool --module $PKCS11_MODULE_PATH --login --pin \"$(cat {pin})\" --list-objects
-  echo hello | openssl dgst -engine pkcs11 -keyform engine -sha256 -sign '{uri}' | base64
+  {strongroom} key list --human --home {home}
+  echo hello | OPENSSL_CONF={openssl_conf} {sign} | base64
   less {configuration}    # how NGINX was set up
   {strongroom} status --human --home {home}
   {strongroom} down --home {home}
 
 docs/start/tutorial.md tests a real application. docs/guides/clients.md has setups for Java, OpenSSH, Python and others.
 This build optimizes only the cryptography and the path of a call. `cargo build --release` optimizes everything.",
-            config = self.config,
-            module = self.module,
-            pin = self.pin_file.display(),
-            configuration = folder.join("nginx.conf").display(),
+            config = quoted(&self.config),
+            module = quoted(&self.module),
+            openssl_conf = quoted(&self.openssl_conf),
+            configuration = quoted(folder.join("nginx.conf")),
         );
     }
 }

@@ -9,8 +9,9 @@ use std::{fs, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Cluster, RSA_KEY, write_private};
+use super::{Bridge, Cluster, RSA_KEY, write_private};
 use crate::step::{TaskError, cannot, output};
+use crate::system;
 
 const START_LIMIT: Duration = Duration::from_secs(20);
 
@@ -20,28 +21,52 @@ pub(super) fn serve_once(cluster: &Cluster, folder: &Path, certificate: &Path) -
     let configuration = folder.join("nginx.conf");
     write_private(&configuration, &configure(cluster, folder, certificate, port))?;
     let errors = folder.join("nginx.log");
-    // The log of an earlier run would only mislead.
-    let _ = fs::remove_file(&errors);
+
     let mut nginx = Nginx::start(cluster, &configuration, &errors)?;
     nginx.wait_until_it_listens(port, &errors)?;
-    let mut fetch = Command::new("curl");
-    fetch.args(["--silent", "--show-error", "--fail", "--max-time", "20", "--noproxy", "*", "--cacert"]);
-    fetch.arg(certificate).arg(format!("https://localhost:{port}/"));
-    output(&mut fetch).map_err(|error| nginx.blame(&error, &errors))
+    fetch(port, certificate).map_err(|error| nginx.blame(&error, &errors))
+}
+
+/// Returns whether NGINX was built without support for engines, which some systems do although their OpenSSL
+/// has it.
+pub(super) fn lacks_engines() -> bool {
+    let tested =
+        output(command(system::command("nginx")).args(["-t", "-c", "/dev/null", "-g", "ssl_engine none;"]));
+    tested.is_err_and(|error| error.to_string().contains("is not supported"))
+}
+
+/// Keeps NGINX away from the system's log. Before 1.19.5 it has no option for that.
+fn command(mut nginx: Command) -> Command {
+    if output(system::command("nginx").args(["-e", "stderr", "-v"])).is_ok() {
+        nginx.args(["-e", "stderr"]);
+    }
+    nginx
+}
+
+/// Returns the page, if the server proves that it has the certificate's key.
+fn fetch(port: u16, certificate: &Path) -> Result<String, TaskError> {
+    let script = r#"printf 'GET / HTTP/1.0\r\n\r\n' | timeout 20 openssl s_client -quiet -connect "$0" \
+        -verify_return_error -verify_hostname localhost -CAfile "$1""#;
+    let response =
+        output(system::command("sh").args(["-c", script, &format!("127.0.0.1:{port}")]).arg(certificate))?;
+
+    match response.split_once("\r\n\r\n") {
+        Some((head, page)) if head.starts_with("HTTP/1.1 200 ") => Ok(page.to_owned()),
+        _ => Err(TaskError::new(format!("NGINX answered {response:?}"))),
+    }
 }
 
 struct Nginx(Child);
 
 impl Nginx {
     fn start(cluster: &Cluster, configuration: &Path, errors: &Path) -> Result<Self, TaskError> {
-        cluster
-            .command("/usr/sbin/nginx")
-            .arg("-e")
-            .arg(errors)
+        let log = fs::File::create(errors).map_err(|error| cannot("create", errors, &error))?;
+        command(cluster.command("nginx"))
             .arg("-c")
             .arg(configuration)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
+            .stderr(log)
             .spawn()
             .map(Self)
             .map_err(|error| TaskError::new(format!("NGINX can't be started: {error}")))
@@ -76,7 +101,10 @@ impl Drop for Nginx {
 fn configure(cluster: &Cluster, folder: &Path, certificate: &Path, port: u16) -> String {
     let folder_text = folder.display();
     let certificate = certificate.display();
-    let key = cluster.uri(RSA_KEY);
+    let key = match cluster.bridge {
+        Bridge::Engine(_) => format!("engine:pkcs11:{}", cluster.key(RSA_KEY)),
+        Bridge::Provider(_) => cluster.key(RSA_KEY),
+    };
     // Started by root, the workers run as another user, who has to get to the sockets in the home.
     let user = if rustix::process::geteuid().is_root() && !others_can_reach(&cluster.home) {
         "# The home is below a folder that only root may enter.\nuser root;"
@@ -88,28 +116,27 @@ fn configure(cluster: &Cluster, folder: &Path, certificate: &Path, port: u16) ->
 daemon off;
 {user}
 worker_processes 2;
-pid {folder_text}/nginx.pid;
-error_log {folder_text}/nginx.log;
-# NGINX clears the environment; these two are what the engine and the module need.
-env PKCS11_MODULE_PATH;
+pid \"{folder_text}/nginx.pid\";
+error_log stderr;
+# NGINX clears the environment; these two are what OpenSSL and the module need.
+env OPENSSL_CONF;
 env STRONGROOM_CONFIG;
-ssl_engine pkcs11;
 
 events {{ }}
 
 http {{
     access_log off;
-    client_body_temp_path {folder_text}/nginx-body;
-    proxy_temp_path {folder_text}/nginx-proxy;
-    fastcgi_temp_path {folder_text}/nginx-fastcgi;
-    uwsgi_temp_path {folder_text}/nginx-uwsgi;
-    scgi_temp_path {folder_text}/nginx-scgi;
+    client_body_temp_path \"{folder_text}/nginx-body\";
+    proxy_temp_path \"{folder_text}/nginx-proxy\";
+    fastcgi_temp_path \"{folder_text}/nginx-fastcgi\";
+    uwsgi_temp_path \"{folder_text}/nginx-uwsgi\";
+    scgi_temp_path \"{folder_text}/nginx-scgi\";
 
     server {{
         listen 127.0.0.1:{port} ssl;
         server_name localhost;
-        ssl_certificate {certificate};
-        ssl_certificate_key \"engine:pkcs11:{key}\";
+        ssl_certificate \"{certificate}\";
+        ssl_certificate_key \"{key}\";
         ssl_protocols TLSv1.2 TLSv1.3;
 
         location / {{

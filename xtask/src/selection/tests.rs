@@ -4,35 +4,39 @@ use std::process::Command;
 use super::*;
 use crate::conda::{MDBOOK, OTHER_JDKS, TERRAFORM};
 use crate::step::output;
-use crate::{changes, needs, root, table};
+use crate::{changes, needs, root};
 
 const SIMULATOR: &str = "strongroom-cluster simulator no_seed_breaks_an_invariant";
 const SYSTEMD: &str = "packages::systemd_service_of_rpm";
 const SLOW: &str = "twin::safety::Interruptions";
+
+impl Selection {
+    fn runs(&self, id: &str) -> Option<bool> {
+        self.runs_in_full(id, [SYSTEMD, SLOW].contains(&id))
+    }
+}
 
 fn affected(file: &str) -> Selection {
     Selection::affected(&[file.to_owned()], &changes::crates().unwrap()).0
 }
 
 #[test]
-fn default_level_names_all_that_it_leaves_out() {
+fn default_level_leaves_out_slow_tests() {
     let selection = Selection::level(false);
-    assert_eq!(selection.runs_in_full(SIMULATOR), Some(false));
-    assert_eq!(selection.runs_in_full("strongroom-text strongroom_text any"), Some(false));
-    assert_eq!(selection.runs_in_full(SYSTEMD), None);
+    assert_eq!(selection.runs(SIMULATOR), Some(false));
+    assert_eq!(selection.runs("strongroom-text strongroom_text any"), Some(false));
+    assert_eq!(selection.runs(SYSTEMD), None);
     assert!(!selection.needs().contains(&Need::Conda(OTHER_JDKS)));
-    assert_eq!(selection.left_out().count(), groups().filter(|group| group.level != Level::Default).count());
 }
 
 #[test]
 fn full_level_leaves_nothing_out() {
     let selection = Selection::level(true);
-    assert_eq!([SIMULATOR, SYSTEMD].map(|test| selection.runs_in_full(test)), [Some(true); 2]);
-    assert_eq!(selection.runs_in_full(SLOW), Some(false));
+    assert_eq!([SIMULATOR, SYSTEMD].map(|test| selection.runs(test)), [Some(true); 2]);
+    assert_eq!(selection.runs(SLOW), Some(false));
     assert!(selection.needs().contains(&Need::Benchmarks));
-    assert!(selection.runs_in_full("aws::kms::keys::any").is_some());
-    assert!(groups().flat_map(|group| group.needs).all(|need| selection.needs().contains(need)));
-    assert_eq!(selection.left_out().count(), 0);
+    assert!(selection.runs("aws::kms::keys::any").is_some());
+    assert!(rows().flat_map(|(row, _)| row.needs).all(|need| selection.needs().contains(need)));
 }
 
 #[test]
@@ -44,18 +48,14 @@ fn subject_selects_its_crate_and_its_end_to_end_tests() {
         ("private-ca", "aws-private-ca", "aws::private_ca::any"),
     ] {
         let selection = Selection::named(name, false);
-        assert_eq!(selection.runs_in_full(test), Some(false), "{name}");
-        assert_eq!(
-            selection.runs_in_full(&format!("strongroom-{package} program any")),
-            Some(false),
-            "{name}"
-        );
-        assert_eq!(selection.runs_in_full("clients::nginx::any"), None, "{name}");
+        assert_eq!(selection.runs(test), Some(false), "{name}");
+        assert_eq!(selection.runs(&format!("strongroom-{package} program any")), Some(false), "{name}");
+        assert_eq!(selection.runs("clients::nginx::any"), None, "{name}");
     }
     assert!(Selection::named("text", false).needs().is_empty());
     assert!(!Selection::named("private-ca", false).needs().contains(&Need::Conda(TERRAFORM)));
     assert!(Selection::named("private-ca", true).needs().contains(&Need::Conda(TERRAFORM)));
-    assert_eq!(Selection::named(SYSTEMD, false).runs_in_full(SYSTEMD), Some(true));
+    assert_eq!(Selection::named(SYSTEMD, false).runs(SYSTEMD), Some(true));
 }
 
 #[test]
@@ -65,34 +65,35 @@ fn changed_crate_selects_dependents_and_its_subject() {
         "strongroom-aws-kms program any",
         "strongroom-daemon life any",
         "aws::kms::keys::any",
+        "recovery::any",
         "workspace::tidy::any",
     ] {
-        assert_eq!(selection.runs_in_full(test), Some(false), "{test}");
+        assert_eq!(selection.runs(test), Some(false), "{test}");
     }
-    for test in ["strongroom-node keys any", "aws::private_ca::any"] {
-        assert_eq!(selection.runs_in_full(test), None, "{test}");
+    for test in ["strongroom-node keys any", "pkcs11::any", SLOW] {
+        assert_eq!(selection.runs(test), None, "{test}");
     }
 }
 
 #[test]
 fn changed_test_selects_only_itself() {
     let selection = affected("crates/node/tests/keys.rs");
-    assert_eq!(selection.runs_in_full("strongroom-node keys any"), Some(false));
-    assert_eq!(selection.runs_in_full("strongroom-cluster program any"), None);
+    assert_eq!(selection.runs("strongroom-node keys any"), Some(false));
+    assert_eq!(selection.runs("strongroom-cluster program any"), None);
     let selection = affected("tests/clients/python/mod.rs");
-    assert_eq!(selection.runs_in_full("clients::python::any"), Some(false));
-    assert_eq!(selection.runs_in_full("clients::nginx::any"), None);
+    assert_eq!(selection.runs("clients::python::any"), Some(false));
+    assert_eq!(selection.runs("clients::nginx::any"), None);
     assert!(selection.needs().contains(&Need::Python));
     let selection = affected("tests/aws/kms/regions.py");
-    assert_eq!(selection.runs_in_full("aws::kms::regions::any"), Some(false));
-    assert_eq!(selection.runs_in_full("aws::private_ca::any"), None);
-    assert_eq!(affected("tests/aws/main.rs").runs_in_full("aws::private_ca::any"), Some(false));
+    assert_eq!(selection.runs("aws::kms::regions::any"), Some(false));
+    assert_eq!(selection.runs("aws::private_ca::any"), None);
+    assert_eq!(affected("tests/aws/main.rs").runs("aws::private_ca::any"), Some(false));
 }
 
 #[test]
 fn changed_file_selects_tests_of_the_full_level() {
-    assert_eq!(affected("packaging/strongroom.service").runs_in_full(SYSTEMD), Some(true));
-    assert_eq!(affected("crates/node/src/lib.rs").runs_in_full(SIMULATOR), Some(true));
+    assert_eq!(affected("packaging/strongroom.service").runs(SYSTEMD), Some(true));
+    assert_eq!(affected("crates/node/src/lib.rs").runs(SIMULATOR), Some(true));
 }
 
 #[test]
@@ -113,31 +114,29 @@ fn slow_test_runs_for_its_paths_and_its_subject() {
         affected("tests/twin/test_safety.py"),
         Selection::named("twin", false),
     ] {
-        assert!(selection.runs_in_full(SLOW).is_some(), "{selection}");
+        assert!(selection.runs(SLOW).is_some(), "{selection}");
     }
     for selection in [Selection::level(false), affected("Cargo.lock")] {
-        assert_eq!(selection.runs_in_full(SLOW), None, "{selection}");
+        assert_eq!(selection.runs(SLOW), None, "{selection}");
     }
     assert!(affected("tests/sdk/bucket.rs").needs().contains(&Need::SdkTests));
 }
 
 #[test]
-fn each_slow_test_has_paths_in_the_product() {
-    let slow = groups().filter(|group| matches!(group.level, Level::Slow(_))).flat_map(|group| group.tests);
-    // The tests of a crate, whose IDs have blanks, run when it changes.
-    for pattern in slow.filter(|pattern| !pattern.contains(' ')) {
-        let mut its_groups = groups().filter(|group| overlaps(&BTreeSet::from([pattern.to_string()]), group));
-        assert!(
-            its_groups.any(|group| group.paths.iter().any(|path| !path.starts_with("tests/"))),
-            "{pattern}"
-        );
+fn each_crate_selects_end_to_end_tests() {
+    let crates = changes::crates().unwrap();
+    for one in crates.iter().filter(|one| !["benches/", "xtask/"].contains(&one.folder.as_str())) {
+        let (selection, _) = Selection::affected(&[format!("{}src/lib.rs", one.folder)], &crates);
+        assert!(selection.needs().contains(&Need::Python), "{}", one.name);
     }
+
+    assert_eq!(affected("pkcs11-shim/src/watched.rs").runs("harness::operations::any"), Some(false));
 }
 
 #[test]
 fn module_needs_wine_only_for_its_abi_and_handles() {
     let selection = affected("pkcs11-shim/src/login.rs");
-    assert!(!selection.whole);
+    assert!(!selection.has_default_level());
     assert!(selection.needs().contains(&Need::WindowsLints));
     assert!(!selection.needs().contains(&Need::Wine));
     assert!(affected("pkcs11-shim/src/handles.rs").needs().contains(&Need::Wine));
@@ -147,23 +146,23 @@ fn module_needs_wine_only_for_its_abi_and_handles() {
 fn unknown_file_selects_the_whole_default_level() {
     for file in ["new/file.rs", "Cargo.lock", "crates/node/src/lib.rs", "tests/support/lib.rs"] {
         let selection = affected(file);
-        assert!(selection.whole, "{file}");
-        assert_eq!(selection.runs_in_full(SYSTEMD), None, "{file}");
+        assert!(selection.has_default_level(), "{file}");
+        assert_eq!(selection.runs(SYSTEMD), None, "{file}");
     }
-    assert!(!affected("docs/internals/storage.md").whole);
+    assert!(!affected("docs/internals/storage.md").has_default_level());
 }
 
 #[test]
 fn each_path_of_the_table_covers_a_file() {
     let files = output(Command::new("git").arg("ls-files").current_dir(root())).unwrap();
-    for path in groups().map(|group| group.paths).chain(LINTS.iter().map(|(_, paths)| *paths)).flatten() {
+    for path in rows().map(|(row, _)| row.paths).chain(LINTS.iter().map(|(_, paths)| *paths)).flatten() {
         assert!(files.lines().any(|file| covers(path, file)), "no file is {path}");
     }
 }
 
 /// Plain `cargo test` runs this package last, so the note stands near the end of its output.
 #[test]
-fn each_crate_with_external_tools_has_a_group() {
+fn each_crate_with_external_tools_has_a_row() {
     let mut gated = changes::crates().unwrap();
     gated.retain(|one| {
         std::fs::read_to_string(root().join(&one.folder).join("Cargo.toml"))
@@ -172,7 +171,7 @@ fn each_crate_with_external_tools_has_a_group() {
     });
     let names: Vec<&str> = gated.iter().map(|one| one.name.as_str()).collect();
     assert!(
-        !names.is_empty() && names.iter().all(|name| table::patterns().any(|pattern| pattern == *name)),
+        !names.is_empty() && names.iter().all(|name| FOLDERS.iter().any(|row| row.tests.contains(name))),
         "{names:?}"
     );
     if std::env::var_os("NEXTEST").is_none() {

@@ -7,6 +7,7 @@ use std::process::Command;
 use super::folder;
 use crate::packages::{self, fill_once};
 use crate::step::{TaskError, cannot, cargo, create_folder, output, rustc, step};
+use crate::system;
 use crate::{conda, rust_target};
 
 /// Rust's name of the target.
@@ -16,7 +17,7 @@ pub(crate) const MINGW: &str = "gcc-mingw-w64-x86-64-win32";
 
 /// Installs the C compiler and the standard library. The latter is compiled if rustup can't add it.
 pub(crate) fn install() -> Result<(), TaskError> {
-    packages::install(&[MINGW, "python3-venv"])?;
+    system::install(&[MINGW, "python3-venv"])?;
     if rust_target::is_installed(TRIPLE)? {
         return Ok(());
     }

@@ -56,7 +56,7 @@ fn a_short_group_is_new() {
     let half = prime(&one).minus(1).unwrap().halved().unwrap();
     assert!(ffi::is_prime(&prime(&one), 20).unwrap() && ffi::is_prime(&half, 20).unwrap());
     // The search for this safe prime can take a minute.
-    if std::env::var_os("STRONGROOM_TEST_FULL").is_some() {
+    if std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full") {
         assert_eq!(prime(&group(1536)).bits(), 1536);
     }
     let mechanism = Mechanism::plain(MechanismType::DH_PKCS_PARAMETER_GEN);

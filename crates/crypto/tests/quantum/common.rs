@@ -85,5 +85,5 @@ pub(crate) fn in_parts(key: &Key, mechanism: &Mechanism, message: &[u8]) -> Resu
 
 /// Returns whether this level tests a parameter set of SLH-DSA. Four of the six with small signatures take seconds to sign.
 pub(crate) fn is_tested(slh_dsa_set: u64) -> bool {
-    ![5, 6, 9, 10].contains(&slh_dsa_set) || std::env::var_os("STRONGROOM_TEST_FULL").is_some()
+    ![5, 6, 9, 10].contains(&slh_dsa_set) || std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full")
 }

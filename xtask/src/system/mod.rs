@@ -1,0 +1,182 @@
+//! Tools from the system's distribution. Those that are there are used. Servers are unpacked in the target
+//! directory, and only the rest needs root.
+
+mod catalog;
+mod unpack;
+
+use std::env;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::step::{TaskError, output, step};
+use crate::target;
+pub(crate) use catalog::{FIND_PYTHON, JDK, PROTOC};
+pub(crate) use unpack::{add_launcher, unpack};
+
+/// Returns the folder with the launchers of unpacked programs. `tests/support/lib.rs` looks there, too.
+pub(crate) fn launchers() -> PathBuf {
+    target().join("tools/bin")
+}
+
+/// Returns a command that also finds servers and unpacked programs.
+pub(crate) fn command(program: &str) -> Command {
+    let own = env::var_os("PATH").unwrap_or_default();
+    let path: OsString = [launchers().into(), ":".into(), own, ":/usr/sbin".into()].into_iter().collect();
+
+    let mut command = Command::new(program);
+    command.env("PATH", path);
+    command
+}
+
+/// Returns whether the content of a package is there.
+pub(crate) fn has(package: &str) -> bool {
+    output(command("sh").arg("-c").arg(catalog::probe(package))).is_ok()
+}
+
+/// Provides as many of the packages as it can, and fails with the command for the others.
+pub(crate) fn install(wanted: &[&str]) -> Result<(), TaskError> {
+    let mut missing = wanted.to_vec();
+    missing.retain(|package| !has(package));
+
+    // This comes first, because sudo soon forgets a password.
+    let (to_unpack, to_install): (Vec<&str>, Vec<&str>) =
+        missing.iter().partition(|package| catalog::unpacked_programs(package).is_some());
+    let installed = install_with_apt(&to_install);
+    let unpacked = TaskError::all(to_unpack.into_iter().map(|package| unpack(package).map(drop)));
+
+    missing.retain(|package| !has(package));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    TaskError::all([installed, unpacked, Err(lacks(&missing))])
+}
+
+/// Returns the error that names missing packages, and the command that supplies them.
+pub(crate) fn lacks(packages: &[&str]) -> TaskError {
+    let names = packages.join(" ");
+    let advice = if has("apt-get") {
+        format!("Run:\n  sudo apt-get install --no-install-recommends {names}")
+    } else if has("dnf") {
+        let in_fedora: Vec<_> = packages.iter().map(|package| catalog::in_fedora(package)).collect();
+        format!("Run this, in which some names may be Debian's:\n  sudo dnf install {}", in_fedora.join(" "))
+    } else {
+        "These are Debian's names: install the same programs with this system's package manager.".to_owned()
+    };
+    TaskError::new(format!("\nMissing: {names}. {advice}"))
+}
+
+/// Fails if this user can't create the namespaces that some tests need.
+pub(crate) fn check_namespaces() -> Result<(), TaskError> {
+    let mut unshare = command("unshare");
+    if !is_root()? {
+        unshare.arg("--map-root-user");
+    }
+    if output(unshare.args(["--net", "--pid", "--fork", "--mount-proc", "true"])).is_ok() {
+        return Ok(());
+    }
+
+    let setting = |name: &str| std::fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).ok();
+    Err(TaskError::new(format!(
+        "\nMissing: the permission to create namespaces, which some tests need. {}",
+        advice_on_namespaces(setting)
+    )))
+}
+
+/// Returns a command that runs as root, without a prompt: nobody may be there to answer it.
+pub(crate) fn as_root(program: &str) -> Result<Command, TaskError> {
+    let mut command = Command::new("env");
+    if !is_root()? {
+        if output(Command::new("sudo").args(["-n", "true"])).is_err() {
+            return Err(TaskError::new(format!(
+                "\n{program} needs root: run `sudo -v` first, then this again in the same terminal"
+            )));
+        }
+        command.args(["sudo", "-n"]);
+    }
+
+    command.args(["DEBIAN_FRONTEND=noninteractive", program]);
+    Ok(command)
+}
+
+fn is_root() -> Result<bool, TaskError> {
+    Ok(output(Command::new("id").arg("-u"))?.trim() == "0")
+}
+
+fn install_with_apt(packages: &[&str]) -> Result<(), TaskError> {
+    if packages.is_empty() || !has("apt-get") {
+        return Ok(());
+    }
+
+    // One unreachable source fails this, although the others may have all packages.
+    let updated = step("apt-get update", as_root("apt-get")?.args(["-qq", "update"]));
+    let installed = install_what_exists(packages, &mut |some| {
+        let mut install = as_root("apt-get")?;
+        install.args(["-qq", "--no-install-recommends", "--no-remove", "-o", "DPkg::Lock::Timeout=120"]);
+        step(&format!("apt-get install {}", some.join(" ")), install.arg("install").args(some))
+    });
+    TaskError::all([updated, installed])
+}
+
+/// Halves the list after a failure, because apt installs nothing if one package is unknown or unreachable.
+fn install_what_exists(
+    packages: &[&str],
+    install: &mut impl FnMut(&[&str]) -> Result<(), TaskError>,
+) -> Result<(), TaskError> {
+    let installed = install(packages);
+    if installed.is_ok() || packages.len() == 1 {
+        return installed;
+    }
+
+    let (first, second) = packages.split_at(packages.len() / 2);
+    TaskError::all([install_what_exists(first, install), install_what_exists(second, install)])
+}
+
+fn advice_on_namespaces(setting: impl Fn(&str) -> Option<String>) -> String {
+    for (name, forbids, allows) in [
+        ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
+        ("kernel.unprivileged_userns_clone", "0", "1"),
+        ("user.max_user_namespaces", "0", "10000"),
+    ] {
+        if setting(name).is_some_and(|value| value.trim() == forbids) {
+            return format!("To grant it until the next boot, run:\n  sudo sysctl {name}={allows}");
+        }
+    }
+    "A container gets it with:\n  docker run --privileged".to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_package_keeps_out_no_other() {
+        let mut installed = Vec::new();
+        let result = install_what_exists(&["a", "unknown", "b", "c", "d"], &mut |some| {
+            if some.contains(&"unknown") {
+                return Err(TaskError::new(some.join(" ")));
+            }
+            installed.push(some.join(" "));
+            Ok(())
+        });
+
+        assert_eq!(installed.join(" "), "a b c d");
+        assert_eq!(result.unwrap_err().to_string(), "unknown");
+    }
+
+    #[test]
+    fn advice_names_the_setting_that_forbids_namespaces() {
+        let on_ubuntu = advice_on_namespaces(|_| Some("1\n".to_owned()));
+        assert!(on_ubuntu.ends_with("sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0"));
+        assert!(advice_on_namespaces(|_| None).ends_with("--privileged"));
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn any_jdk_from_17_on_counts() {
+        for (version, counts) in [("11.0.30", false), ("17.0.15", true), ("25", true), ("27-ea", true)] {
+            let script = format!("javac() {{ echo javac {version}; }}; {}", catalog::probe(JDK));
+            assert_eq!(output(Command::new("sh").args(["-c", &script])).is_ok(), counts, "{version}");
+        }
+    }
+}

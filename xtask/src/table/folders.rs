@@ -1,0 +1,171 @@
+//! One row for each folder of `tests/`: its tools, and the code that it exercises.
+
+use super::Row;
+use crate::conda::OPENSSL_3_5;
+use crate::needs::Need::{self, *};
+use crate::system::JDK;
+
+/// The small programs that end-to-end tests of all subjects use.
+#[rustfmt::skip]
+const BASICS: Need = Debian(&[
+    "binutils", "bsdutils", "curl", "iproute2", "jq", "libengine-pkcs11-openssl", "libfaketime",
+    "libp11-kit-dev", "mount", "opensc", "openssl", "patch", "procps", "python3", "util-linux",
+]);
+const ETCD: Need = Debian(&["etcd-server"]);
+const JAVA: Need = Debian(&[JDK]);
+const NGINX: Need = Debian(&["apache2-utils", "nginx"]);
+const SOFTHSM: Need = Debian(&["softhsm2", "sqlite3"]);
+const CLIENTS: Need = Debian(&["gnutls-bin", "libnss3-tools", "openssh-client"]);
+
+/// The crates that every end-to-end test exercises. What affects them selects the whole default level.
+pub(crate) const CORE: &[&str] = &["crates/daemon-listener/", "crates/node/", "crates/testkit/"];
+
+/// The tests that read the manual, or generate a part of it.
+#[rustfmt::skip]
+pub(crate) const DOCS: &[&str] = &[
+    "manual", "pkcs11::functions::documented", "strongroom strongroom", "strongroom-node peers",
+    "strongroom-node tables", "workspace::wording",
+];
+
+/// A change in one of a row's paths selects its slow tests, too. Where a path is a crate's folder, a change
+/// in any crate that it depends on selects those of the default level.
+#[rustfmt::skip]
+pub(crate) const FOLDERS: &[Row] = &[
+    Row {
+        tests: &["aws"],
+        needs: &[AwsCli, BASICS, JAVA, NGINX, Python],
+        paths: &[
+            "crates/aws/", "crates/aws-cloudhsm/", "crates/aws-kms/", "crates/aws-pki/",
+            "crates/aws-private-ca/", "crates/daemon-backups/", "crates/daemon/src/",
+            "crates/strongroom/src/commands/configure/", "crates/strongroom/src/commands/run",
+        ],
+    },
+    Row {
+        tests: &["clients"],
+        needs: &[BASICS, CLIENTS, JAVA, NGINX, Python, PythonSuite, Debian(&["openssh-server", "stunnel4"])],
+        paths: &["crates/client/", "pkcs11-shim/"],
+    },
+    Row {
+        tests: &["cloudhsm"],
+        needs: &[BASICS, Python],
+        paths: &[
+            "crates/aws-cloudhsm/", "crates/jce/", "crates/node/", "crates/strongroom/src/commands/key/",
+            "docs/reference/fidelity.md", "kits/jce/", "pkcs11-shim/", "tests/jce/",
+            "tests/pkcs11/mechanisms/",
+        ],
+    },
+    Row {
+        tests: &["cluster"],
+        needs: &[BASICS, ETCD, Python],
+        paths: &[
+            "crates/cluster/", "crates/daemon-machines/", "crates/etcd/", "crates/node/",
+            "crates/strongroom/", "crates/tls/", "pkcs11-shim/",
+        ],
+    },
+    Row {
+        tests: &["command"],
+        needs: &[BASICS, Python, SOFTHSM, Debian(&["uidmap"])],
+        paths: &["crates/crypto/", "crates/os/", "crates/strongroom/"],
+    },
+    Row {
+        tests: &["explore"],
+        needs: &[BASICS, JAVA, Python],
+        paths: &[
+            "crates/daemon/src/aws/interceptor/", "crates/explore/", "crates/explore-runner/",
+            "crates/faults/", "crates/stacks/", "crates/strongroom/src/args/explore.rs",
+            "crates/strongroom/src/commands/explore/", "pkcs11-shim/src/watched.rs",
+        ],
+    },
+    Row {
+        tests: &["harness"],
+        needs: &[BASICS, JAVA, NGINX, Python, Debian(&["prometheus"])],
+        paths: &[
+            "crates/daemon/", "crates/faults/", "crates/monitor/", "crates/strongroom/",
+            "docs/guides/faults.md", "docs/guides/metrics.md", "docs/reference/metrics.md",
+            "packaging/", "pkcs11-shim/", "tests/clients/java/",
+        ],
+    },
+    Row {
+        tests: &["jce"],
+        needs: &[BASICS, Jar, Python, Debian(&["junit5", "libbcpkix-java", "libtomcat10-java"])],
+        paths: &["crates/jce/", "docs/guides/java-provider.md", "kits/jce/"],
+    },
+    Row {
+        tests: &["manual"],
+        needs: &[BASICS, CLIENTS, ETCD, JAVA, NGINX, Python, SOFTHSM, Wheels, Debian(&["make"])],
+        paths: &[
+            "*.md", "crates/openssl/", "crates/strongroom/", "docs/", "kits/explore/", "kits/python/",
+            "pyproject.toml", "xtask/docs/",
+        ],
+    },
+    Row {
+        tests: &["openssl"],
+        needs: &[BASICS, NGINX, Python, Conda(&[OPENSSL_3_5])],
+        paths: &["crates/openssl/", "crates/reference-pem/"],
+    },
+    Row {
+        tests: &["packages"],
+        needs: &[BASICS, Python, Wheels],
+        paths: &[
+            ".gitattributes", ".github/", "crates/strongroom/src/daemon", "docs/guides/ci.md",
+            "docs/guides/containers.md", "kits/python/build_hook.py", "packaging/", "pyproject.toml",
+            "xtask/release/", "xtask/src/dist/",
+        ],
+    },
+    Row {
+        tests: &["pkcs11"],
+        needs: &[BASICS, Python, SOFTHSM, Debian(&["valgrind"])],
+        paths: &[
+            "crates/client/", "crates/crypto/", "crates/model/", "crates/node/", "crates/slhdsa/",
+            "pkcs11-shim/",
+        ],
+    },
+    Row {
+        tests: &["recovery"],
+        needs: &[BASICS, ETCD, Python],
+        paths: &[
+            "crates/daemon/", "crates/daemon-backups/", "crates/daemon-machines/", "crates/strongroom/",
+            "docs/guides/backups.md", "docs/internals/storage.md",
+        ],
+    },
+    Row { tests: &["released"], needs: &[BASICS, Python], paths: &["crates/strongroom/", "pkcs11-shim/"] },
+    Row {
+        tests: &["sdk"],
+        needs: &[BASICS, ETCD, Python],
+        paths: &[
+            "crates/aws/", "crates/aws-cloudhsm/", "crates/aws-kms/", "crates/aws-private-ca/",
+            "crates/daemon-backups/", "crates/daemon-machines/", "crates/etcd/",
+        ],
+    },
+    Row {
+        tests: &["softhsm"],
+        needs: &[BASICS, Python, SOFTHSM, Debian(&["gnutls-bin"])],
+        paths: &[
+            "crates/daemon/src/token_", "crates/explore-runner/", "crates/softhsm/", "crates/softhsm-files/",
+            "crates/strongroom/", "pkcs11-shim/",
+        ],
+    },
+    Row {
+        tests: &["twin"],
+        needs: &[BASICS, Python, PythonSuite, SOFTHSM],
+        paths: &[
+            "crates/probe/", "crates/strongroom/src/commands/probe/", "crates/strongroom/src/twin.rs",
+            "crates/twin/", "pkcs11-shim/",
+        ],
+    },
+    Row { tests: &["windows"], needs: &[BASICS, Python], paths: &["tests/support/wine.py"] },
+    Row {
+        tests: &["workspace"],
+        needs: &[BASICS],
+        paths: &[".gitignore", "LICENSE", "fuzz/", "rustfmt.toml"],
+    },
+    // The crates whose own tests start other programs.
+    Row {
+        tests: &[
+            "strongroom", "strongroom-cluster", "strongroom-crypto", "strongroom-pkcs11",
+            "strongroom-softhsm-files", "strongroom-store",
+        ],
+        needs: &[BASICS, Debian(&["fish", "openssh-client", "sqlite3", "zsh"])],
+        paths: &[],
+    },
+];

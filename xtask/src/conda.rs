@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::packages::{fill_once, install_python_in};
-use crate::step::{TaskError, step};
+use crate::packages::install_python_in;
+use crate::step::{TaskError, fill_once, step};
 use crate::target;
 
 /// The client of conda-forge, from PyPI.

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::step::{TaskError, cannot, create_folder, output, step};
+use crate::step::{TaskError, cannot, create_folder, fill_once, output, step};
 use crate::system::{self, as_root};
 use crate::target;
 
@@ -50,9 +50,6 @@ pub(crate) const PYTHON_PKCS11: &str = "python-pkcs11==0.10.1";
 
 /// What the tests use from npm. The second is C++, built when it's installed.
 const NODE: &[(&str, &str)] = &[("graphene-pk11", "2.3.6"), ("pkcs11js", "2.1.7")];
-
-/// The file in which [`fill_once`] notes what a folder has.
-const SOURCE: &str = "source";
 
 /// The authorities that this machine trusts.
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
@@ -132,27 +129,6 @@ pub(crate) fn download_wheels() -> Result<(), TaskError> {
         ]);
         step("download the wheels for the Python kit", pip.arg("--wheel-dir").arg(folder))
     })
-}
-
-/// Fills a folder, unless it was filled from the same source.
-pub(crate) fn fill_once(
-    folder: &Path,
-    source: &str,
-    fill: impl FnOnce(&Path) -> Result<(), TaskError>,
-) -> Result<(), TaskError> {
-    if is_filled(folder, source) {
-        return Ok(());
-    }
-    let _ = fs::remove_dir_all(folder);
-    create_folder(folder)?;
-    fill(folder)?;
-    let mark = folder.join(SOURCE);
-    fs::write(&mark, source).map_err(|error| cannot("write", &mark, &error))
-}
-
-/// Returns whether [`fill_once`] has filled a folder from this source.
-pub(crate) fn is_filled(folder: &Path, source: &str) -> bool {
-    fs::read_to_string(folder.join(SOURCE)).is_ok_and(|filled| filled == source)
 }
 
 /// Makes a Python environment with these packages, unless it's there.

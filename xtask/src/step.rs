@@ -1,4 +1,4 @@
-//! Running a program as a step of a chore.
+//! The steps of a chore: running programs, and writing files.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -11,6 +11,9 @@ use serde_json::Value;
 
 /// The shortest step that [`print_times`] lists.
 const NOTABLE: Duration = Duration::from_secs(2);
+
+/// The file in which [`fill_once`] notes what a folder has.
+const SOURCE: &str = "source";
 
 /// The steps that have ended, and how long each took.
 static TIMES: Mutex<Vec<(String, Duration)>> = Mutex::new(Vec::new());
@@ -142,6 +145,27 @@ fn describe(command: &Command) -> String {
 pub(crate) fn create_folder<P: AsRef<Path>>(path: P) -> Result<P, TaskError> {
     fs::create_dir_all(&path).map_err(|error| cannot("create", path.as_ref(), &error))?;
     Ok(path)
+}
+
+/// Fills a folder, unless it was filled from the same source.
+pub(crate) fn fill_once(
+    folder: &Path,
+    source: &str,
+    fill: impl FnOnce(&Path) -> Result<(), TaskError>,
+) -> Result<(), TaskError> {
+    if is_filled(folder, source) {
+        return Ok(());
+    }
+    let _ = fs::remove_dir_all(folder);
+    create_folder(folder)?;
+    fill(folder)?;
+    let mark = folder.join(SOURCE);
+    fs::write(&mark, source).map_err(|error| cannot("write", &mark, &error))
+}
+
+/// Returns whether [`fill_once`] has filled a folder from this source.
+pub(crate) fn is_filled(folder: &Path, source: &str) -> bool {
+    fs::read_to_string(folder.join(SOURCE)).is_ok_and(|filled| filled == source)
 }
 
 /// Returns the files in a folder, in alphabetical order.

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::compile::without_warnings;
-use crate::packages::{PYTHON_PKCS11, fill_once, python};
-use crate::step::{TaskError, cannot, cargo, json, step};
+use crate::packages::{PYTHON_PKCS11, python};
+use crate::step::{TaskError, cannot, cargo, fill_once, json, step};
 use crate::target;
 
 /// What the tests of python-pkcs11 import beyond what our tests do.

@@ -4,12 +4,12 @@
 mod catalog;
 mod unpack;
 
-use std::env;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
+use std::{env, fs};
 
-use crate::step::{TaskError, output, step};
+use crate::step::{TaskError, fill_once, output, step};
 use crate::target;
 pub(crate) use catalog::{FIND_PYTHON, JDK, PROTOC};
 pub(crate) use unpack::{add_launcher, unpack};
@@ -36,6 +36,10 @@ pub(crate) fn has(package: &str) -> bool {
 
 /// Provides as many of the packages as it can, and fails with the command for the others.
 pub(crate) fn install(wanted: &[&str]) -> Result<(), TaskError> {
+    // What was unpacked before an upgrade of the system may need libraries that are gone.
+    let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
+    fill_once(&target().join("tools"), &release, |_| Ok(()))?;
+
     let mut missing = wanted.to_vec();
     missing.retain(|package| !has(package));
 
@@ -76,7 +80,7 @@ pub(crate) fn check_namespaces() -> Result<(), TaskError> {
         return Ok(());
     }
 
-    let setting = |name: &str| std::fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).ok();
+    let setting = |name: &str| fs::read_to_string(format!("/proc/sys/{}", name.replace('.', "/"))).ok();
     Err(TaskError::new(format!(
         "\nMissing: the permission to create namespaces, which some tests need. {}",
         advice_on_namespaces(setting)

@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{catalog, has, launchers};
-use crate::packages::fill_once;
-use crate::step::{TaskError, announce, create_folder, files, output, quoted, step, write};
+use crate::step::{TaskError, announce, create_folder, files, fill_once, output, quoted, step, write};
 use crate::target;
 
 /// The system's hooks expect root, and would change its own caches.

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::compile::{check_documentation, with_lints, without_warnings};
-use crate::packages::{self, PYTHON_FOR_WINDOWS, fill_once};
-use crate::step::{TaskError, cannot, create_folder, step};
+use crate::packages::{self, PYTHON_FOR_WINDOWS};
+use crate::step::{TaskError, cannot, create_folder, fill_once, step};
 use crate::{conda, native, target};
 use toolchain::{TRIPLE, cargo_for_windows};
 

@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::folder;
-use crate::packages::{self, fill_once};
-use crate::step::{TaskError, cannot, cargo, create_folder, output, rustc, step};
+use crate::step::{TaskError, cannot, cargo, create_folder, fill_once, is_filled, output, rustc, step};
 use crate::system;
 use crate::{conda, rust_target};
 
@@ -22,7 +21,7 @@ pub(crate) fn install() -> Result<(), TaskError> {
         return Ok(());
     }
     let compiler = output(rustc().arg("--version"))?;
-    if packages::is_filled(&sysroot(), &compiler) {
+    if is_filled(&sysroot(), &compiler) {
         return Ok(());
     }
     // The compiler in `RUSTC` may not be rustup's.

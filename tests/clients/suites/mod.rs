@@ -94,7 +94,7 @@ fn cryptoki() {
 fn outcomes_of_cargo(stdout: &str) -> impl Iterator<Item = (&str, bool)> {
     stdout.lines().filter_map(|line| {
         let (name, outcome) = line.strip_prefix("test ")?.split_once(" ... ")?;
-        Some((name, outcome == "ok")).filter(|_| !outcome.starts_with("ignored"))
+        if outcome.starts_with("ignored") { None } else { Some((name, outcome == "ok")) }
     })
 }
 

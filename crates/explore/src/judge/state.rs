@@ -21,7 +21,11 @@ impl Case<'_> {
     }
 
     pub(super) fn damage(&self) -> Option<Verdict> {
-        let exit = Some(self.run.ended.exit).filter(|_| !self.run.ended.is_success())?;
+        if self.run.ended.is_success() {
+            return None;
+        }
+
+        let exit = self.run.ended.exit;
         let mut differences = self.baseline.state.destroyed(&self.run.state);
         let check = failed_check(self.run.check.as_ref());
         differences.extend(check.map(|check| Difference {

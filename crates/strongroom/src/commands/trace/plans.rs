@@ -70,7 +70,7 @@ pub(super) fn of_cluster(
                     "the calls came too fast to be recorded: make the test do each operation only a few times",
                 ));
             }
-            calls.lines.iter().for_each(|line| bytes.extend(line.bytes().chain([b'\n'])));
+            calls.lines.iter().for_each(|line| bytes.extend(line.bytes().chain(*b"\n")));
             check_length(&bytes)?;
             if std::mem::replace(&mut next, calls.next) == calls.next {
                 break;

@@ -4,7 +4,7 @@ use strongroom_http::HttpRequest;
 
 use crate::parameters::Parameters;
 use crate::scope::Authorization;
-use crate::signature::Signed;
+use crate::signature::{Signed, UNSIGNED_PAYLOAD};
 
 /// Returns the correct signature of a request, in hexadecimal.
 ///
@@ -27,7 +27,14 @@ pub(crate) fn signature(
         headers: &headers,
         body: request.body,
     };
-    signed.signature(secret, [authorization.day, authorization.region, authorization.service], instant)
+    let scope = [authorization.day, authorization.region, authorization.service];
+
+    // Clients of S3 needn't sign the body. Only downloads are served, so no unsigned byte is ever accepted.
+    let is_unsigned = value(&"x-amz-content-sha256") == UNSIGNED_PAYLOAD;
+    if is_unsigned && authorization.service == "s3" && request.body.is_empty() {
+        return signed.signature_with(UNSIGNED_PAYLOAD, secret, scope, instant);
+    }
+    signed.signature(secret, scope, instant)
 }
 
 /// Replaces repeated spaces in a header's value by single ones.

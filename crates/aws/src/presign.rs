@@ -59,8 +59,12 @@ impl Presign<'_> {
         let query = Parameters(all.map(|&(name, value)| (name.into(), value.into())).collect()).canonical();
 
         let signed = Signed { query: &query, ..signed };
-        let signature =
-            signed.signature_with("UNSIGNED-PAYLOAD", credentials.secret.expose(), scope, &instant);
+        let signature = signed.signature_with(
+            crate::signature::UNSIGNED_PAYLOAD,
+            credentials.secret.expose(),
+            scope,
+            &instant,
+        );
         format!("{query}&{SIGNATURE}={signature}")
     }
 }

@@ -5,6 +5,9 @@ use sha2::{Digest, Sha256};
 use strongroom_model::hex;
 use zeroize::Zeroizing;
 
+/// What a request to S3 can sign in place of the hash of its body.
+pub(crate) const UNSIGNED_PAYLOAD: &str = "UNSIGNED-PAYLOAD";
+
 /// The name of the algorithm in the header `Authorization`.
 pub const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// The last part of every scope.

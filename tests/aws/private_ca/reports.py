@@ -137,6 +137,14 @@ class WithCredentials(Reported):
         key = root(self.service.client("ANN", secret="secret of ANN")).report("CSV")["S3Key"]
         copied = self.copy(key, AWS_ACCESS_KEY_ID="ANN", AWS_SECRET_ACCESS_KEY="secret of ANN")
         self.assertEqual(len(copied.splitlines()), 2)
+
+        unsigned = {"service": "s3", "s3": {"payload_signing_enabled": False}}
+        s3 = self.service.client("ANN", secret="secret of ANN", **unsigned)
+        fetched = s3.get_object(Bucket="reports", Key=key)["Body"].read().decode()
+        self.assertEqual(fetched.splitlines(), copied.splitlines())
+        s3 = self.service.client("ANN", secret="a guess", **unsigned)
+        self.refused("SignatureDoesNotMatch", "", s3.get_object, Bucket="reports", Key=key)
+
         for name, secret, code in [
             ("BOB", "secret of BOB", "AccessDenied"),
             ("ANN", "a guess", "SignatureDoesNotMatch"),

@@ -38,6 +38,9 @@ const LEADER_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The time before a watch is begun again.
 const WATCH_RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// What etcd says to a user whose roles don't allow a call.
+const PERMISSION_DENIED: &str = "permission denied";
+
 /// The reason why etcd can't be used.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ConnectError {
@@ -121,21 +124,29 @@ impl Connection {
         let mut problem = String::new();
         for (number, member) in self.members.iter().enumerate() {
             let mut maintenance = member.maintenance_client();
-            match self.runtime.block_on(async { timeout(CALL_TIMEOUT, maintenance.status()).await }) {
+            let status = self.runtime.block_on(async { timeout(CALL_TIMEOUT, maintenance.status()).await });
+            let answer = match status {
                 Ok(Ok(status)) => {
                     let warning = version::check(status.version()).map_err(ConnectError::Settings)?;
                     if let Some(warning) = warning.filter(|_| !answered) {
                         tracing::warn!("{warning}");
                     }
-                    if !answered {
-                        self.go_to(number);
-                    }
+                    Ok(())
+                }
+                // Only recent versions keep their status from users without the role `root`.
+                Ok(Err(error)) if describe(&error).contains(PERMISSION_DENIED) => Ok(()),
+                Ok(Err(error)) => Err(describe(&error)),
+                Err(_) => Err("it took too long".to_owned()),
+            };
+
+            match answer {
+                Ok(()) if !answered => {
+                    self.go_to(number);
                     answered = true;
                 }
-                // That says more about etcd than a member that is unreachable.
-                _ if problem.contains(NO_LEADER) => {}
-                Ok(Err(error)) => problem = describe(&error),
-                Err(_) => problem = "it took too long".to_owned(),
+                // A missing leader says more about etcd than a member that is unreachable.
+                Err(why) if !problem.contains(NO_LEADER) => problem = why,
+                _ => {}
             }
         }
         if answered { Ok(()) } else { Err(ConnectError::NoAnswer { address: address.to_string(), problem }) }
@@ -352,7 +363,7 @@ fn judge(error: &Error) -> EtcdError {
     if what.contains("has been compacted") {
         return EtcdError::Compacted;
     }
-    if what.contains("permission denied") {
+    if what.contains(PERMISSION_DENIED) {
         return EtcdError::Refused(format!(
             "{what}: give the user of this daemon's certificate read and write access to its keys"
         ));

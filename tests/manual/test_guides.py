@@ -75,7 +75,7 @@ class SoftHsm(Reader):
         self.type(counterparts.pop("--init-token"))
         self.type(counterparts.pop("--show-slots"), "token label +: My Token")
         self.type(counterparts.pop("--import"))
-        self.type(objects, "Private Key Object", "label: +web", "ID: +01", "Usage: +sign")
+        self.type(objects, "Private Key Object", "label: +web", r"ID: +(1 \(0x)?01", "Usage: +sign")
         self.type("openssl rand -out aes.key 32")
         self.type(counterparts.pop("--import --aes"))
         self.type(objects, "AES length 32", "label: +data")

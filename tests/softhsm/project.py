@@ -91,7 +91,9 @@ class Project(unittest.TestCase):
 
     def keys(self, token="a", before=""):
         """Returns the IDs of a token's private keys."""
-        return sorted(re.findall(r"(?m)^  ID: +(\w+)", self.sh(f"{before} user {token} -O --type privkey")))
+        listed = self.sh(f"{before} user {token} -O --type privkey")
+        # Versions of pkcs11-tool print `0020` or `32 (0x00:20)`.
+        return sorted(found.replace(":", "") for found in re.findall(r"(?m)^  ID: +(?:\d+ \(0x)?([\w:]+)", listed))
 
     def complaint(self, text):
         """Returns the only line that the module prints in a script that fails."""

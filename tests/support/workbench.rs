@@ -30,7 +30,7 @@ pub struct Listed {
 impl Listed {
     /// What it shows of an attribute, such as `ID` or `EC_POINT`; empty if nothing.
     pub fn field(&self, name: &str) -> &str {
-        self.fields.get(name).map_or("", String::as_str)
+        self.fields.get(&field_name(name)).map_or("", String::as_str)
     }
 }
 
@@ -194,14 +194,17 @@ impl<'a> Workbench<'a> {
     }
 }
 
-/// Understands what `pkcs11-tool` prints of objects.
+/// Understands what any version of `pkcs11-tool` prints of objects.
 pub fn listed(said: &str) -> Vec<Listed> {
     let mut objects: Vec<Listed> = Vec::new();
-    for line in said.lines() {
+    // A long value continues below its beginning.
+    for line in said.replace("\n              ", "").lines() {
         let indented = line.starts_with("  ");
         match (line.split_once(':'), objects.last_mut()) {
             (Some((name, value)), Some(object)) if indented => {
-                object.fields.insert(name.trim().into(), value.trim().into());
+                let name = field_name(name.trim());
+                let is_binary = ["ID", "EC_PARAMS"].contains(&name.as_str());
+                object.fields.insert(name, if is_binary { bare_hex(value) } else { value.trim().into() });
             }
             _ if line.contains(" Object;") || line.starts_with("Data object ") => {
                 objects.push(Listed { heading: line.into(), fields: BTreeMap::new() });
@@ -210,6 +213,16 @@ pub fn listed(said: &str) -> Vec<Listed> {
         }
     }
     objects
+}
+
+fn field_name(shown: &str) -> String {
+    shown.to_uppercase().replace(' ', "_")
+}
+
+/// Returns `0020` for that, for `32 (0x00:20)`, and for `00:20 (a remark)`.
+fn bare_hex(shown: &str) -> String {
+    let bytes = shown.split_once("(0x").map_or(shown, |(_, bytes)| bytes);
+    bytes.split_whitespace().next().unwrap_or_default().replace([':', ')'], "")
 }
 
 /// A SubjectPublicKeyInfo (RFC 5480) from the `EC_PARAMS` and `EC_POINT` of a public key.
@@ -224,9 +237,7 @@ pub fn ec_public_key(listed: &Listed) -> Vec<u8> {
     assert_eq!(octets.first(), Some(&4), "CKA_EC_POINT is a DER OCTET STRING: {listed:?}");
     // The longest point has 133 bytes, so its length takes one byte, or one and 0x81.
     let point = if octets[1] == 0x81 { &octets[3..] } else { &octets[2..] };
-    // Some versions add the curve's name or OID.
-    let curve = listed.field("EC_PARAMS").split(' ').next().unwrap_or_default();
-    let algorithm = [unhex(EC_PUBLIC_KEY), unhex(curve)].concat();
+    let algorithm = [unhex(EC_PUBLIC_KEY), unhex(listed.field("EC_PARAMS"))].concat();
     let bits = [&[0], point].concat();
     der(0x30, &[der(0x30, &algorithm), der(0x03, &bits)].concat())
 }

@@ -73,7 +73,7 @@ fn secret_keys_are_made_and_show_their_value_only_if_they_may() {
         bench.tool(&format!("--read-object --type secrkey --label open{kind}{length} -o value"));
         assert_eq!(bench.read("value").len(), length);
         let closed = bench.tool(&format!("{make} --label closed --extractable --sensitive"));
-        assert!(!closed.contains("VALUE:"), "{closed}");
+        assert!(!closed.to_uppercase().contains("VALUE:"), "{closed}");
         assert_eq!(value(&closed, "Access"), "sensitive, always sensitive, extractable, local");
         let kept = bench.tool(&format!("{make} --label kept --sensitive"));
         assert_eq!(value(&kept, "Access"), "sensitive, always sensitive, never extractable, local");

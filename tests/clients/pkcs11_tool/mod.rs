@@ -27,6 +27,7 @@ const CURVES: [&str; 5] = ["secp224r1", "prime256v1", "secp384r1", "secp521r1", 
 /// A line of what the tool said, without what goes before a colon.
 #[track_caller]
 fn value<'a>(said: &'a str, name: &str) -> &'a str {
-    let found = said.lines().find_map(|line| line.trim().strip_prefix(name)?.strip_prefix(':'));
-    found.unwrap_or_else(|| panic!("there is no {name} in: {said}")).trim()
+    let mut fields = said.lines().filter_map(|line| line.trim().split_once(':'));
+    let found = fields.find(|(shown, _)| shown.eq_ignore_ascii_case(name));
+    found.unwrap_or_else(|| panic!("there is no {name} in: {said}")).1.trim()
 }

@@ -96,7 +96,7 @@ fn module_reads_cloudhsm_config_from_configure() {
         "07",
     ]));
     made.expect_success();
-    assert!(bench.tool("--list-objects").contains("ID:         07"), "it's in the cluster");
+    assert!(bench.objects().iter().any(|object| object.field("ID") == "07"), "it's in the cluster");
     // A file for each day, which may have passed by now: its name ends in the day.
     let logs = |interval: &str, period: &str| {
         let rotation = ["--log-rotation", interval, "--log-level", "trace", "--config", text(&file)];

@@ -278,11 +278,9 @@ fn an_anchor_of_the_first_version_without_extensions_will_do() {
     let customer = Customer::new(parts(&cluster).csr.as_ref().unwrap());
     customer.must("req -nodes -newkey rsa:4096 -keyout v1.key -out v1.csr -subj /CN=v1");
     // Since OpenSSL 3.2, only this new option makes version 1.
-    let options = "-in v1.csr -key v1.key -sha512 -days 10 -out v1.crt";
-    let (is_made, _) = customer.openssl(&format!("req -x509v1 -config /dev/null {options}"));
-    if !is_made {
-        customer.must(&format!("x509 -req {options}"));
-    }
+    let has_option = customer.must("req -help").contains("-x509v1");
+    let command = if has_option { "req -x509v1 -config /dev/null" } else { "x509 -req" };
+    customer.must(&format!("{command} -in v1.csr -key v1.key -sha512 -days 10 -out v1.crt"));
 
     customer.sign("cluster.crt", "-days 10 -sha384 -CA v1.crt -CAkey v1.key");
     cluster.initialize(&customer.read("cluster.crt"), &customer.read("v1.crt")).unwrap();

@@ -25,16 +25,29 @@ from daemon import BIN, FULL, LIMIT, PIN, Daemon, end, main, wait_until
 __all__ = ["BIN", "FULL", "LIMIT", "main"]
 
 LIBRARIES = Path("/usr/lib", sysconfig.get_config_var("MULTIARCH"))
+TOOLS = BIN.parent / "tools"
 LABEL, USER_PIN = "twin", "pin-1234"
 # A new token of openCryptoki has this PIN. The others take any.
 OFFICER_PIN = "87654321"
 
 # openCryptoki has one token for the machine, at fixed paths, so this script covers them. It's the first
 # process of a PID namespace: when its input closes, the kernel ends the others and removes the mounts.
+# $0 is the unpacked package, which a machine with its own installation doesn't have.
 PRIVATE_SLOT_DAEMON = r"""
-for folder in /etc/opencryptoki /var/lib/opencryptoki /var/log /run /dev/shm; do
+if [ -d "$0/usr" ]; then
+    mount --no-mtab -t overlay -o "lowerdir=$0/usr:/usr" none /usr
+fi
+for folder in /var/log /run /dev/shm; do
     mount --no-mtab -t tmpfs none $folder
 done
+for folder in /etc /var/lib; do
+    layer=$(mktemp -d -p /run)
+    mkdir $layer/upper $layer/work
+    mount --no-mtab -t overlay -o lowerdir=$folder,upperdir=$layer/upper,workdir=$layer/work none $folder
+    mkdir -p $folder/opencryptoki
+    mount --no-mtab -t tmpfs none $folder/opencryptoki
+done
+getent group pkcs11 >/dev/null || groupadd --system --users root pkcs11
 install -d -g pkcs11 -m 770 /run/lock/opencryptoki/swtok /var/lib/opencryptoki/swtok/TOK_OBJ
 printf 'version opencryptoki-3.1\nslot 0\n{\nstdll = libpkcs11_sw.so\n}\n' > /etc/opencryptoki/opencryptoki.conf
 pkcsslotd >&2
@@ -60,7 +73,7 @@ class Token:
 
     def environment(self):
         """Returns the variables of a program that uses the token."""
-        system = {"PATH": f"{BIN}:{os.environ['PATH']}:/usr/sbin", "HOME": str(self.folder)}
+        system = {"PATH": f"{BIN}:{TOOLS}/bin:{os.environ['PATH']}:/usr/sbin", "HOME": str(self.folder)}
         access = {"MODULE": str(self.module), "TOKEN": self.label, "STRONGROOM_PROBE_PIN": self.pin}
         return system | access | self.variables | ({"INIT_ARGS": self.init_args} if self.init_args else {})
 
@@ -130,7 +143,7 @@ def opencryptoki():
     with temporary_folder("/tmp") as folder:
         token = Token(folder, LIBRARIES / "libopencryptoki.so.0")
         unshare = ["unshare", "--mount", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        line = [*unshare, "sh", "-ec", PRIVATE_SLOT_DAEMON]
+        line = [*unshare, "sh", "-ec", PRIVATE_SLOT_DAEMON, TOOLS / "opencryptoki"]
         with subprocess.Popen(line, env=token.environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as owner:
             try:
                 answered = select.select([owner.stdout], [], [], LIMIT)[0]

@@ -16,6 +16,7 @@ const UNPACKED: &[(&str, &str)] = &[
     ("etcd-server", "etcd"),
     ("haproxy", "haproxy"),
     ("nginx", "nginx"),
+    ("opencryptoki", "pkcsslotd"),
     ("openssh-server", "sshd"),
     ("openssl", "openssl"),
     ("prometheus", "prometheus promtool"),

@@ -7,6 +7,7 @@ mod unpack;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Once;
 use std::{env, fs};
 
 use crate::step::{TaskError, fill_once, output, step};
@@ -108,18 +109,25 @@ fn is_root() -> Result<bool, TaskError> {
 }
 
 fn install_with_apt(packages: &[&str]) -> Result<(), TaskError> {
+    static UPDATE: Once = Once::new();
+
     if packages.is_empty() || !has("apt-get") {
         return Ok(());
     }
 
-    // One unreachable source fails this, although the others may have all packages.
-    let updated = step("apt-get update", as_root("apt-get")?.args(["-qq", "update"]));
-    let installed = install_what_exists(packages, &mut |some| {
+    let mut apt_get = as_root("apt-get")?;
+    UPDATE.call_once(|| update_lists(apt_get.arg("-qq")));
+
+    install_what_exists(packages, &mut |some| {
         let mut install = as_root("apt-get")?;
         install.args(["-qq", "--no-install-recommends", "--no-remove", "-o", "DPkg::Lock::Timeout=120"]);
         step(&format!("apt-get install {}", some.join(" ")), install.arg("install").args(some))
-    });
-    TaskError::all([updated, installed])
+    })
+}
+
+/// Goes on after a failure, which apt prints: if one source is unreachable, another may have the package.
+fn update_lists(apt_get: &mut Command) {
+    let _ = step("apt-get update", apt_get.arg("update"));
 }
 
 /// Halves the list after a failure, because apt installs nothing if one package is unknown or unreachable.

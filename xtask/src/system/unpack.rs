@@ -4,8 +4,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Once;
 
-use super::{catalog, has, launchers};
+use super::{catalog, has, launchers, update_lists};
 use crate::step::{TaskError, announce, create_folder, files, fill_once, output, quoted, step, write};
 use crate::target;
 
@@ -77,6 +78,8 @@ fn in_launcher(path: &Path) -> String {
 }
 
 fn with_apt(package: &str, downloads: &Path, root: &Path) -> Result<(), TaskError> {
+    static UPDATE: Once = Once::new();
+
     let state = target().join("tools/apt");
     create_folder(state.join("lists/partial"))?;
     write(&state.join("apt.conf"), APT_SETTINGS)?;
@@ -94,8 +97,7 @@ fn with_apt(package: &str, downloads: &Path, root: &Path) -> Result<(), TaskErro
     // apt's lists may be missing or old, and only root can update the system's.
     if output(download.args(package.split(' '))).is_err() {
         let own_lists = format!("-oDir::State::Lists={}/lists", state.display());
-        // One unreachable source fails this, although another may have the package.
-        let _ = step("download apt's lists of packages", apt_get().args([&own_lists, "update"]));
+        UPDATE.call_once(|| update_lists(apt_get().arg(&own_lists)));
         output(download.arg(own_lists))?;
     }
 

@@ -90,7 +90,8 @@ fn say_how_long() {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let minutes = BUILD_CPU_MINUTES.div_ceil(cores).max(MIN_BUILD_MINUTES);
     eprintln!(
-        "\nThe first build takes about {minutes} minutes with this machine's cores. The rest takes seconds."
+        "\nThe first build takes about {minutes} minutes with this machine's cores and Rust from rustup.\n\
+         Other builds of Rust can take twice as long. The rest takes seconds."
     );
 }
 

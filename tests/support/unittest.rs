@@ -1,16 +1,13 @@
 //! Runs the tests that are written in Python.
 
-use std::env;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
+use std::{env, fs};
 
 use strongroom_testkit::{Finished, bin_dir, python, run_with};
 
-/// The time after which nextest kills a test that is in none of the groups of `.config/nextest.toml`.
-const USUAL_TIMEOUT: Duration = Duration::from_secs(600);
-/// The timeout in the group `one-hour`, and without nextest.
-const LONG_TIMEOUT: Duration = Duration::from_secs(3600);
+const NEXTEST_CONFIGURATION: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.config/nextest.toml");
 /// How much sooner than its test a program is stopped, so that the failure shows its output.
 const TIME_TO_REPORT: Duration = Duration::from_secs(60);
 
@@ -28,10 +25,21 @@ pub fn command(file: &str) -> Command {
 /// When it fails, or exceeds the test's timeout.
 #[track_caller]
 pub fn run(command: &mut Command) -> Finished {
-    let has_no_group = env::var("NEXTEST_TEST_GROUP").as_deref() == Ok("@global");
-    let timeout = if has_no_group { USUAL_TIMEOUT } else { LONG_TIMEOUT } - TIME_TO_REPORT;
-
     command.env("PATH", crate::search_path());
     command.env("STRONGROOM_BIN_DIR", bin_dir()).env("PYTHONDONTWRITEBYTECODE", "1");
-    run_with(command, b"", timeout).expect_success()
+    run_with(command, b"", timeout().saturating_sub(TIME_TO_REPORT)).expect_success()
+}
+
+/// Returns the time after which nextest kills this test. Without nextest, that's its longest timeout.
+fn timeout() -> Duration {
+    let configuration = fs::read_to_string(NEXTEST_CONFIGURATION).expect("nextest's configuration");
+    let timeouts = configuration.lines().filter(|line| line.starts_with("slow-timeout")).map(|line| {
+        let (period, count) = line.split_once("s\",").expect("a period in seconds, and a count");
+        let number = |text: &str| text.trim_matches(|letter: char| !letter.is_ascii_digit()).parse::<u64>();
+        number(period).expect("a period") * number(count).expect("a count")
+    });
+
+    let has_no_group = env::var("NEXTEST_TEST_GROUP").as_deref() == Ok("@global");
+    let seconds = if has_no_group { timeouts.min() } else { timeouts.max() };
+    Duration::from_secs(seconds.expect("a slow-timeout"))
 }

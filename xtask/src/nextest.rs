@@ -11,7 +11,8 @@ use serde_json::Value;
 
 use crate::compile::of_workspace;
 use crate::step::{
-    TaskError, announce, cannot, cargo, json, metadata, output, step, took, without_package_variables,
+    TaskError, announce, cannot, cargo, create_folder, json, metadata, output, step, took,
+    without_package_variables, write,
 };
 use crate::{conda, cpu_time, system, target, warnings};
 
@@ -80,7 +81,7 @@ impl Nextest {
     pub(crate) fn new(with_sdk: bool) -> Result<Self, TaskError> {
         let program =
             find().ok_or_else(|| TaskError::new("\nFailed: no test can run without cargo-nextest"))?;
-        let nextest = Self { program, folder: target().join("nextest") };
+        let nextest = Self { program, folder: create_folder(target().join("nextest"))? };
         let metadata = nextest.write("cargo.json", &metadata()?.to_string())?;
         let mut list = nextest.without_build("list");
         list.args(["--list-type", "binaries-only", "--message-format", "json"]);
@@ -194,8 +195,7 @@ impl Nextest {
 
     fn write(&self, name: &str, text: &str) -> Result<PathBuf, TaskError> {
         let file = self.folder.join(name);
-        let written = fs::create_dir_all(&self.folder).and_then(|()| fs::write(&file, text));
-        written.map_err(|error| cannot("write", &file, &error))?;
+        write(&file, text)?;
         Ok(file)
     }
 }

@@ -24,10 +24,11 @@ const DIGESTS: [(&str, &str); 5] = [
 /// The curves as `openssl` calls them.
 const CURVES: [&str; 5] = ["secp224r1", "prime256v1", "secp384r1", "secp521r1", "secp256k1"];
 
-/// A line of what the tool said, without what goes before a colon.
+/// Returns a field of the first object that the tool printed.
 #[track_caller]
-fn value<'a>(said: &'a str, name: &str) -> &'a str {
-    let mut fields = said.lines().filter_map(|line| line.trim().split_once(':'));
-    let found = fields.find(|(shown, _)| shown.eq_ignore_ascii_case(name));
-    found.unwrap_or_else(|| panic!("there is no {name} in: {said}")).1.trim()
+fn value(said: &str, name: &str) -> String {
+    let objects = strongroom_tests::workbench::listed(said);
+    let value = objects.first().map_or("", |object| object.field(name));
+    assert!(!value.is_empty(), "there is no {name} in: {said}");
+    value.to_owned()
 }

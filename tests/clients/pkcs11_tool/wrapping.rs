@@ -19,7 +19,7 @@ fn aes_wraps_as_openssl_does() {
     );
     let made = bench.tool("--keygen --key-type AES:24 --id 02 --label wrapped --extractable");
     let key = value(&made, "VALUE");
-    bench.write("key", unhex(key));
+    bench.write("key", unhex(&key));
     for (mechanism, iv, cipher) in [
         ("AES-KEY-WRAP", "", "id-aes256-wrap -iv A6A6A6A6A6A6A6A6"),
         // CKM_AES_KEY_WRAP_KWP, which the tool has no name for.
@@ -35,7 +35,7 @@ fn aes_wraps_as_openssl_does() {
         let back = bench.tool(&format!(
             "--unwrap {wrap} -i wrapped --key-type AES: --application-id 03 --application-label back --extractable"
         ));
-        assert_eq!((value(&back, "VALUE"), value(&back, "Access")), (key, "extractable"), "{back}");
+        assert_eq!([value(&back, "VALUE"), value(&back, "Access")], [key.as_str(), "extractable"], "{back}");
         bench.tool("--delete-object --type secrkey --id 03");
 
         let mut damaged = bench.read("wrapped");
@@ -59,7 +59,7 @@ fn rsa_wraps_secret_keys() {
     bench.tool("--write-object public --type pubkey --id 01 --label rsa --usage-wrap");
     let made = bench.tool("--keygen --key-type AES:32 --id 02 --label wrapped --extractable");
     let key = value(&made, "VALUE");
-    bench.write("key", unhex(key));
+    bench.write("key", unhex(&key));
     bench.tool("--wrap -m RSA-PKCS --id 01 --application-id 02 -o wrapped");
     bench.openssl("pkeyutl -decrypt -keyform DER -inkey private -in wrapped -out unwrapped");
     bench.same("unwrapped", "key");

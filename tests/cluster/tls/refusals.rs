@@ -75,7 +75,6 @@ fn certificates_that_have_expired_or_are_for_something_else_are_refused() {
     std::fs::write(ca.path("purpose"), "extendedKeyUsage = clientAuth\n").expect("a file");
     ca.issue("good", "-days 30");
     ca.issue("purpose", "-days 30 -extfile purpose");
-    // `openssl x509` makes none that has expired, but one whose end is before its beginning it does.
     ca.issue_expired("expired");
     for (name, expected) in
         [("expired", "expired"), ("purpose", "extended key usage"), ("good", "call_timeout_ms")]

@@ -49,6 +49,12 @@ pub(crate) fn install(wanted: &[&str]) -> Result<(), TaskError> {
         missing.iter().partition(|package| catalog::unpacked_programs(package).is_some());
     let installed = install_with_apt(&to_install);
     let unpacked = TaskError::all(to_unpack.into_iter().map(|package| unpack(package).map(drop)));
+    let unpacked = unpacked.map_err(|error| {
+        TaskError::new(format!(
+            "{error}\nIf a download failed, run this task again. It only unpacks servers; the package manager \
+             would also start them."
+        ))
+    });
 
     missing.retain(|package| !has(package));
     if missing.is_empty() {

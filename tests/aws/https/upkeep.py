@@ -95,7 +95,11 @@ class Upkeep(unittest.TestCase):
     def test_stalled_handshakes_count_as_connections(self):
         for _ in range(250):
             self.enterContext(self.service.connect()).sendall(b"\x16\x03")
-        self.assert_trusted()
+
+        # It stays open. A busy server could free its slot only after it has refused the next ones.
+        served = self.enterContext(self.context.wrap_socket(self.service.connect(), server_hostname="localhost"))
+        self.assertIn((("commonName", "Strongroom AWS APIs"),), served.getpeercert()["subject"])
+
         for _ in range(10):
             self.enterContext(self.service.connect()).sendall(b"\x16\x03")
         self.assertRaises((ssl.SSLError, ConnectionError), self.assert_trusted)

@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
-use std::process::{Child, ChildStdout, Command};
+use std::process::{Child, ChildStdin, ChildStdout, Command};
 use std::time::Duration;
 
 use super::system;
@@ -34,13 +34,15 @@ pub struct ParentChannel(system::ParentChannel);
 impl Foreground {
     /// Starts a program as a shell would, which includes scripts without `#!` and Windows' batch files.
     /// `prepare` adds the arguments and variables.
-    pub fn spawn(program: &OsStr, prepare: impl Fn(&mut Command) -> &mut Command) -> io::Result<Self> {
-        system::Foreground::spawn(program, prepare).map(Self)
-    }
-
-    /// Returns the id of the process.
-    pub fn id(&self) -> u32 {
-        self.0.id()
+    ///
+    /// `watcher` gets a line with the program's process id, so that it can end the program if this process is
+    /// killed. The program also runs if the watcher has ended.
+    pub fn spawn(
+        program: &OsStr,
+        watcher: Option<&ChildStdin>,
+        prepare: impl Fn(&mut Command) -> &mut Command,
+    ) -> io::Result<Self> {
+        system::Foreground::spawn(program, watcher, prepare).map(Self)
     }
 
     /// Waits for the end, and returns the exit code as a shell reports it. Codes above 255 become 255.

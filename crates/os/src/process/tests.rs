@@ -109,10 +109,11 @@ fn child_answers_after_its_input_has_ended() {
 #[test]
 fn foreground_command_reports_its_exit_code() {
     let program = env::current_exe().unwrap();
-    let command =
-        Foreground::spawn(program.as_os_str(), |command| with_role(command, "exit").stdout(Stdio::null()));
+    let command = Foreground::spawn(program.as_os_str(), None, |command| {
+        with_role(command, "exit").stdout(Stdio::null())
+    });
     assert_eq!(command.unwrap().wait().unwrap(), 7);
-    let missing = Foreground::spawn("no-such-program".as_ref(), |command| command);
+    let missing = Foreground::spawn("no-such-program".as_ref(), None, |command| command);
     assert_eq!(missing.unwrap_err().kind(), ErrorKind::NotFound);
 }
 
@@ -125,4 +126,29 @@ fn program_started_through_a_link_finds_its_own_file() {
     std::os::unix::fs::symlink(&program, &link).unwrap();
     let output = with_role(&mut Command::new(link), "locate").output().unwrap();
     assert!(output.stdout.lines().any(|line| program.as_os_str() == line.unwrap().as_str()));
+}
+
+#[cfg(unix)]
+#[test]
+fn watcher_gets_the_id_before_exec() {
+    let (reader, writer) = io::pipe().unwrap();
+    let watcher = std::os::fd::OwnedFd::from(writer).into();
+
+    // The parent never learns the id of a child whose `exec` fails.
+    assert!(Foreground::spawn("no-such-program".as_ref(), Some(&watcher), |command| command).is_err());
+    drop(watcher);
+
+    let line = io::read_to_string(reader).unwrap();
+    assert_ne!(line.strip_suffix('\n').unwrap().parse::<u32>().unwrap(), std::process::id());
+}
+
+#[cfg(unix)]
+#[test]
+fn foreground_command_runs_after_its_watcher_has_ended() {
+    let watcher = std::os::fd::OwnedFd::from(io::pipe().unwrap().1).into();
+
+    let child =
+        Foreground::spawn("/bin/sh".as_ref(), Some(&watcher), |command| command.args(["-c", "exit 7"]));
+
+    assert_eq!(child.unwrap().wait().unwrap(), 7);
 }

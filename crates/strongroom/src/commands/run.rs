@@ -157,10 +157,11 @@ impl TemporaryCluster {
     }
 
     /// Runs a program and returns its exit code.
-    fn run(mut self, program: &OsString, arguments: &[OsString]) -> u8 {
+    fn run(self, program: &OsString, arguments: &[OsString]) -> u8 {
         let path = search_path::variable(self.directory.path());
         // Until now, a signal has ended this process, and the daemon with it.
-        let child = match Foreground::spawn(program, |command| {
+        // If this process is killed from now on, the daemon ends the command.
+        let child = match Foreground::spawn(program, self.daemon.stdin.as_ref(), |command| {
             command.args(arguments).envs(&self.environment).envs(path.clone())
         }) {
             Ok(child) => child,
@@ -169,10 +170,7 @@ impl TemporaryCluster {
                 return complain(&format!("{} can't be run: {error}", program.display()), code);
             }
         };
-        // If this process is killed, the daemon ends the command.
-        let input = self.daemon.stdin.as_mut().expect("a temporary daemon reads from a pipe");
-        // The daemon may have been killed, and the command goes on.
-        let _ = writeln!(input, "{}", child.id());
+
         let ended = child.wait();
         self.print_summary(true);
         ended.unwrap_or_else(|error| complain(&format!("{} is lost: {error}", program.display()), NO_CLUSTER))

@@ -6,7 +6,7 @@ use std::net::Shutdown;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::process::{Child, ChildStdout, Command};
+use std::process::{Child, ChildStdin, ChildStdout, Command};
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -43,13 +43,21 @@ pub(in crate::process) struct ParentChannel(UnixStream);
 impl Foreground {
     pub(in crate::process) fn spawn(
         program: &OsStr,
+        watcher: Option<&ChildStdin>,
         prepare: impl Fn(&mut Command) -> &mut Command,
     ) -> io::Result<Self> {
+        let spawn = |command: &mut Command| {
+            if let Some(watcher) = watcher {
+                report_id(command, watcher.as_fd().try_clone_to_owned()?);
+            }
+            prepare(command).spawn()
+        };
+
         let signals = SignalsInfo::<WithOrigin>::new(FORWARDED);
-        let child = match prepare(&mut Command::new(program)).spawn() {
+        let child = match spawn(&mut Command::new(program)) {
             // A script without `#!` is for a shell (POSIX.1-2024, "execvp").
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
-                prepare(Command::new("/bin/sh").arg(program)).spawn()
+                spawn(Command::new("/bin/sh").arg(program))
             }
             spawned => spawned,
         }?;
@@ -69,10 +77,6 @@ impl Foreground {
         Ok(Self { child, _receiver: receiver })
     }
 
-    pub(in crate::process) fn id(&self) -> u32 {
-        self.child.id()
-    }
-
     pub(in crate::process) fn wait(mut self) -> io::Result<u8> {
         let status = self.child.wait()?;
         Ok(status.code().map_or_else(
@@ -80,6 +84,26 @@ impl Foreground {
             |code| u8::try_from(code).unwrap_or(u8::MAX),
         ))
     }
+}
+
+/// Has the child write its own id before `exec`. The parent could be killed before it gets to that.
+#[allow(unsafe_code)]
+fn report_id(command: &mut Command, pipe: OwnedFd) {
+    let report = move || {
+        let mut line = io::Cursor::new([0; 16]);
+        writeln!(line, "{}", std::process::id())?;
+
+        // A pipe without a reader must not end the child.
+        // SAFETY: ignoring a signal installs no handler.
+        let previous = unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
+        let _ = rustix::io::write(&pipe, &line.get_ref()[..line.position() as usize]);
+        // SAFETY: it's the disposition that this process had a moment ago.
+        unsafe { libc::signal(libc::SIGPIPE, previous) };
+        Ok(())
+    };
+
+    // SAFETY: `getpid`, `signal` and `write` are async-signal-safe, and the closure allocates nothing.
+    unsafe { command.pre_exec(report) };
 }
 
 impl Members {

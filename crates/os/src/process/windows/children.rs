@@ -1,11 +1,11 @@
 //! Child processes on Windows.
 
 use std::ffi::OsStr;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::windows::io::{AsRawHandle, OwnedHandle};
 use std::os::windows::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command};
+use std::process::{Child, ChildStdin, ChildStdout, Command};
 use std::ptr::{null, null_mut};
 use std::{env, ptr};
 
@@ -57,6 +57,7 @@ struct Available(ChildStdout);
 impl Foreground {
     pub(in crate::process) fn spawn(
         program: &OsStr,
+        watcher: Option<&ChildStdin>,
         prepare: impl Fn(&mut Command) -> &mut Command,
     ) -> io::Result<Self> {
         // The console sends its events to the command, too. Without a handler or a job, the command still
@@ -71,11 +72,12 @@ impl Foreground {
                 None => Err(error),
             }
         })?;
-        Ok(Self { child, _job: job })
-    }
 
-    pub(in crate::process) fn id(&self) -> u32 {
-        self.child.id()
+        // The job covers the time until this line arrives.
+        if let Some(mut watcher) = watcher {
+            let _ = writeln!(watcher, "{}", child.id());
+        }
+        Ok(Self { child, _job: job })
     }
 
     pub(in crate::process) fn wait(mut self) -> io::Result<u8> {

@@ -85,7 +85,7 @@ pub(super) fn run_with(wanted: &str, words: &[OsString]) -> Result<Output, CliEr
     let _ = client.probe();
     client_config::refresh(&privileges::enter(&admitted.home)?, None)?;
     privileges::leave();
-    let child = Foreground::spawn(program.as_os_str(), |command| {
+    let child = Foreground::spawn(program.as_os_str(), None, |command| {
         command.args(words).env("STRONGROOM_HOME", &admitted.home)
     });
     child.and_then(Foreground::wait).map(Output::Exit).map_err(file_failure("run", &program))

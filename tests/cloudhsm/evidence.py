@@ -57,6 +57,7 @@ def read(name):
     return tomllib.loads((HERE / name).read_text())
 
 
-AREAS = read("evidence.toml")["areas"]
-SOURCES = read("evidence.toml")["sources"]
+EVIDENCE = read("evidence.toml")
+AREAS = EVIDENCE["areas"]
+SOURCES = EVIDENCE["sources"]
 OBSERVATIONS = read_observations()

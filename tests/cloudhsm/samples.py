@@ -4,7 +4,6 @@ import ctypes
 import datetime
 import functools
 
-from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
@@ -111,6 +110,9 @@ def certificate(**more):
 @functools.cache
 def issue(subject, issuer=None):
     """Returns a CA's certificate for the fixed P-256 key, which also signs it."""
+    # This import takes longer than most replays, and few need it.
+    from cryptography import x509
+
     names = [x509.Name.from_rfc4514_string(f"CN={name}") for name in (issuer or subject, subject)]
     key = ec_key("P-256")
     now = datetime.datetime.now(datetime.UTC)

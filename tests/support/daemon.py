@@ -12,7 +12,6 @@ import subprocess
 import tempfile
 import time
 import unittest
-import urllib.request
 from pathlib import Path
 
 BIN = Path(os.environ["STRONGROOM_BIN_DIR"]).resolve()
@@ -131,6 +130,9 @@ class Daemon:
 
     def metrics(self):
         """Returns the daemon's metrics, as text."""
+        # Each class of tests starts its own interpreter, and few need this slow import.
+        import urllib.request
+
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         with opener.open(self.up["metrics"], timeout=LIMIT) as answer:
             return answer.read().decode()

@@ -21,7 +21,7 @@ pub(super) const PORTABLE: &str = "portable";
 pub(super) const ALLOWANCES: &[Allowance] = &[
     Allowance { name: "aws", seconds: 170, tests: &["aws"] },
     Allowance { name: "clients", seconds: 162, tests: &["clients", "jce", "openssl", "softhsm"] },
-    Allowance { name: "cloudhsm", seconds: 24, tests: &["cloudhsm"] },
+    Allowance { name: "cloudhsm", seconds: 28, tests: &["cloudhsm"] },
     Allowance { name: "cluster", seconds: 278, tests: &["cluster"] },
     Allowance { name: "command", seconds: 132, tests: &["command", "manual", "workspace"] },
     Allowance { name: "faults", seconds: 82, tests: &["explore", "harness"] },
@@ -29,7 +29,7 @@ pub(super) const ALLOWANCES: &[Allowance] = &[
     Allowance { name: PORTABLE, seconds: 43, tests: &[] },
     Allowance { name: "recovery", seconds: 140, tests: &["recovery", "released"] },
     Allowance { name: "twin", seconds: 40, tests: &["twin"] },
-    Allowance { name: "crates", seconds: 265, tests: &[] },
+    Allowance { name: "crates", seconds: 261, tests: &[] },
 ];
 
 /// The slow tests that stay at the default level because they protect users, and their seconds.

@@ -1,10 +1,9 @@
 //! Playing transcripts.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -143,18 +142,23 @@ struct Session {
     child: Child,
     input: Option<ChildStdin>,
     output: Receiver<String>,
-    questions: Arc<Mutex<String>>,
+    /// The file with its stderr. A thread that reads a pipe could deliver a prompt after the next command has
+    /// begun.
+    questions: PathBuf,
     failed: bool,
 }
 
 impl Session {
     fn start(stage: &Stage) -> Self {
+        let questions = stage.cluster.folder().join("questions");
+        let stderr = fs::File::options().create(true).append(true).open(&questions).expect("a file");
+
         let mut child = stage
             .program(&strongroom_testkit::strongroom())
             .arg("interactive")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
+            .stderr(stderr)
             .spawn()
             .expect("strongroom interactive");
         let (sender, output) = channel();
@@ -163,20 +167,12 @@ impl Session {
             // The test may be over.
             stdout.lines().map_while(Result::ok).for_each(|line| drop(sender.send(line)));
         });
-        let questions = Arc::new(Mutex::new(String::new()));
-        let (mut stderr, shared) = (child.stderr.take().expect("its errors"), Arc::clone(&questions));
-        thread::spawn(move || {
-            let mut buffer = [0; 1024];
-            while let Ok(read @ 1..) = stderr.read(&mut buffer) {
-                shared.lock().expect("a lock").push_str(&String::from_utf8_lossy(&buffer[..read]));
-            }
-        });
         let input = child.stdin.take();
         Self { child, input, output, questions, failed: false }
     }
 
     fn command(&mut self, place: &str, stage: &Stage, command: &str, step: &Step, names: &mut Names) {
-        self.questions.lock().expect("a lock").clear();
+        fs::write(&self.questions, "").expect("an empty file");
         self.write(command);
         if let What::Session(_, meanwhile) = &step.what {
             for one in meanwhile {
@@ -192,10 +188,7 @@ impl Session {
             }
         }
         let printed = self.output.recv_timeout(PATIENCE).unwrap_or_else(|error| {
-            panic!(
-                "{place}: nothing was printed ({error}); asked: {:?}",
-                self.questions.lock().expect("a lock")
-            )
+            panic!("{place}: nothing was printed ({error}); asked: {:?}", self.asked())
         });
         let fails = if step.expected.is_empty() {
             let found: Value = serde_json::from_str(&printed)
@@ -213,11 +206,14 @@ impl Session {
         writeln!(input, "{line}").and_then(|()| input.flush()).expect("a session that reads");
     }
 
+    /// Returns the prompts of the current command.
+    fn asked(&self) -> String {
+        fs::read_to_string(&self.questions).expect("the session's stderr")
+    }
+
     /// Waits until the command asks for a line.
     fn wait_for_question(&self, place: &str) {
-        wait_until(&format!("{place} asks a question"), PATIENCE, || {
-            self.questions.lock().expect("a lock").ends_with(": ")
-        });
+        wait_until(&format!("{place} asks a question"), PATIENCE, || self.asked().ends_with(": "));
     }
 
     fn quit(mut self, place: &str) {

@@ -8,14 +8,15 @@ use aws_lc_sys::{
     EVP_PKEY_CTX_set_rsa_oaep_md, EVP_PKEY_CTX_set_rsa_padding, EVP_PKEY_CTX_set0_rsa_oaep_label,
     EVP_PKEY_decrypt, EVP_PKEY_decrypt_init, EVP_PKEY_encrypt, EVP_PKEY_encrypt_init, EVP_PKEY_free,
     EVP_PKEY_new, EVP_PKEY_set1_RSA, OPENSSL_free, OPENSSL_memdup, RSA, RSA_NO_PADDING,
-    RSA_PKCS1_OAEP_PADDING, RSA_PKCS1_PADDING, RSA_encrypt, RSA_free, RSA_get0_d, RSA_get0_dmp1,
-    RSA_get0_dmq1, RSA_get0_e, RSA_get0_iqmp, RSA_get0_n, RSA_get0_p, RSA_get0_q, RSA_new_private_key,
-    RSA_new_public_key, RSA_sign_pss_mgf1, RSA_sign_raw, RSA_size, RSA_verify_pss_mgf1, RSA_verify_raw,
+    RSA_PKCS1_OAEP_PADDING, RSA_PKCS1_PADDING, RSA_encrypt, RSA_free, RSA_generate_key_ex, RSA_get0_d,
+    RSA_get0_dmp1, RSA_get0_dmq1, RSA_get0_e, RSA_get0_iqmp, RSA_get0_n, RSA_get0_p, RSA_get0_q, RSA_new,
+    RSA_new_private_key, RSA_new_public_key, RSA_sign_pss_mgf1, RSA_sign_raw, RSA_size, RSA_verify_pss_mgf1,
+    RSA_verify_raw,
 };
 use strongroom_model::{Blob, Hash};
 
 use super::bignum::Number;
-use super::{Failed, check, md, non_null};
+use super::{Failed, check, md, non_null, prime};
 
 /// AWS-LC's function type. Parameters: key, length of the output, output and its capacity, input and its length, padding.
 type Transform = unsafe extern "C" fn(*mut RSA, *mut usize, *mut u8, usize, *const u8, usize, c_int) -> c_int;
@@ -65,6 +66,24 @@ impl Drop for RsaKey {
 }
 
 impl RsaKey {
+    /// Generates a key. AWS-LC rounds `bits` down to a multiple of 128. `e` must be odd and below 2^32.
+    pub(crate) fn generate(bits: u32, e: &Number) -> Result<Self, Failed> {
+        let bits = i32::try_from(bits).map_err(|_| Failed)?;
+        // SAFETY: The function has no preconditions.
+        let rsa = non_null(unsafe { RSA_new() })?.as_ptr();
+
+        // SAFETY: Nobody else has the key, and the exponent and the callback are live.
+        let generated = prime::cancelable(&mut || true, |callback| unsafe {
+            RSA_generate_key_ex(rsa, bits, e.as_ptr(), callback)
+        });
+        if generated.is_err() {
+            // SAFETY: This is the only reference to the key.
+            unsafe { RSA_free(rsa) };
+            return Err(Failed);
+        }
+        Self::own(rsa)
+    }
+
     /// Creates a private key. Fails if the numbers don't belong together or are out of AWS-LC's range (e odd, 3 to 33 bits).
     pub(crate) fn from_private(numbers: &PrivateNumbers) -> Result<Self, Failed> {
         let PrivateNumbers { n, e, d, p, q, dp, dq, qinv } = numbers;

@@ -46,7 +46,8 @@ struct Queue<K> {
     capacity: usize,
 }
 
-/// Turns [`prepare_keys_like`] on for this process.
+/// Turns [`prepare_keys_like`] on for this process, and replaces AWS-LC's generator of RSA keys by a parallel
+/// search. Only daemons for tests call it.
 pub fn enable_prepared_keys() {
     pool().get_or_insert_with(Pool::new);
 }
@@ -72,6 +73,11 @@ pub fn prepare_keys_like(key: &Key) {
 pub fn stop_prime_searches() {
     stop_searches();
     *pool() = None;
+}
+
+/// Returns whether this process prepares keys.
+pub(super) fn is_enabled() -> bool {
+    pool().is_some()
 }
 
 /// Removes a prepared key from the pool.

@@ -1,7 +1,7 @@
 //! Finds the primes of an RSA key, and computes the key from them (FIPS 186-5 appendix A.1.3).
 //!
 //! AWS-LC draws and tests the candidates. Each is independent of all others, so several threads can search at
-//! once, and the first two primes make the key.
+//! once, and the first two primes make the key. This serves daemons for tests, and sizes that AWS-LC lacks.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};

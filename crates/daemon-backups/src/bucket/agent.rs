@@ -8,11 +8,15 @@ use ureq::Agent;
 
 /// How long connecting may take.
 const CONNECT: Duration = Duration::from_secs(10);
-/// How long a transfer may take in all.
-const TRANSFER: Duration = Duration::from_secs(300);
+/// How long a connection may be idle, as in botocore. A transfer that makes progress has no limit.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates a client that trusts the authorities in a file, or else those that the system trusts.
 pub(super) fn new(ca_file: Option<&Path>) -> Result<Agent, CaFileError> {
+    with_idle_timeout(ca_file, IDLE_TIMEOUT)
+}
+
+pub(super) fn with_idle_timeout(ca_file: Option<&Path>, idle: Duration) -> Result<Agent, CaFileError> {
     let config = Agent::config_builder()
         .tls_config(https::tls(ca_file, "backups.bucket.ca_file")?)
         .http_status_as_error(false)
@@ -20,7 +24,9 @@ pub(super) fn new(ca_file: Option<&Path>) -> Result<Agent, CaFileError> {
         .max_redirects(0)
         .max_redirects_will_error(false)
         .timeout_connect(Some(CONNECT))
-        .timeout_global(Some(TRANSFER))
+        .timeout_resolve(Some(idle))
+        .timeout_per_read(Some(idle))
+        .timeout_per_write(Some(idle))
         .build();
     Ok(config.into())
 }

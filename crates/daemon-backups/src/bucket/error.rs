@@ -99,9 +99,8 @@ impl RequestError {
                 matches!(status.as_u16(), 408 | 429 | 500 | 502 | 503 | 504)
                     || self.code().is_some_and(|code| TRANSIENT_CODES.contains(&code))
             }
-            // A whole transfer has had minutes already.
             Self::Connection(error) => {
-                matches!(error, Io(_) | ConnectionFailed | HostNotFound | Timeout(ureq::Timeout::Connect))
+                matches!(error, Io(_) | ConnectionFailed | HostNotFound | Timeout(_))
             }
             Self::TooManyVersions | Self::File(_) => false,
         }
@@ -121,6 +120,9 @@ impl RequestError {
             Self::Connection(error) if is_untrusted(error) => {
                 "install the system's CA certificates (ca-certificates), or set ca_file in [backups.bucket] of the \
                  configuration, and restart the daemon"
+            }
+            Self::Connection(ureq::Error::Timeout(_)) => {
+                "check the network and the endpoint in [backups.bucket], and try again"
             }
             _ => "see [backups.bucket] of the configuration",
         }

@@ -23,6 +23,10 @@ pub(super) type Serving = thread::JoinHandle<Vec<Asked>>;
 /// Makes a bucket of a service.
 fn serve(answers: Vec<CannedResponse>) -> (Bucket, Serving) {
     let (address, serving) = listen(answers);
+    (bucket_at(address), serving)
+}
+
+fn bucket_at(address: SocketAddr) -> Bucket {
     let config = BucketConfig {
         endpoint: format!("http://{address}"),
         name: "images".to_owned(),
@@ -33,7 +37,7 @@ fn serve(answers: Vec<CannedResponse>) -> (Bucket, Serving) {
         virtual_host: false,
         ca_file: None,
     };
-    (Bucket::new(&config).unwrap(), serving)
+    Bucket::new(&config).unwrap()
 }
 
 /// Starts a service that gives each answer once.
@@ -203,5 +207,29 @@ fn denied_download_warns_that_the_image_may_be_lost() {
     assert!(refused.to_string().contains("s3:ListBucket") && !refused.is_not_found(), "{refused}");
     let refused = bucket.put("backup-a", &ImageFile::with(b"abc")).unwrap_err();
     assert!(!refused.to_string().contains("s3:ListBucket"), "{refused}");
+    serving.join().unwrap();
+}
+
+#[test]
+fn silent_request_is_retried_and_slow_download_completes() {
+    const IDLE: Duration = Duration::from_secs(1);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let agent = agent::with_idle_timeout(None, IDLE).unwrap();
+    let bucket = Bucket { agent, ..bucket_at(listener.local_addr().unwrap()) };
+
+    let serving = thread::spawn(move || {
+        let _silent = listener.accept().unwrap();
+        let (mut client, _) = listener.accept().unwrap();
+        read(&client, "200 OK");
+        client.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 40\r\n\r\n").unwrap();
+        for _ in 0..40 {
+            thread::sleep(IDLE / 20);
+            client.write_all(b"x").unwrap();
+        }
+    });
+
+    let mut image = ImageFile::with(b"");
+    bucket.get("backup-a", &mut image).unwrap();
+    assert_eq!(image.len().unwrap(), 40);
     serving.join().unwrap();
 }

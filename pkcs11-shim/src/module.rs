@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
 
 use cryptoki_sys::{CK_FLAGS, CK_SESSION_HANDLE, CK_SLOT_ID};
-use strongroom_model::{Error, Quirk, Result, ReturnCode};
+use strongroom_model::{Error, Quirk, Result, ReturnCode, slot_alias};
 
 use crate::abi::{Dest, IS_NARROW, narrow, widen};
 use crate::session::Session;
@@ -74,7 +74,7 @@ impl Module {
     ///
     /// `SLOT_ID_INVALID`.
     pub(crate) fn slot(&self, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
-        self.slots().iter().find(|slot| slot.id() == widen(id)).ok_or_else(|| {
+        self.slots().iter().find(|slot| [slot.id(), slot_alias(slot.id())].contains(&widen(id))).ok_or_else(|| {
             let code = ReturnCode::SLOT_ID_INVALID;
             match self.slots().iter().find(|slot| slot.id() != slot.index() as u64) {
                 _ if softhsm::is_on() => Error::new(

@@ -43,7 +43,9 @@ pub use mechanism::{
     Prf, Purposes, Randoms, ResultLength, Salt, SignContext, Tls, algorithm_sizes,
 };
 pub use object::{KeyType, ObjectClass, ObjectInfo, Usage};
-pub use profile_settings::{CLOUDHSM_TOKEN_LABEL, CloudHsmOptions, HsmType, Library, Mode, ProfileSettings};
+pub use profile_settings::{
+    CLOUDHSM_TOKEN_LABEL, CloudHsmOptions, HsmType, Library, Mode, ProfileSettings, slot_alias,
+};
 pub use quirks::{Quirk, Quirks};
 pub use quorum::{KeyTerms, MtlsEnforcement, Service};
 pub use user::{FIRST_OFFICER, Profile, Role, UserName};

@@ -12,6 +12,8 @@ use crate::{Error, Profile, Quirk, Quirks, Result, ReturnCode};
 pub const CLOUDHSM_TOKEN_LABEL: &str = "hsm1";
 /// The ID of the slot of AWS's PKCS#11 library.
 const FIRST_CLOUDHSM_SLOT: u64 = 0x2000_0000_0000_0001;
+/// Its alias. It's neither 0 nor the truncated ID, so applications that assume those still fail.
+const FIRST_SLOT_ALIAS: u64 = 0x2000_0001;
 
 /// The profile of a cluster and its options.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -112,6 +114,11 @@ impl ProfileSettings {
     pub fn is_strict(self) -> bool {
         self.profile == Profile::Strict
     }
+}
+
+/// Returns a number for a slot that fits into Java's `int`, and that the module accepts in place of its ID.
+pub fn slot_alias(id: u64) -> u64 {
+    id.checked_sub(FIRST_CLOUDHSM_SLOT).map_or(id, |index| FIRST_SLOT_ALIAS + index)
 }
 
 impl CloudHsmOptions {

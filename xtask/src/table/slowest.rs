@@ -3,6 +3,7 @@
 use super::{DOCS, Row};
 use crate::conda::{MDBOOK, MONGODB, OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
 use crate::needs::Need::{self, *};
+use crate::system::JDK;
 
 const CHROMIUM: Need = Debian(&["chromium", "chromium-driver"]);
 const GO: Need = Debian(&["golang-github-miekg-pkcs11-dev", "golang-go", "golang-golang-x-crypto-dev"]);
@@ -112,6 +113,11 @@ pub(super) const LARGER: &[Row] = &[
         tests: &["recovery::histories"],
         needs: &[],
         paths: &["crates/daemon/src/recovery/", "*/histories.py"],
+    },
+    Row {
+        tests: &["released::kits"],
+        needs: &[Debian(&[JDK, "git", "junit5"])],
+        paths: &["crates/strongroom/src/commands/run", "crates/strongroom/src/commands/up/", "tests/released/"],
     },
     Row {
         tests: &["released::contents", "released::interrupted"],

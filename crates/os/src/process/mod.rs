@@ -20,7 +20,7 @@ pub use self::children::{
 };
 pub use self::own::{
     LockMemoryError, disable_core_dumps, host_name, keep_new_files_private, leave_terminal, lock_memory,
-    own_program, raise_limit_of_open_files, refuse_debuggers, release_free_memory,
+    own_program, parent_program, raise_limit_of_open_files, refuse_debuggers, release_free_memory,
 };
 pub use self::privileges::{act_as_owner_of, as_root, become_root};
 #[cfg(unix)]

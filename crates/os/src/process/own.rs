@@ -58,6 +58,14 @@ pub fn own_program() -> io::Result<PathBuf> {
     Ok(crate::files::canonical(&started).unwrap_or(started))
 }
 
+/// Returns the file of the program that has started this process. Only Linux tells it.
+pub fn parent_program() -> Option<PathBuf> {
+    #[cfg(target_os = "linux")]
+    return std::fs::read_link(format!("/proc/{}/exe", std::os::unix::process::parent_id())).ok();
+    #[cfg(not(target_os = "linux"))]
+    None
+}
+
 /// Returns the name of this machine.
 pub fn host_name() -> String {
     system::host_name()

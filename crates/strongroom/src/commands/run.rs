@@ -18,9 +18,10 @@ use serde_json::{Value, json};
 use strongroom_client::Config;
 use strongroom_daemon_control::{ControlRequest, call};
 use strongroom_daemon_home::Home;
+use strongroom_model::slot_alias;
 use strongroom_os::files::{create_folder, remove_tree};
 use strongroom_os::places::TEMPORARY_VARIABLE;
-use strongroom_os::process::{Foreground, Process};
+use strongroom_os::process::{Foreground, Process, parent_program};
 use strongroom_os::terminal::END_OF_INPUT;
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
@@ -184,6 +185,13 @@ impl TemporaryCluster {
         let text =
             up::text::describe(&shown).gap().say(format!("{END_OF_INPUT} or Ctrl-C removes the cluster."));
         self.described["environment"] = json!(self.environment);
+
+        // The JUnit kit of 0.3 gives `slot` to SunPKCS11, which reads only 32 bits. Nothing but the parent
+        // process tells that kit from the one for Python, which needs the real ID.
+        if parent_program().is_some_and(|program| program.ends_with("java")) {
+            self.described["slot"] = json!(self.described["slot"].as_u64().map(slot_alias));
+        }
+
         if !printer.print(Ok(text.with(self.described.clone()))) {
             return Ok(1);
         }

@@ -138,7 +138,8 @@ public final class Cluster extends Nodes implements AutoCloseable {
 
     /** Returns the number of the cluster's slot. */
     public long slot() {
-        return (Long) started.get("slot");
+        // For a JVM, the member `slot` can be an alias.
+        return Long.parseLong(environment().get("STRONGROOM_SLOT"));
     }
 
     /** Returns the slot's position in the list of slots. SunPKCS11 needs it, since CloudHSM's IDs are too large for it. */

@@ -142,7 +142,7 @@ class Neighbors(QuirkCase):
             session.login("other:other-secret")
             wrap_as_softhsm(session)
 
-    def test_restore_keeps_quirks_slot_and_label(self):
+    def test_restore_keeps_quirks_and_slot_ids(self):
         for quirks, slot in [([], FIRST_SLOT), (["vendor-slot-ids=off", "sdk3-wraps=on"], 0)]:
             with self.subTest(quirks), self.start(*quirks) as cluster:
                 backup = cluster.strongroom("backup", "create", "--cluster", "default")["id"]
@@ -150,7 +150,7 @@ class Neighbors(QuirkCase):
                 self.assertEqual(copy["slot"], slot + 1)
                 self.library.finalize()
                 self.library.initialize(cluster.config)
-                self.assertEqual(tokens(self.library), {slot: "hsm1", slot + 1: "hsm1"})
+                self.assertEqual(tokens(self.library), {slot: "hsm1", slot + 1: "copy"})
                 with mock.patch.object(self.library, "slot", return_value=slot + 1):
                     session = self.library.open()
                 session.login()

@@ -1,5 +1,7 @@
 //! What `up` has written down, `secrets.json` and `client.toml`, while the cluster goes on without it.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 
 use serde_json::Value;
@@ -41,6 +43,30 @@ fn stale_saved_password_is_dropped_without_lockout() {
         "third-secret",
     ]));
     assert_eq!(up(&[])["crypto_users"], Value::Array(Vec::new()), "`up` told of a password that isn't one");
+}
+
+#[test]
+fn wrong_password_never_makes_another_user_the_default() {
+    let cluster =
+        Cluster::builder().crypto_user("ann", "anns-secret").crypto_user("bob", "bobs-secret").start();
+    let command = |line: &str| cluster.strongroom(&Vec::from_iter(line.split(' ')));
+    for user in ["ann", "bob"] {
+        run(command("key generate-symmetric aes --label k --key-length-bytes 32")
+            .args(["--login-username", user]));
+    }
+
+    let delete = || command("key delete --filter attr.label=k --human");
+    run_any(delete().env("STRONGROOM_PIN", OsStr::from_bytes(b"bob:\xff"))).expect_failure();
+    run(pkcs11_tool(&cluster).args(["--change-pin", "--new-pin", "second-secret"]));
+    for _ in 0..2 {
+        run_any(&mut delete()).expect_failure();
+    }
+
+    run(&mut command("up --crypto-user ann:second-secret"));
+    assert!(run(&mut delete()).stdout().contains("as ann in cluster default"));
+
+    let change = "user change-password --username bob --role crypto-user --password third-secret --human";
+    assert!(run(&mut command(change)).stdout().contains("secrets.json"));
 }
 
 /// `login` takes what is written down, too; the next one asks.

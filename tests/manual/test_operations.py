@@ -45,6 +45,12 @@ class Backups(Reader):
         self.placeholders[example] = copy(BACKUP_ID, self.through("backup create"))
         self.through("backup verify", "default")
 
+        self.type("strongroom key delete --filter attr.label=payments && cp h/client.toml before.toml")
+        self.through("--name old", "token label +old")
+        self.type("strongroom up")
+        self.through("cluster delete")
+        self.type("cmp h/client.toml before.toml && strongroom key list", "payments")
+
         self.type(f"{AS_OFFICER}; strongroom user create --username bob --role crypto-user --password bobs-secret")
         self.jump("user replicate")
         self.through("key replicate")

@@ -1,5 +1,6 @@
 """Types the advice that the product prints about recovery, in an installation with two clusters and all APIs."""
 
+import os
 import re
 import shutil
 import unittest
@@ -14,7 +15,7 @@ from api_clusters import (
     delete_hsms,
     described,
 )
-from installation import NO_SCHEDULE, PIN, ROOT, ApiError, Case, advised, cut, flip, main, wait_until
+from installation import NO_SCHEDULE, PIN, ROOT, SUBNETS, ApiError, Case, advised, cut, encode, flip, main, wait_until
 
 COMMANDS = (
     r"strongroom\s+(backup\s+(restore|create|delete|undelete|keep)|store\s+accept|root-keys\s+rotate|clock\s+confirm)"
@@ -22,12 +23,12 @@ COMMANDS = (
 # The files in `crates/` that give such advice, and the tests in this directory that type it.
 TYPED_BY = {
     "daemon-backups/src/error.rs": "damaged_and_incomplete_backups machine_with_outdated_root_keys",
-    "daemon/src/manager/unserved.rs": "damaged_cluster_gets stores_without_markers services_create_nothing",
+    "daemon/src/manager/unserved.rs": "damaged_cluster_gets stores_without services_create lost_cluster lost_ca",
     "daemon/src/monitoring/troubles/backups.rs": "damaged_and_incomplete_backups",
     "daemon/src/monitoring/troubles/clock.rs": "deletions_wait_for_a_confirmed_clock",
-    "daemon/src/recovery/consistency/clusters.rs": "vanished_cluster new_cluster_does_not_hide api_cluster_and_its_records",
+    "daemon/src/recovery/consistency/inventory.rs": "lost_inventory store_that_disappears",
     "daemon/src/recovery/consistency/root_keys.rs": "lost_maker_key lost_key_ring damaged_files",
-    "daemon/src/recovery/executor.rs": "ca_revokes_later_certificates",
+    "daemon/src/recovery/plan/warnings.rs": "ca_revokes_later_certificates damaged_and_incomplete_backups",
     "daemon/src/recovery/plan/summary.rs": "api_cluster_and_its_records",
     "daemon/src/recovery/rotation.rs": "rotation_is_finished_after_a_failed_backup",
     "node/src/users/reset.rs": "locked_sole_officer",
@@ -82,7 +83,12 @@ class Filled(Case):
     def follow(self, text, *which):
         """Types commands of a text, by default the first, and returns the result of the last."""
         lines = [advised(text)[index].replace("--id ID", f"--id {self.backup}") for index in which or [0]]
-        return [self.filled.run(line + " --yes" * line.startswith("cluster delete")) for line in lines][-1]
+        return [self.type(line) for line in lines][-1]
+
+    def type(self, line):
+        if line.startswith("backup restore"):
+            return self.filled.restore(line)
+        return self.filled.run(line + " --yes" * line.startswith("cluster delete"))
 
     def assert_whole(self, before):
         self.assertEqual((self.filled.describe_all(), self.filled.causes()), (before, {}))
@@ -113,29 +119,71 @@ class Clusters(Filled):
         self.follow(self.cause("can't serve KMS"))
         self.assert_whole(before)
 
-    def test_vanished_cluster_is_restored_or_given_up(self):
+    def test_lost_cluster_is_restored_or_given_up(self):
         home = self.filled
         for command in (0, 1):
             home.damage("clusters/another", harm="all")
             home.run("root-keys rotate")
-            self.follow(self.cause("another has disappeared"), command)
+            self.assertEqual(advised(home.refusal("up --cluster another")), advised(self.cause("can't serve")))
+            self.follow(home.refusal("status --check"), command)
+            home.run("backup create")
             self.assertEqual((home.causes(), home.serves("another")), ({}, command == 0))
 
-    def test_new_cluster_does_not_hide_a_vanished_one(self):
+    def test_clusters_that_are_put_back_are_whole(self):
         home = self.filled
         before = home.describe_all()
-        for commands in ([0], [0, 1]):
-            home.damage("clusters/default", harm="all")
-            if len(commands) > 1:
-                home.run("key generate-symmetric aes --label new --key-length-bytes 32")
-            home.down()
-            home.up()
-            self.follow(self.cause("default is new"), *commands)
-            self.assert_whole(before)
-        home.damage("clusters/default", harm="all")
-        self.follow(self.cause("default is new"), -1)
-        self.assertEqual(home.causes(), {})
-        home.run("audit verify --cluster default.deleted-1")
+        home.down()
+        home.shell(f"mv {home.path}/clusters away")
+        self.assertIn("restore the directory", home.refusal("up"))
+        home.down()
+        home.shell(f"mv -T away {home.path}/clusters")
+        home.up()
+        self.assert_whole(before)
+        home.run("audit verify")
+
+    def test_store_that_disappears_under_the_daemon_loses_nothing(self):
+        home = self.filled
+        home.create_key("late", "another")
+        home.shell(f"rm -r {home.path}/clusters/another*")
+        self.follow(self.cause("another has disappeared"))
+        home.down()
+        home.up()
+        self.follow(self.cause("can't serve"))
+        self.assertEqual(home.labels("another"), {"early", "late"})
+
+    def test_new_machine_misses_what_the_backup_lacks(self):
+        home = self.filled
+        before, complete = home.describe_all(), home.store_elsewhere("complete")
+        home.damage("clusters/another", "clusters/aws-kms", "kms", harm="all")
+        partial = home.store_elsewhere("partial", home.back_up_what_works()[0]["id"])
+        home.lose()
+        self.assertIn("lacks cluster another", str(home.restore(f"backup restore {partial}")["warnings"]))
+        home.refusal("up --cluster another")
+        self.assertRaises(ApiError, home.create_kms_key)
+        home.restore(f"backup restore {complete}")
+        self.assertEqual(home.describe_all(), before)
+
+    def test_restore_in_two_steps_gives_the_former_slots(self):
+        home = self.filled
+        line = f"backup restore {home.store_elsewhere()}"
+        home.lose()
+        self.assertIn("changes from 1 to 2", str(home.restore(f"{line} --name another")["warnings"]))
+        self.assertIn("Cluster another moves from slot 0 to slot 1", home.restore(line)["warnings"])
+        self.assertEqual([home.run(f"up --cluster {name}")["slot"] for name in ("default", "another")], [0, 1])
+
+    def test_copy_without_a_slot_gets_one_only_from_up(self):
+        home = self.filled
+        line = f"backup restore --id {self.backup} --cluster default --name copy --no-slot"
+        self.assertEqual((home.restore(line)["slot"], home.labels("copy")), (None, {"early"}))
+        self.assertEqual([home.run(f"up --cluster {name}")["slot"] for name in ("later", "copy")], [2, 3])
+        home.run("cluster delete --cluster copy --yes")
+        self.assertIn("already has a slot", home.refusal(line))
+
+    def test_equal_labels_are_named_by_restore_up_and_status(self):
+        home = self.filled
+        line = f"backup restore --id {self.backup} --cluster default --name copy --token-label default"
+        for said in (home.restore(line)["warnings"], home.up()["warnings"], home.causes()):
+            self.assertIn('have the same label "default"', str(said))
 
     def test_deleted_cluster_is_restored_and_never_taken_for_its_namesake(self):
         home = self.filled
@@ -189,8 +237,8 @@ class Services(Filled):
         home = self.filled
         before = home.describe_all()
         for store, trouble, create in (
-            ("clusters/aws-kms", "aws-kms lacks the key material", home.create_kms_key),
-            ("clusters/aws-private-ca", "aws-private-ca has disappeared", home.create_authority),
+            ("clusters/aws-kms", "can't serve the cluster", home.create_kms_key),
+            ("clusters/aws-private-ca", "can't serve the cluster", home.create_authority),
             ("kms", "can't serve KMS", home.create_kms_key),
             ("private-ca", "can't serve Private CA", home.create_authority),
         ):
@@ -203,6 +251,62 @@ class Services(Filled):
         self.follow(self.cause("can't serve KMS"), 1)
         self.follow(self.cause("no records of the keys"))
         self.assert_whole(before)
+
+    def test_service_starts_anew_only_after_both_its_stores_are_given_up(self):
+        home = self.filled
+        home.damage("kms", "clusters/aws-kms", harm="all")
+        for trouble in ("can't serve KMS", "can't serve the cluster"):
+            self.assertRaises(ApiError, home.create_kms_key)
+            self.follow(self.cause(trouble), 1)
+        home.create_kms_key()
+        self.assertEqual(home.causes(), {})
+
+    def test_key_without_its_newest_material_is_rotated_and_not_deleted(self):
+        home = self.filled
+        [key] = [key["KeyId"] for key in home.api("kms", "ListKeys")["Keys"]]
+        home.api("kms", "RotateKeyOnDemand", KeyId=key)
+        home.damage("clusters/aws-kms")
+        self.follow(self.cause("can't serve"))
+        cause = self.cause("lacks the newest key material")
+        self.assertTrue("RotateKeyOnDemand" in cause and "delet" not in cause, cause)
+
+        home.api("kms", "RotateKeyOnDemand", KeyId=key)
+        home.api("kms", "GenerateDataKey", KeyId=key, KeySpec="AES_256")
+        home.check_ciphertexts()
+        self.assertEqual(home.causes(), {})
+
+    def test_lost_imported_material_is_imported_again(self):
+        home = self.filled
+        key = {"KeyId": home.api("kms", "CreateKey", Origin="EXTERNAL")["KeyMetadata"]["KeyId"]}
+
+        def import_material():
+            wrapping = {"WrappingAlgorithm": "RSAES_OAEP_SHA_1", "WrappingKeySpec": "RSA_2048"}
+            given = home.api("kms", "GetParametersForImport", **key, **wrapping)
+            wrapped = home.shell(
+                f"base64 -d <<<{given['PublicKey']} >public; printf %032d 7 | openssl pkeyutl -encrypt -pubin"
+                " -keyform DER -inkey public -pkeyopt rsa_padding_mode:oaep | base64 -w0"
+            )
+            members = {"ImportToken": given["ImportToken"], "ExpirationModel": "KEY_MATERIAL_DOES_NOT_EXPIRE"}
+            home.api("kms", "ImportKeyMaterial", **key, **members, EncryptedKeyMaterial=wrapped)
+
+        import_material()
+        home.ciphertexts.append(home.api("kms", "Encrypt", **key, Plaintext=encode("letter"))["CiphertextBlob"])
+        home.damage("clusters/aws-kms")
+        self.follow(self.cause("can't serve"))
+        self.assertIn("DeleteImportedKeyMaterial", self.cause("lacks imported key material"))
+
+        home.api("kms", "DeleteImportedKeyMaterial", **key)
+        import_material()
+        home.check_ciphertexts()
+        self.assertEqual(home.causes(), {})
+
+    def test_variable_in_the_refusal_allows_hsm1(self):
+        home, members = self.filled, {"HsmType": "hsm1.medium", "SubnetIds": SUBNETS}
+        with self.assertRaisesRegex(ApiError, "STRONGROOM_ALLOW_HSM1=1"):
+            home.api("cloudhsm", "CreateCluster", **members)
+        home.down()
+        home.up(STRONGROOM_ALLOW_HSM1="1")
+        self.assertEqual(home.api("cloudhsm", "CreateCluster", **members)["Cluster"]["HsmType"], "hsm1.medium")
 
     def test_cluster_goes_on_from_a_later_backup(self):
         home = self.filled
@@ -221,13 +325,15 @@ class Services(Filled):
         self.backup = home.run("backup create")["id"]
         home.create_key("late", name)
         add_hsm(home, name, "a")
-        for store, harm, trouble in (("aws", "data", "can't serve"), ("aws", "all", "no record of the HSMs")):
-            home.damage(store, harm=harm)
+        for harm, trouble in (("data", "can't serve"), ("all", "no record of the HSMs")):
+            home.damage("aws", harm=harm)
+            if harm == "all":
+                self.follow(self.cause("can't serve"), 1)
             self.follow(self.cause(trouble))
             self.assertEqual([hsm["State"] for hsm in described(home, name)["Hsms"]], ["ACTIVE"] * 3)
         hsms = described(home, name)["Hsms"]
         home.damage(f"clusters/{name}", harm="all")
-        self.follow(self.cause("is missing"))
+        self.follow(self.cause("can't serve"))
         self.assertEqual((described(home, name)["Hsms"], home.labels(name)), (hsms, {"late"}))
 
         home.damage("aws", f"clusters/{name}")
@@ -287,6 +393,51 @@ class Files(Filled):
         self.follow(self.cause("A CA of the home directory"))
         self.assertEqual(home.causes(), {})
 
+    def test_deleted_files_are_missed(self):
+        home = self.filled
+        for name in ("secrets.json", "client.toml"):
+            intact = (home.path / name).read_bytes()
+            (home.path / name).unlink()
+            self.assertEqual(home.run("backup create")["missing"], [name])
+            self.follow(self.cause("missing"))
+            self.assertEqual((home.path / name).read_bytes(), intact)
+
+    def test_lost_ca_is_restored_or_given_up(self):
+        home = self.filled
+        anchor = home.path / "authorities/customerCA.crt"
+        for line in (0, 1, "cluster renew-certificate --new-ca"):
+            former = anchor.read_text()
+            home.down()
+            shutil.rmtree(anchor.parent)
+            home.up()
+            home.refusal("up --cluster new")
+            home.run(line) if isinstance(line, str) else self.follow(self.cause("A CA of the home"), line)
+            home.run("cluster renew-certificate --new-ca")
+            self.assertEqual((anchor.read_text() == former, home.causes()), (line == 0, {}))
+
+    def test_lost_inventory_hides_no_lost_cluster_and_revives_no_deleted_one(self):
+        home = self.filled
+        home.run("up --cluster gone")
+        home.run("cluster delete --cluster gone --yes")
+        for harm in (flip, os.unlink):
+            home.down()
+            harm(home.path / "inventory.json")
+            home.damage("clusters/another", harm="all")
+            self.assertEqual([one["name"] for one in home.run("status")["unserved"]], ["another"])
+            self.assertEqual(home.labels(), {"early"})
+            self.follow(self.cause("can't serve"))
+            self.follow(self.cause("inventory"))
+            self.assertEqual(home.causes(), {})
+
+    def test_image_from_elsewhere_repairs_the_inventory(self):
+        home = self.filled
+        image = home.store_elsewhere()
+        home.down()
+        home.shell(f"cd {home.path} && rm -r inventory.json backups clusters/another*")
+        home.up()
+        home.restore(f"backup restore {image} --only files")
+        self.assertEqual(list(home.causes()), ["The daemon can't serve the cluster"])
+
     def test_outdated_saved_password_is_named_and_restored(self):
         home = self.filled
         intact = (home.path / "secrets.json").read_text()
@@ -339,10 +490,13 @@ class Files(Filled):
         deleted = home.shell(f"strongroom backup delete --id {self.backup} --human")
         self.follow(" ".join(deleted.split()))
         home.run(f"backup delete --id {self.backup}")
-        home.run("backup create")
+        line = f"backup restore --id {home.run('backup create')['id']} --cluster default --name copy --dry-run"
+        home.run(f"backup delete --id {line.split()[3]}")
+        self.follow(str(home.run(line)["warnings"]))
 
         home.damage("clusters/another")
-        home.run("backup create")
+        made, exit_code = home.back_up_what_works()
+        self.assertEqual((made["missing"], exit_code), (["cluster another"], 3))
         self.follow(self.cause("can't serve"))
         self.follow(self.cause("lacks cluster another"))
         self.assertEqual(home.causes(), {})

@@ -5,17 +5,14 @@ import http.client
 import itertools
 import subprocess
 import threading
-from pathlib import Path
 
-from installation import FULL, LIMIT, NO_SCHEDULE, WERROR, ApiError, Case, end, main, wait_until
+from installation import FULL, LIMIT, NO_SCHEDULE, ApiError, Case, end, main, wait_until
 
 
 class Crashes(Case):
     def setUp(self):
         super().setUp()
         self.killed = home = self.home(config=NO_SCHEDULE)
-        source = Path(__file__).with_name("kill_at_step.c")
-        home.shell(f"cc -Wall {' '.join(WERROR)} -shared -fPIC -o kill.so {source}")
         home.fill()
         self.before, self.image = home.describe_all(), home.store_elsewhere()
         home.down()
@@ -29,9 +26,7 @@ class Crashes(Case):
             del home.ciphertexts[1:]
             self.acknowledged = {"early"}
             prepare()
-            armed.unlink(missing_ok=True)
-            variables = {"LD_PRELOAD": str(self.folder / "kill.so"), "KILL_AT": str(step), "KILL_ARMED": str(armed)}
-            with self.daemon(variables) as daemon, self.clients(load):
+            with self.daemon(home.kill_at(step)) as daemon, self.clients(load):
                 armed.touch()
                 succeeded, message = home.attempt(line)
                 if not succeeded:

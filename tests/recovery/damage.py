@@ -26,6 +26,7 @@ QUICK = {
     ("authorities/customerCA.key", "change"),
     ("addresses.json", "cut"),
     ("format.json", "cut"),
+    ("inventory.json", "cut"),
     ("keyring.json", "change"),
     ("maker.key", "change"),
     ("root.key", "change"),

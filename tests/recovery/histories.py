@@ -1,20 +1,31 @@
-"""Random histories of an installation. After each step it's consistent or `status` says why not, and following
-the advice loses no key that a healthy part or the named backup had. `SEED` chooses another history."""
+"""Random histories of an installation. `SEED` chooses another history.
+
+Whatever was created and not deleted is served, or `status` names it and its newest backup still exists. Following the
+advice loses no key that a healthy part or the named backup had.
+"""
 
 import contextlib
 import copy
-import json
 import os
 import random
 
 from api_clusters import add_hsm, create_active_cluster, delete_hsms, described
-from installation import FULL, NO_SCHEDULE, PIN, ApiError, Case, advised, encode, main
+from clocks import later
+from installation import FULL, NO_SCHEDULE, PIN, ApiError, Case, advised, encode, main, wait_until
 
 SEEDS = [int(os.environ["SEED"])] if "SEED" in os.environ else range(12 if FULL else 1)
 STEPS = 60 if FULL else 24
 # The part with the key material, and that with the records, as a restore names them.
 KMS = ("cluster aws-kms", "the records of KMS")
 PRIVATE_CA = ("cluster aws-private-ca", "the records of Private CA")
+# Each API's title, its service, and the operation that lists its resources.
+APIS = {
+    "kms": ("KMS", "kms", "ListKeys"),
+    "private-ca": ("Private CA", "acm-pca", "ListCertificateAuthorities"),
+    "cloudhsm": ("the CloudHSM API", "cloudhsm", "DescribeClusters"),
+}
+# No certificate of a history comes near its end in so many days.
+MAX_DAYS = 2000
 SIGNING = {"SigningAlgorithm": "SHA256WITHECDSA"}
 
 
@@ -27,36 +38,40 @@ class History:
         self.parts = {part: set() for part in (*KMS, *PRIVATE_CA, "cluster default")}
         # What each backup has, and the tests of the keys of KMS and Private CA.
         self.backups, self.uses = {}, {}
-        self.count = 0
+        # The newest backup of each cluster and API, and the serial numbers before the last damage.
+        self.newest, self.serials = {}, {}
+        self.count, self.days, self.taken = 0, 0, []
         home.up(f"--crypto-user {PIN}")
         self.managed = create_active_cluster(home)
         self.parts[f"cluster {self.managed}"] = set()
         self.has_hsms = True
         for step in (self.delete_or_create, self.create_kms_key, self.create_authority, self.back_up_whole):
             self.take(step)
+        self.first_resources = dict(zip(APIS, [*self.uses, self.managed], strict=True))
 
-    def take(self, step):
+    def take(self, step, *arguments):
         before = copy.deepcopy(self.parts)
-        step()
+        self.taken.append(step.__name__)
+        step(*arguments)
         # No step both changes keys and makes a backup.
         for backup in self.home.backups():
-            self.backups.setdefault(backup["id"], before)
+            if backup["id"] not in self.backups:
+                self.backups[backup["id"]] = before
+                self.newest |= dict.fromkeys(backup["clusters"] + backup["apis"], backup["id"])
 
     def play(self):
         steps = [self.create_key] * 3 + [self.damage] * 4 + [self.restore_in_part] * 2
         steps += [self.delete_key, self.create_kms_key, self.create_authority, self.back_up_whole, self.back_up_one]
         steps += [self.delete_or_create, self.change_hsms, self.rotate]
-        taken = []
         for _ in range(STEPS):
             step = self.random.choice(steps)
-            taken.append(step.__name__)
             try:
                 self.take(step)
                 self.case.assertEqual(self.home.causes(), {})
                 if step in (self.damage, self.restore_in_part, self.change_hsms):
                     self.check_keys()
             except (AssertionError, ApiError) as error:
-                raise AssertionError(f"after {' '.join(taken)}: {error}") from error
+                raise AssertionError(f"after {' '.join(self.taken)}: {error}") from error
 
     def clusters(self):
         """Returns the clusters that applications can use."""
@@ -121,6 +136,7 @@ class History:
         else:
             self.home.run(f"up --cluster pay --nodes {self.random.randint(1, 3)} --crypto-user {PIN}")
             self.parts["cluster pay"] = set()
+            self.newest.pop("pay", None)
 
     def change_hsms(self):
         if self.has_hsms:
@@ -140,30 +156,96 @@ class History:
         is_planned, plan = self.home.attempt(f"{line} --dry-run")
         if is_planned and plan["restored"]:
             self.case.assertEqual((plan["restored"], "cluster pay" in self.parts), (["cluster pay"], False))
-            self.follow(line, plan)
+            self.follow(line)
+            # It may be an earlier cluster of that name.
+            self.take(self.back_up_whole)
         else:
             self.home.attempt(line)
 
     def damage(self):
         stores = [f"clusters/{name}" for name in (*self.clusters(), "aws-kms", "aws-private-ca")]
         stores = self.random.sample([*stores, "kms", "private-ca", "aws"], self.random.choice([1, 1, 2]))
-        # Without any file of KMS's two stores, nothing is left.
-        may_vanish = len(stores) == 1 and (stores != ["aws"] or self.has_hsms)
-        self.home.damage(*stores, harm=self.random.choice(["data", "data", "marker", *["all"] * may_vanish]))
-        # A client that comes before the operator must not make it worse.
-        for create in (self.create_kms_key, self.create_authority):
-            with contextlib.suppress(ApiError):
-                create()
+        self.serials = {cluster["name"]: cluster["serial"] for cluster in self.home.run("status")["clusters"]}
+        harm = self.random.choice(["data", "marker", "all", "all"])
+        self.taken.append(f"({harm} of {stores})")
+        self.home.damage(*stores, harm=harm)
         self.case.assertTrue(self.home.causes(), f"status doesn't notice {stores}")
-        for _ in range(6):
+
+        # Clients, scripts and time come before the operator, and must not make it worse.
+        routine = [self.create_in_services, self.back_up_routinely, self.bring_up, self.pass_months]
+        for step in self.random.sample(routine, 2):
+            self.take(step)
+            self.check_nothing_is_hidden()
+
+        for _ in range(8):
             causes = self.home.causes()
             if not causes:
                 return
-            self.follow_advice(causes)
+            self.take(self.follow_advice, causes)
         self.case.fail(f"the advice doesn't help: {causes}")
+
+    def create_in_services(self):
+        for create in (self.create_kms_key, self.create_authority):
+            with contextlib.suppress(ApiError):
+                create()
+
+    def back_up_routinely(self):
+        return self.home.back_up_what_works()[0]["id"]
+
+    def bring_up(self):
+        for cluster in self.clusters():
+            self.home.attempt(f"up --cluster {cluster}")
+
+    def restart(self, **variables):
+        self.home.down()
+        self.home.attempt(f"up --aws {self.home.address}", **variables)
+
+    def pass_months(self):
+        if self.days == MAX_DAYS:
+            return
+        needless, _ = self.back_up_routinely(), self.back_up_routinely()
+        self.days += 100
+        self.home.env |= later(self.days)
+        self.restart()
+        self.home.run("clock confirm")
+        wait_until(lambda: needless not in self.ready_backups(), self.home.backups)
+
+    def kill_in_restore(self, line):
+        plan = self.home.run(f"{line} --dry-run")
+        self.restart(**self.home.kill_at(self.random.randint(1, 24)))
+        (self.home.folder / "armed").touch()
+        self.home.attempt(line)
+        (self.home.folder / "armed").unlink()
+        self.restart()
+        self.check_nothing_is_hidden()
+
+        succeeded, message = self.home.attempt(line)
+        self.case.assertTrue(succeeded or "SR-CLUSTER-EXISTS" in message, message)
+        self.note_restore(line, plan)
+
+    def ready_backups(self):
+        return [backup["id"] for backup in self.home.backups() if backup["state"] == "READY"]
+
+    def check_nothing_is_hidden(self):
+        status, ready = self.home.run("status"), self.ready_backups()
+        served = {cluster["serial"] for cluster in status["clusters"]}
+        missing = {name: f"cluster {name}" for name, serial in self.serials.items() if serial not in served}
+        for api, (title, service, operation) in APIS.items():
+            with contextlib.suppress(ApiError):
+                if self.first_resources[api] in str(self.home.api(service, operation)):
+                    continue
+            missing[api] = title
+
+        troubles = str(status["troubles"]).lower()
+        for part, words in missing.items():
+            self.case.assertIn(words.lower(), troubles, "status hides a loss")
+            if part in self.newest:
+                self.case.assertIn(self.newest[part], ready, f"the newest backup of {part} has expired")
 
     def follow_advice(self, causes):
         lines = [line for cause in causes.values() for line in advised(cause)[:1]]
+        # A backup is complete only when all else works.
+        lines.sort(key=lambda line: line == "backup create")
         if not lines:
             # Only the loss of key material is left, which `status` must name exactly.
             for material, records in (KMS, PRIVATE_CA):
@@ -172,20 +254,19 @@ class History:
                     self.uses[key][1]()
                     self.parts[records].remove(key)
         elif "--file FILE --keys FOLDER --name pay" in lines[0]:
-            serials = {backup["cluster-serial"] for backup in self.home.backups()}
-            self.case.assertNotIn(json.loads((self.home.path / "clusters.json").read_text())["pay"]["serial"], serials)
-            is_damaged = self.home.run("status")["unserved"]
-            self.home.run("cluster delete --cluster pay --yes" if is_damaged else "backup create")
+            self.case.assertNotIn("pay", self.newest)
+            self.home.run("cluster delete --cluster pay --yes")
+            del self.serials["pay"]
             del self.parts["cluster pay"]
         elif lines[0].startswith("backup restore"):
-            self.follow(lines[0], self.home.run(f"{lines[0]} --dry-run"))
+            self.take(self.random.choice([self.follow, self.kill_in_restore]), lines[0])
         else:
             self.home.run(lines[0])
 
-    def follow(self, line, plan):
-        done = self.home.run(line)
-        for member in ("restored", "unchanged", "skipped", "lost", "revived"):
-            self.case.assertEqual(done[member], plan[member])
+    def follow(self, line):
+        self.note_restore(line, self.home.restore(line))
+
+    def note_restore(self, line, done):
         backup = self.backups[line.split()[3]]
         self.parts |= {part: set(backup[part]) for part in done["restored"] if part in backup}
 
@@ -199,7 +280,7 @@ class History:
 
 
 class Histories(Case):
-    def test_advice_loses_no_key_of_a_healthy_part_or_its_backup(self):
+    def test_no_loss_is_hidden_and_advice_adds_none(self):
         for seed in SEEDS:
             with self.subTest(seed=seed):
                 history = History(self, seed)

@@ -126,6 +126,31 @@ class Home:
         # This fails if the first cluster can't be served, but the daemon runs.
         self.attempt(f"up --aws {self.address}")
 
+    def back_up_what_works(self):
+        """Makes a backup of a damaged installation, and returns its description and the exit code."""
+        ended = self.execute(["strongroom", "backup", "create"])
+        return json.loads(ended.stdout)["data"], ended.returncode
+
+    def restore(self, line):
+        """Runs a restore after its dry run, which must say the same. Only the restore compares the parts."""
+        planned, done = self.run(f"{line} --dry-run"), self.run(line)
+        found_later = tuple(self.causes())
+        said = done | {"warnings": [one for one in done["warnings"] if not one.startswith(found_later)]}
+        planned["warnings"] = [one for one in planned["warnings"] if not one.startswith(found_later)]
+        for member in planned.keys() - {"message", "dry_run"}:
+            assert planned[member] == said[member], f"{line}: {planned[member]} != {said[member]}"
+        return done
+
+    def kill_at(self, step):
+        """Returns the variables of a daemon that dies at a step of its commands, once the file `armed` exists."""
+        library, armed = self.folder / "kill.so", self.folder / "armed"
+        if not library.exists():
+            source = Path(__file__).with_name("kill_at_step.c")
+            self.shell(f"cc -Wall {' '.join(WERROR)} -shared -fPIC -o {library} {source}")
+        armed.unlink(missing_ok=True)
+        preloaded = f"{library} {self.env.get('LD_PRELOAD', '')}"
+        return {"LD_PRELOAD": preloaded, "KILL_AT": str(step), "KILL_ARMED": str(armed)}
+
     def backups(self):
         return self.run("backup list")["backups"]
 

@@ -15,5 +15,5 @@ pub mod shapes;
 mod tokens;
 
 pub use answer::{Output, answer};
-pub use resources::INVENTORY;
+pub use resources::RECORD_KINDS;
 pub use service::{API, OPERATIONS, unserved};

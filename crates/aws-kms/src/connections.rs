@@ -8,7 +8,7 @@ use strongroom_aws::hsm::{Hsm, KeyName, is_unreachable};
 use strongroom_client::Route;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{
-    AttributeType as A, Blob, Error, KMS_CLUSTER, ObjectClass, Result as HsmResult, ReturnCode, UserName,
+    AttributeType as A, Blob, Error, ObjectClass, Result as HsmResult, ReturnCode, UserName,
 };
 use strongroom_wire::Request;
 
@@ -40,13 +40,6 @@ pub(crate) struct Connection {
 impl Kms {
     /// Returns the connection to KMS's own cluster. Creates the cluster when the first key needs it.
     pub(crate) fn own_hsm(&self) -> Result<Arc<Hsm>, Exception> {
-        let has_keys = || self.records.read().key_material().iter().any(|key| key.cluster == KMS_CLUSTER);
-        if self.own.is_missing() && has_keys() {
-            return Err(errors::internal(format!(
-                "The cluster {KMS_CLUSTER} is missing, with the key material of existing keys: restore a backup of it, as \
-                 `strongroom status` says."
-            )));
-        }
         self.own
             .get()
             .map_err(|problem| errors::internal(format!("KMS's own cluster can't be used: {problem}.")))

@@ -1,10 +1,10 @@
 //! What the records say about the health of KMS.
 
-use strongroom_aws::{KeyMaterial, KeyStoreLogin, ServiceTrouble};
+use strongroom_aws::{KeyMaterial, KeyStoreLogin, MaterialVersion, ServiceTrouble};
 use strongroom_model::KMS_CLUSTER;
 
 use crate::import::names;
-use crate::records::{Backing, ConnectionState, Core, KeyStore};
+use crate::records::{Backing, ConnectionState, Core, KeyStore, RotationType};
 use crate::state::State;
 use crate::{KMS_USER, Kms};
 
@@ -47,11 +47,18 @@ impl State {
         for (place, _) in self.keys.iter().filter(|(_, key)| key.record.deletion.is_none()) {
             let Some(core) = self.cores.get(&place.id) else { continue };
             let Some(cluster) = self.cluster_of(core) else { continue };
-            for (name, material) in names(place, core).zip(&core.materials) {
+            for (index, (name, material)) in names(place, core).zip(&core.materials).enumerate() {
                 if material.import.as_ref().is_none_or(|import| import.is_there) {
                     let arn = place.arn();
                     let cluster = cluster.to_owned();
-                    all.push(KeyMaterial { arn, cluster, label: name.label, id: name.id });
+                    all.push(KeyMaterial {
+                        arn,
+                        cluster,
+                        label: name.label,
+                        id: name.id,
+                        version: version(core, index),
+                        is_imported: material.import.is_some(),
+                    });
                 }
             }
         }
@@ -67,4 +74,16 @@ impl State {
             None => Some(KMS_CLUSTER),
         }
     }
+}
+
+fn version(core: &Core, index: usize) -> MaterialVersion {
+    if core.current().is_none_or(|current| current.id == core.materials[index].id) {
+        return MaterialVersion::Current;
+    }
+
+    let later = &core.materials[index + 1..];
+    if later.iter().any(|material| material.rotated_by == Some(RotationType::OnDemand)) {
+        return MaterialVersion::RotatedOnDemand;
+    }
+    MaterialVersion::NonCurrent
 }

@@ -66,7 +66,7 @@ use worker::NextCheck;
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
 pub use proxy::ProxyAddress;
 pub use service::{API, OPERATIONS, unserved};
-pub use state::INVENTORY;
+pub use state::RECORD_KINDS;
 pub use xks::XksServer;
 
 /// The configuration of KMS.

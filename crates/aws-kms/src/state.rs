@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use strongroom_aws::Exception;
 use strongroom_aws::policy::Policy;
-use strongroom_aws::stored::{Inventory, decode, encode};
+use strongroom_aws::stored::{RecordKinds, decode, encode};
 use strongroom_store::{Exportable, RecordSet, RecordsError, Write};
 
 use crate::records::{Alias, AliasPlace, Core, Grant, KeyPlace, KeyRecord, KeyStore, WrappingKey};
@@ -64,7 +64,8 @@ impl Kms {
 }
 
 /// The things of value among the records.
-pub const INVENTORY: Inventory = &[("keys", b'k'), ("aliases", b'a'), ("grants", b'g'), ("key stores", b's')];
+pub const RECORD_KINDS: RecordKinds =
+    &[("keys", b'k'), ("aliases", b'a'), ("grants", b'g'), ("key stores", b's')];
 
 fn unwritten(error: RecordsError) -> Exception {
     if matches!(error, RecordsError::Contended) {

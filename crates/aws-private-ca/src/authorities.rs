@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{DAY, Exception, HostedService, request_id};
+use strongroom_aws::{DAY, Exception, request_id};
 use strongroom_aws_pki::{AuthorityType, Configuration};
 
 use crate::access::{ApiCall, OnlyArn};
@@ -62,9 +62,6 @@ impl PrivateCa {
         let answer = |arn: AuthorityArn| json!({"CertificateAuthorityArn": arn.to_string()});
         if let Some(earlier) = earlier_or_room(&self.records.read(), &record)? {
             return Ok(answer(earlier));
-        }
-        if self.keys.is_missing() && !self.key_material().is_empty() {
-            return Err(crate::keys::missing_cluster());
         }
         // The records aren't locked meanwhile, because an RSA key can take seconds.
         record.key = self.keys.generate(&record.arn(), &record.configuration)?;

@@ -37,11 +37,6 @@ impl Keys {
         self.hsm.get().map(drop)
     }
 
-    /// Returns whether the cluster doesn't exist. Of the calls with keys, only [`Self::generate`] creates it.
-    pub(crate) fn is_missing(&self) -> bool {
-        self.hsm.is_missing()
-    }
-
     /// Generates the key of a new authority, and its CSR. Returns `None` if clusters don't have the
     /// algorithm.
     pub(crate) fn generate(
@@ -71,9 +66,6 @@ impl Keys {
 
     /// Signs something with an authority's key, and returns its DER.
     pub(crate) fn sign(&self, arn: &AuthorityArn, unsigned: Unsigned) -> Result<Vec<u8>, Exception> {
-        if self.is_missing() {
-            return Err(missing_cluster());
-        }
         let ToSign { mechanism, data, digested } = unsigned.to_sign();
         let signature = self.with(arn, |hsm, key| hsm.sign(key, &mechanism, &data, digested))?;
         Ok(unsigned.finish(&signature)?)
@@ -81,7 +73,7 @@ impl Keys {
 
     /// Deletes an authority's key, if it exists.
     pub(crate) fn delete(&self, arn: &AuthorityArn) -> Result<(), Exception> {
-        if self.is_missing() { Ok(()) } else { self.with(arn, Hsm::delete) }
+        self.with(arn, Hsm::delete)
     }
 
     /// Notes that an authority wasn't created after all, for [`Self::delete_unused`].
@@ -109,16 +101,10 @@ impl Keys {
 
     fn hsm(&self) -> Result<Arc<Hsm>, Exception> {
         self.hsm.get().map_err(|problem| {
-            errors::internal(format!("The cluster {CA_CLUSTER} can't be used: {problem}."))
+            let message = format!("The cluster {CA_CLUSTER} can't be used: {problem}.");
+            if self.hsm.is_missing() { errors::request_failed(message) } else { errors::internal(message) }
         })
     }
-}
-
-pub(crate) fn missing_cluster() -> Exception {
-    errors::request_failed(format!(
-        "The cluster {CA_CLUSTER} is missing, with the keys of existing CAs: restore a backup of it, as `strongroom \
-         status` says."
-    ))
 }
 
 fn failed(arn: &AuthorityArn, error: &Error) -> Exception {

@@ -49,7 +49,7 @@ pub use keys::CA_USER;
 pub use restored::Restoration;
 pub use revocation::RevocationUrl;
 pub use service::{API, OPERATIONS, unserved};
-pub use state::INVENTORY;
+pub use state::RECORD_KINDS;
 
 /// The configuration of Private CA.
 #[derive(Clone, Debug, Default)]

@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use strongroom_aws::trail::{CompletedCall, parameters};
 use strongroom_aws::{
-    Access, Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, Operation, Protocol, Service,
-    ServiceTrouble, Unserved, Worker, operations, request_id,
+    Access, Api, CallCounts, Caller, Exception, HostedService, KeyMaterial, MaterialVersion, Operation,
+    Protocol, Service, ServiceTrouble, Unserved, Worker, operations, request_id,
 };
 use strongroom_http::HttpResponse;
 use strongroom_model::CA_CLUSTER;
@@ -172,6 +172,8 @@ impl HostedService for PrivateCa {
             arn,
             cluster: CA_CLUSTER.to_owned(),
             id: String::new(),
+            version: MaterialVersion::Current,
+            is_imported: false,
         };
         in_use.map(|record| of(record.arn().to_string())).collect()
     }

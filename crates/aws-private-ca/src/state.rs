@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use strongroom_aws::policy::Policy;
-use strongroom_aws::stored::{Inventory, decode, encode};
+use strongroom_aws::stored::{RecordKinds, decode, encode};
 use strongroom_aws::{AccountId, Exception};
 use strongroom_aws_pki::{Chain, Serial, key_hashes};
 use strongroom_store::{Exportable, RecordSet, RecordsError, StoreError, Write};
@@ -141,7 +141,7 @@ impl Exportable for State {
 }
 
 /// The things of value among the records.
-pub const INVENTORY: Inventory = &[("authorities", b'a'), ("certificates", b'c')];
+pub const RECORD_KINDS: RecordKinds = &[("authorities", b'a'), ("certificates", b'c')];
 
 fn hashes(record: &AuthorityRecord) -> Vec<Vec<u8>> {
     record.key.as_ref().map(|key| key_hashes(&key.info.0)).unwrap_or_default()

@@ -50,8 +50,7 @@ pub trait HostedService: Service {
         None
     }
 
-    /// Creates the service's own cluster, as its first key would. Call it only for an
-    /// [unused cluster](Self::unused_cluster): otherwise the new one would take the place of a backup.
+    /// Creates the service's own cluster, as its first key would.
     fn create_cluster(&self) -> Result<(), String> {
         Ok(())
     }
@@ -107,4 +106,19 @@ pub struct KeyMaterial {
     pub label: String,
     /// `CKA_ID`. If it's empty, the label identifies the key.
     pub id: String,
+    /// Its place among the key's rotations.
+    pub version: MaterialVersion,
+    /// Whether the key's owner has imported it, and so can import it again.
+    pub is_imported: bool,
+}
+
+/// The place of key material among a key's rotations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum MaterialVersion {
+    /// It encrypts or signs.
+    Current,
+    /// It only decrypts, or waits for a rotation.
+    NonCurrent,
+    /// It only decrypts, and the key's owner has rotated the key on demand since.
+    RotatedOnDemand,
 }

@@ -102,8 +102,7 @@ impl LazyHsm {
         Self { is_missing: Box::new(is_missing), ..self }
     }
 
-    /// Returns whether [`Self::get`] would create the cluster. A service whose records have keys in it must
-    /// not let that happen, because the new cluster would take the place of the backup.
+    /// Returns whether the cluster's files are gone, although nobody has deleted it.
     pub fn is_missing(&self) -> bool {
         (self.is_missing)()
     }

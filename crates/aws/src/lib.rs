@@ -55,7 +55,7 @@ pub use clock::{Clock, SystemClock, lasts};
 pub use config::{ApiConfig, Credential, DEFAULT_PORT, Secret};
 pub use exception::Exception;
 pub use front::{request_id, uuid};
-pub use hosted::{HostedService, KeyMaterial, KeyStoreLogin};
+pub use hosted::{HostedService, KeyMaterial, KeyStoreLogin, MaterialVersion};
 pub use interceptor::{ApiCall, CallResult, Delivery, Interceptor};
 pub use parameters::{percent_decoded, percent_encoded};
 pub use protocol::{Protocol, shown};

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 const FORMAT: u8 = 1;
 
 /// The things of value that an API stores: the name of each kind, and the first byte of its records' keys.
-pub type Inventory = &'static [(&'static str, u8)];
+pub type RecordKinds = &'static [(&'static str, u8)];
 
 /// Encodes a record. The keys of its maps must be texts.
 pub fn encode(record: &impl Serialize) -> Vec<u8> {

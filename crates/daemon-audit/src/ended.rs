@@ -26,16 +26,6 @@ pub(super) fn retire(home: &Home, cluster: &str, node: NodeId, key: &ChainKey) -
     rename(&dir, &home.audit_of_node(&name, node)).map_err(|error| HomeError::io("move", &dir, error))
 }
 
-/// Moves all streams of a cluster to `NAME.deleted-N`, whether they have ended or not.
-pub(super) fn retire_all(home: &Home, cluster: &str) -> Result<(), HomeError> {
-    let dir = home.audit_of(cluster);
-    if !dir.exists() {
-        return Ok(());
-    }
-    let name = retired_name(cluster, |name| !home.audit_of(name).exists());
-    rename(&dir, &home.audit_of(&name)).map_err(|error| HomeError::io("move", &dir, error))
-}
-
 fn retired_name(cluster: &str, is_free: impl Fn(&str) -> bool) -> String {
     let mut names = (1..u32::MAX).map(|number| format!("{cluster}.deleted-{number}"));
     names.find(|name| is_free(name)).expect("a directory has fewer entries")

@@ -154,13 +154,6 @@ impl Logs {
         }
     }
 
-    /// Moves the logs of a cluster whose store is lost, before a new cluster gets its name. They have no end,
-    /// so the new nodes would take them for damaged logs of their own.
-    pub fn retire_lost(&self, cluster: &str) -> Result<(), HomeError> {
-        self.forget(cluster, false);
-        ended::retire_all(&self.home, cluster)
-    }
-
     /// Checks that the logs of a cluster can take a record, before an action that must not go unrecorded.
     pub fn reserve(&self, cluster: &str) -> strongroom_model::Result<()> {
         self.sinks_of(cluster).try_for_each(|sink| sink.reserve())

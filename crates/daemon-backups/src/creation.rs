@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Weak};
 
-use strongroom_aws::stored::Inventory;
+use strongroom_aws::stored::RecordKinds;
 use strongroom_cluster::{Backup, BackupHeader, Cluster, Image, ImageWriter, SealedImage, SystemClock};
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState, Part};
-use strongroom_daemon_home::{AwsApi, KeyRing, SavedPasswords};
+use strongroom_daemon_home::{AwsApi, Inventory, KeyRing, SavedPasswords};
 use strongroom_formats::v2::{ApiRecords, Installation, NamedBytes};
 use strongroom_model::{BackupParts, NodeId, Profile, is_managed_cluster, is_service_cluster};
 use strongroom_store::Export;
 
 use super::entry::{Entry, EntryError};
-use super::opened_image::{backup_roots, wiping_stack};
+use super::opened_image::{self, backup_roots, wiping_stack};
 use super::{BackupError, Backups, ImageFile, OutdatedKeysError, catalogue, images, millis_of};
 
 /// The records of the AWS APIs.
@@ -31,7 +31,7 @@ pub struct ApiExport {
     /// The records.
     pub export: Export,
     /// The kinds of records that users create.
-    pub inventory: Inventory,
+    pub inventory: RecordKinds,
 }
 
 /// What goes into an image. Clusters and records are references to what the daemon has in memory.
@@ -105,7 +105,9 @@ impl Backups {
             if !images::is_id(&info.id) {
                 return Err(unreadable(EntryError::OtherId));
             }
-            if self.intact_image(&info.id).is_err() {
+            let is_listed = self.list(None).iter().any(|listed| listed.id == info.id);
+            let is_in_bucket = is_listed && images.has_bucket() && !self.is_damaged(&info.id);
+            if !is_listed || (!is_in_bucket && self.without_download(&info.id).is_err()) {
                 let mut draft = images.draft().map_err(images.unwritten(&info.id))?;
                 image.copy_nested(index, &mut draft).map_err(images.unwritten(&info.id))?;
                 self.catalogue.add(&info, draft)?;
@@ -153,7 +155,7 @@ impl Backups {
 
     /// Returns the backups that are resources of the CloudHSM API rather than history: the newest of each
     /// cluster, copies, and those that never expire.
-    fn of_cloudhsm_api(&self) -> Vec<Arc<BackupInfo>> {
+    pub(super) fn of_cloudhsm_api(&self) -> Vec<Arc<BackupInfo>> {
         let mut seen = BTreeSet::new();
         let all = self.list(None).into_iter().rev();
         all.filter(|info| info.state == BackupState::Ready && is_managed_cluster(&info.cluster))
@@ -164,14 +166,29 @@ impl Backups {
     /// Returns the entry and the image with which a backup goes into another.
     fn nested(&self, info: &BackupInfo) -> Result<(Vec<u8>, ImageFile), BackupError> {
         let unwritten = self.catalogue.images().unwritten(&info.id);
-        let image = if info.parts.is_installation {
+        let mut image = self.without_download(&info.id)?;
+        if info.parts.is_installation {
             // Otherwise each backup of the installation would contain the one before.
-            self.first_cluster_of(self.read(&info.id)?).map_err(&unwritten)?
-        } else {
-            self.intact_image(&info.id)?
-        };
+            let whole = opened_image::open(image, Some(&self.keys()), None)?.image;
+            image = self.first_cluster_of(whole).map_err(&unwritten)?;
+        }
         let bytes = image.len().map_err(&unwritten)?;
         Ok((Entry::encode(&BackupInfo { parts: BackupParts::default(), bytes, ..info.clone() }), image))
+    }
+
+    /// Returns an intact image without asking the bucket.
+    fn without_download(&self, id: &str) -> Result<ImageFile, BackupError> {
+        let images = self.catalogue.images();
+        if !images.has_bucket() {
+            return self.intact_image(id);
+        }
+
+        let mut image = images.open_cached(id).ok_or(BackupError::NotDownloaded)?;
+        if let Err(error) = self.authenticate(&mut image) {
+            images.uncache(id)?;
+            return Err(error);
+        }
+        Ok(image)
     }
 
     fn first_cluster_of(&self, mut image: Image) -> io::Result<ImageFile> {
@@ -269,6 +286,8 @@ impl Backups {
                 }
             }
         }
+        let content = self.inventory.get().to_file().into();
+        installation.files.push(NamedBytes { name: Inventory::FILE.to_owned(), content });
         writer.finish(Installation { key_ring: keys.to_bytes(), ..installation }).map(|()| draft)
     }
 }

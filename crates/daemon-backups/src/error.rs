@@ -25,6 +25,9 @@ pub enum BackupError {
         /// The backup's ID.
         id: String,
     },
+    /// A backup needs an image that only the bucket has.
+    #[error("the daemon hasn't downloaded its image from the bucket yet")]
+    NotDownloaded,
     /// There is no deletion to cancel.
     #[error("{id} isn't being deleted: there is nothing to undo")]
     NotBeingDeleted {

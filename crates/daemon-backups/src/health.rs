@@ -111,12 +111,10 @@ impl Backups {
         let all = self.list(None);
         match part {
             Part::Cluster(name) => {
-                let serial = self.identities.serial(name);
-                self.first_usable(lineage::backups_of(&all, name, serial.as_deref()))
+                let inventory = self.inventory.get();
+                self.first_usable(lineage::backups_of(&all, name, inventory.serial(name)))
             }
-            Part::Api(api) => self.first_usable(
-                all.iter().rev().filter(|info| info.parts.apis.iter().any(|name| name == api.name())),
-            ),
+            Part::Api(api) => self.first_usable(all.iter().rev().filter(|info| lineage::has_api(info, *api))),
             Part::Files => self.first_usable(
                 all.iter().rev().filter(|info| info.parts.is_installation && info.parts.missing.is_empty()),
             ),

@@ -101,6 +101,7 @@ impl Images {
 
     /// Removes an image from the folder, after another machine has deleted the backup.
     pub(super) fn remove_here(&self, id: &str) -> Result<(), BackupError> {
+        self.uncache(id)?;
         let path = self.path(id);
         files::remove(&path).map_err(|error| FileError::Change { path, error }.into())
     }
@@ -114,13 +115,36 @@ impl Images {
         self.remove_here(id)
     }
 
-    /// Moves an image to the bucket if it's still in the folder; whether it was.
+    /// Moves an image to the bucket if it's still in the folder; whether it was. A cached copy stays.
     pub(super) fn move_out(&self, id: &str) -> Result<bool, BackupError> {
         let path = self.path(id);
         let Some(bucket) = self.bucket.as_ref().filter(|_| path.exists()) else { return Ok(false) };
         bucket.put(id, &ImageFile::open(&path)?)?;
-        fs::remove_file(&path).map_err(|error| FileError::Change { path, error })?;
+        fs::rename(&path, self.cache_path(id)).map_err(|error| FileError::Change { path, error })?;
         Ok(true)
+    }
+
+    /// Opens an image that is in the folder, or the cached copy of one in the bucket.
+    pub(super) fn open_cached(&self, id: &str) -> Option<ImageFile> {
+        self.open_here(id).or_else(|| ImageFile::open(&self.cache_path(id)).ok())
+    }
+
+    /// Keeps a downloaded image.
+    pub(super) fn cache(&self, id: &str, download: ImageFile) -> Result<(), BackupError> {
+        download.persist(&self.cache_path(id)).map_err(self.unwritten(id))
+    }
+
+    /// Deletes the cached copy of an image, if there is one.
+    pub(super) fn uncache(&self, id: &str) -> Result<(), BackupError> {
+        let path = self.cache_path(id);
+        if path.exists() {
+            files::remove(&path).map_err(|error| FileError::Change { path, error })?;
+        }
+        Ok(())
+    }
+
+    fn cache_path(&self, id: &str) -> PathBuf {
+        self.path(id).with_extension("cached")
     }
 
     /// Creates another file with an image. A hard link needs no space, so it works on a full disk.

@@ -14,6 +14,7 @@ mod error;
 mod health;
 mod image_file;
 mod images;
+mod inventory;
 mod lineage;
 mod local_list;
 mod opened_image;
@@ -31,7 +32,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use strongroom_cluster::{Cluster, SystemClock};
 use strongroom_daemon_control::{BackupInfo, BackupOrigin, BackupReason, BackupState};
-use strongroom_daemon_home::{Home, Identities, KeyRing};
+use strongroom_daemon_home::{Home, InventoryFile, KeyRing};
 use strongroom_store::Store;
 
 use bucket::Bucket;
@@ -43,6 +44,7 @@ pub use creation::{ApiExport, RecordSource};
 pub use error::{BackupError, OpenError, OutdatedKeysError};
 pub use image_file::ImageFile;
 pub use images::{OtherMachines, check_file};
+pub use inventory::lacking_parts;
 pub use opened_image::{OpenedImage, open_file, verify_file, wiping_stack};
 pub use policy::{BackupPolicy, RetentionError};
 
@@ -52,7 +54,7 @@ const REQUEST_AGAIN: Duration = Duration::from_secs(60);
 /// The backups of a home directory.
 pub struct Backups {
     home: Home,
-    identities: Identities,
+    inventory: Arc<InventoryFile>,
     keys: RwLock<Arc<KeyRing>>,
     records: OnceLock<Weak<dyn RecordSource>>,
     /// The last check of each image, by the id of its backup.
@@ -72,7 +74,7 @@ impl Backups {
         let catalogue = Catalogue::open(&home.backups(), bucket)?;
         Ok(Self {
             home: home.clone(),
-            identities: Identities::open(home),
+            inventory: Arc::new(InventoryFile::new(home)),
             keys: RwLock::new(Arc::clone(keys)),
             records: OnceLock::new(),
             checks: Mutex::default(),
@@ -83,9 +85,14 @@ impl Backups {
         })
     }
 
-    /// Returns which cluster has each name, and so which backups are its own.
-    pub const fn identities(&self) -> &Identities {
-        &self.identities
+    /// Returns what the installation must have, and so which backups it needs.
+    pub const fn inventory(&self) -> &Arc<InventoryFile> {
+        &self.inventory
+    }
+
+    /// Returns the IDs of the backups that must not expire, because each is the newest with some part.
+    pub fn needed(&self) -> BTreeSet<String> {
+        lineage::needed(&self.list(None), &self.inventory.get(), self.catalogue.images().others().is_some())
     }
 
     /// Notes that a cluster was deleted. Its last backup then expires as others do.
@@ -97,7 +104,6 @@ impl Backups {
         if let Some(Err(error)) = last.map(|info| self.catalogue.mark_final(&info.id)) {
             tracing::warn!("the last backup of cluster {cluster} stays until somebody deletes it: {error}");
         }
-        self.identities.forget(cluster);
     }
 
     /// Uses other root keys from now on.
@@ -280,9 +286,28 @@ impl Backups {
     /// Moves images to the bucket, the oldest first. Stops at the first error and returns it; the images that
     /// are left stay in the home directory.
     pub fn move_out(&self) -> Result<(), BackupError> {
-        for info in self.catalogue.list() {
-            if self.catalogue.images().move_out(&info.id)? {
-                tracing::info!("{} is in the bucket", info.id);
+        let images = self.catalogue.images();
+        if !images.has_bucket() {
+            return Ok(());
+        }
+
+        let all = self.catalogue.list();
+        let nested = BTreeSet::from_iter(self.of_cloudhsm_api().iter().map(|info| info.id.clone()));
+        for BackupInfo { id, .. } in all.iter().map(Arc::as_ref) {
+            if images.move_out(id)? {
+                tracing::info!("{id} is in the bucket");
+            }
+            if !nested.contains(id) {
+                images.uncache(id)?;
+            }
+        }
+
+        // A backup of the installation includes these, and must not wait for the bucket.
+        for id in nested.iter().filter(|id| images.open_cached(id).is_none()) {
+            match self.intact_image(id) {
+                // That is a trouble of its own.
+                Err(_) if self.is_damaged(id) => {}
+                download => images.cache(id, download?)?,
             }
         }
         Ok(())
@@ -294,18 +319,7 @@ impl Backups {
         let mut all = self.list(None);
         let left = self.left.lock().clone();
         all.retain(|info| info.state == BackupState::PendingDeletion || !left.contains(&info.cluster));
-        let identities = self.identities.all();
-        let is_shared = self.catalogue.images().others().is_some();
-        let is_retired = |info: &BackupInfo| {
-            let has_files = self.home.cluster(&info.cluster).exists();
-            lineage::is_retired(
-                info,
-                &all,
-                identities.get(&info.cluster),
-                is_shared || has_files && !identities.contains_key(&info.cluster),
-            )
-        };
-        let expired = BTreeSet::from_iter(self.policy.expired(&all, now, is_retired));
+        let expired = BTreeSet::from_iter(self.policy.expired(&all, now, &self.needed()));
         for info in all.iter().filter(|info| expired.contains(&info.id)) {
             if info.state != BackupState::PendingDeletion {
                 self.catalogue.expire(&info.id, now + policy::DELETION_WINDOW)?;

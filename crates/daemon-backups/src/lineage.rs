@@ -1,9 +1,10 @@
 //! Decides which backups belong to a cluster. A name isn't enough, because a deleted cluster may have had it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use strongroom_daemon_control::{BackupInfo, BackupReason};
-use strongroom_daemon_home::Identity;
+use strongroom_daemon_control::{BackupInfo, BackupState};
+use strongroom_daemon_home::{AwsApi, Inventory};
 use strongroom_model::is_managed_cluster;
 
 /// Returns the backups that contain the cluster with this name and serial number, the newest first. `all` has
@@ -31,21 +32,41 @@ pub(super) fn backups_of<'a>(
     })
 }
 
-/// Returns whether nobody needs the last backup of a cluster any more. `present` is the cluster that has its
-/// name now. Entries before format 5 don't say whether their cluster was deleted, so that is inferred, unless
-/// the cluster `may_be_hidden`: on another machine, or in a store that doesn't open.
-pub(super) fn is_retired(
-    last: &BackupInfo,
-    all: &[Arc<BackupInfo>],
-    present: Option<&Identity>,
-    may_be_hidden: bool,
-) -> bool {
-    match present {
-        Some(present) if present.serial == last.serial => false,
-        _ if last.parts.is_final => true,
-        _ if may_be_hidden || !last.parts.serials.is_empty() => false,
-        // Before format 5, each restore changed the serial number.
-        Some(present) => all.iter().any(|info| info.serial == present.serial && info.delete_at.is_none()),
-        None => last.reason == BackupReason::NodeRemoved,
+/// Returns the IDs of the backups that must not expire: the newest good one with each listed cluster, and
+/// with each API.
+pub(super) fn needed(all: &[Arc<BackupInfo>], inventory: &Inventory, is_shared: bool) -> BTreeSet<String> {
+    let mut clusters = BTreeSet::new();
+    for name in inventory.clusters.keys() {
+        clusters.insert((name.as_str(), inventory.serial(name)));
     }
+
+    // This inventory doesn't know the clusters in other machines' home directories.
+    if is_shared {
+        let deleted =
+            BTreeSet::from_iter(all.iter().filter(|info| info.parts.is_final).map(|info| &info.serial));
+        for (name, serial) in all.iter().flat_map(|info| &info.parts.serials) {
+            if !is_managed_cluster(name) && !deleted.contains(serial) {
+                clusters.insert((name, Some(serial)));
+            }
+        }
+    }
+
+    let mut needed = Vec::new();
+    for (name, serial) in clusters {
+        needed.extend(backups_of(all, name, serial).find(|info| is_good_original(info)));
+    }
+    for api in AwsApi::ALL {
+        needed.extend(all.iter().rfind(|info| is_good_original(info) && has_api(info, api)));
+    }
+    needed.into_iter().map(|info| info.id.clone()).collect()
+}
+
+/// Returns whether a backup can be restored, and isn't a copy.
+pub(super) fn is_good_original(info: &BackupInfo) -> bool {
+    info.state == BackupState::Ready && info.source.is_none()
+}
+
+/// Returns whether a backup has the records of an API.
+pub(super) fn has_api(info: &BackupInfo, api: AwsApi) -> bool {
+    info.parts.apis.iter().any(|name| name == api.name())
 }

@@ -117,7 +117,7 @@ fn roots_of(root: &SealingKey, maker: &SealingKey) -> BackupRoots {
     BackupRoots::new(&maker.to_bytes(), &root.derive("backup service root").to_bytes())
 }
 
-fn open(
+pub(super) fn open(
     image: ImageFile,
     own: Option<&KeyRing>,
     given: Option<&Arc<RootKeys>>,

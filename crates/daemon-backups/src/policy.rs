@@ -1,6 +1,6 @@
 //! The schedule and the retention of backups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -8,6 +8,7 @@ use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
 use strongroom_model::SECONDS_PER_DAY;
 
 use super::BucketConfig;
+use super::lineage::is_good_original;
 
 /// How long the deletion of a backup can be cancelled, in seconds.
 pub(super) const DELETION_WINDOW: u64 = 7 * SECONDS_PER_DAY;
@@ -80,34 +81,32 @@ impl BackupPolicy {
         now.saturating_sub(info.created) >= u64::from(self.retention_days) * SECONDS_PER_DAY
     }
 
-    /// Returns the backups that have expired. The last complete one of the installation never does, nor the
-    /// last good one of a cluster, unless that cluster `is_retired`.
+    /// Returns the backups that have expired, or whose deletion is due. Those that are `needed` don't expire,
+    /// nor does the last complete one of the installation. `all` has the oldest first.
     pub(super) fn expired(
         &self,
         all: &[Arc<BackupInfo>],
         now: u64,
-        is_retired: impl Fn(&BackupInfo) -> bool,
+        needed: &BTreeSet<String>,
     ) -> Vec<String> {
-        let mut last: BTreeMap<&str, (u64, u64, &str)> = BTreeMap::new();
-        let good = || all.iter().filter(|info| info.state == BackupState::Ready && info.source.is_none());
-        let complete = good().filter(|info| info.parts.is_installation && info.parts.missing.is_empty());
-        let last_complete = complete.max_by_key(|info| info.number).map(|info| &info.id);
-        for info in good() {
-            let newest = last.entry(&info.serial).or_default();
-            *newest = (*newest).max((info.number, info.created, &info.id));
-        }
-        let is_last =
-            |info: &BackupInfo| last.get(info.serial.as_str()).is_some_and(|(.., id)| *id == info.id);
-        let gone = |info: &&Arc<BackupInfo>| match info.state {
-            BackupState::PendingDeletion => info.delete_at.is_some_and(|at| now >= at),
-            BackupState::Ready | BackupState::Damaged => {
-                self.is_past_retention(info, now)
-                    && last_complete != Some(&info.id)
-                    && !info.never_expires
-                    && info.source.is_none()
-                    && (!is_last(info) || is_retired(info))
+        let mut last_complete = None;
+        let mut last_of_cluster = BTreeMap::new();
+        for info in all.iter().filter(|info| is_good_original(info)) {
+            last_of_cluster.insert(&info.serial, info);
+            if info.parts.is_installation && info.parts.missing.is_empty() {
+                last_complete = Some(info);
             }
-        };
-        all.iter().filter(gone).map(|info| info.id.clone()).collect()
+        }
+
+        // Absence from the inventory isn't proof enough: that may have been rebuilt.
+        let undeleted = last_of_cluster.into_values().filter(|info| !info.parts.is_final);
+        let kept: BTreeSet<_> = undeleted.chain(last_complete).map(|info| &info.id).chain(needed).collect();
+
+        let expired = all.iter().filter(|info| match info.state {
+            BackupState::PendingDeletion => info.delete_at.is_some_and(|at| now >= at),
+            _ if info.never_expires || info.source.is_some() || kept.contains(&info.id) => false,
+            _ => self.is_past_retention(info, now),
+        });
+        expired.map(|info| info.id.clone()).collect()
     }
 }

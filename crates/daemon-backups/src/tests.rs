@@ -1,16 +1,18 @@
 //! What is made when, what goes when, and what can be had back.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use strongroom_cluster::{Cluster, CreateOptions, SystemClock};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
-use strongroom_daemon_home::{Home, Identity, KeyRing, KeySource};
+use strongroom_daemon_home::{AwsApi, Home, Inventory, KeyRing, KeySource, ListedCluster};
 use strongroom_model::{Blob, Profile};
 use strongroom_store::MemoryStore;
 
 use super::catalogue::{Catalogue, new_id};
-use super::lineage::{backups_of, is_retired};
+use super::inventory::of_list;
+use super::lineage::{backups_of, needed};
 use super::policy::{BackupPolicy, DELETION_WINDOW};
 use super::{BackupError, Backups};
 
@@ -70,15 +72,18 @@ fn retention_keeps_last_backup_pinned_backups_and_copies() {
     let kept = BackupInfo { never_expires: true, ..backup("mine", 0) };
     let copy = BackupInfo { source: Some(old.id.clone()), ..backup("mine", 0) };
     let only = backup("gone", 0);
-    let all = [old.clone(), older.clone(), kept, copy, only].map(Arc::new);
-    assert_eq!(policy.expired(&all, 90 * DAY, |_| false), Vec::<String>::new());
-    assert_eq!(policy.expired(&all, 91 * DAY, |_| false), std::slice::from_ref(&older.id));
+    let all = [kept, copy, only, older.clone(), old.clone()].map(Arc::new);
+    assert_eq!(policy.expired(&all, 90 * DAY, &BTreeSet::new()), Vec::<String>::new());
+    assert_eq!(policy.expired(&all, 91 * DAY, &BTreeSet::new()), std::slice::from_ref(&older.id));
     // The newest is the last, however old it is.
-    assert_eq!(policy.expired(&all, 9_000 * DAY, |_| false), [older.id]);
+    assert_eq!(policy.expired(&all, 9_000 * DAY, &BTreeSet::new()), [older.id]);
 
     let deleted = BackupInfo { state: BackupState::PendingDeletion, delete_at: Some(9 * DAY), ..old };
-    assert_eq!(policy.expired(&[Arc::new(deleted.clone())], 9 * DAY - 1, |_| false), Vec::<String>::new());
-    assert_eq!(policy.expired(&[Arc::new(deleted.clone())], 9 * DAY, |_| false), [deleted.id]);
+    assert_eq!(
+        policy.expired(&[Arc::new(deleted.clone())], 9 * DAY - 1, &BTreeSet::new()),
+        Vec::<String>::new()
+    );
+    assert_eq!(policy.expired(&[Arc::new(deleted.clone())], 9 * DAY, &BTreeSet::new()), [deleted.id]);
 }
 
 /// Or else a cluster would come back as it was earlier, and nothing would be backed up until the clock is
@@ -91,7 +96,7 @@ fn backup_order_survives_clock_rollback() {
     assert_eq!(policy.due(&[Arc::new(early.clone())], "mine", true, 50 * DAY), Some(BackupReason::Scheduled));
     let all = [early.clone(), late.clone()].map(Arc::new);
     assert_eq!(policy.due(&all, "mine", true, 50 * DAY + 1), None);
-    assert_eq!(policy.expired(&all, 990 * DAY, |_| false), std::slice::from_ref(&early.id));
+    assert_eq!(policy.expired(&all, 990 * DAY, &BTreeSet::new()), std::slice::from_ref(&early.id));
 
     let folder = tempfile::tempdir().unwrap();
     let catalogue = Catalogue::open(folder.path(), None).unwrap();
@@ -197,7 +202,7 @@ fn retention_keeps_last_complete_installation_backup() {
     ]
     .map(Arc::new);
     let policy = BackupPolicy::default();
-    assert_eq!(policy.expired(&all, 900 * DAY, |_| false), [all[0].id.clone(), all[3].id.clone()]);
+    assert_eq!(policy.expired(&all, 900 * DAY, &BTreeSet::new()), [all[0].id.clone(), all[3].id.clone()]);
     assert!(!policy.is_installation_due(&all, DAY) && policy.is_installation_due(&all[3..], DAY));
 }
 
@@ -224,25 +229,52 @@ fn backup_of_a_namesake_is_not_the_clusters() {
     assert!(found(Some("newest")).is_empty());
 }
 
+/// Returns a backup of the installation. Each cluster's serial number is its name.
+fn installation(others: &[&str], missing: &[&str]) -> BackupInfo {
+    let mut info = backup("default", 0);
+    info.parts.is_installation = true;
+    info.parts.clusters = others.iter().map(ToString::to_string).collect();
+    info.parts.serials = info.clusters().map(|name| (name.to_owned(), name.to_owned())).collect();
+    info.parts.missing = missing.iter().map(ToString::to_string).collect();
+    info
+}
+
+fn listing(name: &str, serial: &str) -> Inventory {
+    let cluster = ListedCluster { serial: Some(serial.to_owned()), ..ListedCluster::default() };
+    Inventory { clusters: [(name.to_owned(), cluster)].into(), ..Inventory::default() }
+}
+
+fn first_expires(all: &[BackupInfo], inventory: &Inventory, is_shared: bool) -> bool {
+    let all = Vec::from_iter(all.iter().cloned().map(Arc::new));
+    BackupPolicy::default().expired(&all, 900 * DAY, &needed(&all, inventory, is_shared)).contains(&all[0].id)
+}
+
 #[test]
 fn last_backup_expires_only_after_its_cluster_was_deleted() {
-    let present = |serial: &str| Identity { serial: serial.to_owned(), nodes: Vec::new(), predecessor: None };
-    let mut last = backup("mine", 0);
-    last.parts.serials.insert("default".to_owned(), "mine".to_owned());
-    let successor = [backup("other", 1)].map(Arc::new);
-    // A cluster whose files have vanished needs it, also if a new one has taken the name.
-    assert!(!is_retired(&last, &successor, None, false));
-    assert!(!is_retired(&last, &successor, Some(&present("other")), false));
-    last.parts.is_final = true;
-    assert!(is_retired(&last, &[], None, true) && is_retired(&last, &[], Some(&present("other")), false));
-    assert!(!is_retired(&last, &[], Some(&present("mine")), false), "it was restored");
-    assert_eq!(BackupPolicy::default().expired(&[Arc::new(last.clone())], 90 * DAY, |_| true), [last.id]);
+    let mut all = [backup("mine", 0), backup("other", 1)];
+    for is_deleted in [false, true] {
+        all[0].parts.is_final = is_deleted;
+        assert_eq!(first_expires(&all, &Inventory::default(), false), is_deleted);
+        assert_eq!(first_expires(&all, &listing("default", "other"), false), is_deleted);
+        assert!(!first_expires(&all, &listing("default", "mine"), false), "it was restored");
+    }
+}
 
-    let old = BackupInfo { reason: BackupReason::NodeRemoved, ..backup("mine", 0) };
-    assert!(is_retired(&old, &[], None, false) && !is_retired(&old, &[], None, true));
-    assert!(is_retired(&old, &successor, Some(&present("other")), false));
-    assert!(
-        !is_retired(&old, &[], Some(&present("other")), false),
-        "the restored cluster has no other backup"
-    );
+#[test]
+fn newest_backup_with_a_lost_part_does_not_expire() {
+    let mut all = [installation(&["pay"], &["cluster web"]), installation(&[], &["cluster pay"])];
+    assert!(!first_expires(&all, &listing("pay", "pay"), false));
+    assert!(first_expires(&all, &listing("pay", "namesake"), false));
+    assert!(!first_expires(&all, &Inventory::default(), true), "another machine may have it");
+
+    all[0].parts.apis.push("kms".to_owned());
+    assert!(!first_expires(&all, &Inventory::default(), false));
+}
+
+#[test]
+fn inventory_from_the_list_has_missing_parts_but_no_paths() {
+    let missing = ["cluster pay", "cluster ../x", "the records of KMS"];
+    let inventory = of_list(&[installation(&["given-up"], &[]), installation(&[], &missing)].map(Arc::new));
+    assert_eq!(Vec::from_iter(inventory.clusters.keys()), ["default", "pay"]);
+    assert_eq!(inventory.apis, [AwsApi::Kms].into());
 }

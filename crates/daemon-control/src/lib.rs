@@ -33,8 +33,8 @@ pub use message::{
 };
 pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;
-pub use restore::{PlanSummary, RestoreRequest, Restored, Selection};
+pub use restore::{ClusterSelection, PlanSummary, PlannedCluster, RestoreRequest, Restored, Selection};
 pub use server::{ControlServer, Handler};
-pub use status::{ClusterStatus, NodeState, NodeStatus, Status};
+pub use status::{ClusterStatus, NodeState, NodeStatus, Status, ambiguous_label};
 pub use trouble::{About, ClusterTroubles, Severity, Trouble};
 pub use unfired::{UnfiredFault, UnfiredFaults};

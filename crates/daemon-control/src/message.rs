@@ -21,7 +21,7 @@ use super::unfired::UnfiredFaults;
 pub use strongroom_cluster::{Certificates as ClusterCertificates, RENEWAL_PERIOD, Renewal};
 
 /// The version of these messages. A command and a daemon with different versions return an error.
-pub(crate) const VERSION: u16 = 12;
+pub(crate) const VERSION: u16 = 13;
 /// The greatest length of a request, in bytes. Responses can have the length of a frame, because they list
 /// thousands of backups.
 pub(crate) const MAX_REQUEST: usize = 1024 * 1024;

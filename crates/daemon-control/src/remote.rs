@@ -13,11 +13,14 @@ use strongroom_tls::Session;
 use strongroom_wire::{Frames, Stream, decode};
 
 use super::client::{content, send, version};
-use super::message::{MAX_REQUEST, VERSION, Versioned};
+use super::message::{MAX_REQUEST, Versioned};
 use super::{
     ControlError, ControlRequest, ControlResponse, Fault, FaultPlanCommand, FromResponse, RequestError,
 };
 
+/// The version of these messages. It's separate from that of the control socket, because a test kit in one
+/// container must keep reaching a later daemon in another.
+const VERSION: u16 = 12;
 /// The default port for remote faults, just below those of the nodes.
 pub const FAULT_PORT: u16 = 2222;
 /// How long the handshake and a whole request may take.

@@ -33,14 +33,31 @@ pub enum Selection {
     /// One part, if it's missing or damaged.
     Only(Part),
     /// One cluster, in its place or as a clone.
-    Cluster {
-        /// The name that it gets.
-        name: String,
-        /// The name that it has in the image, if the user has given one.
-        source: Option<String>,
-        /// The number of nodes.
-        nodes: u16,
-    },
+    Cluster(ClusterSelection),
+}
+
+/// The options for the restore of one cluster. The plan chooses those that the user has left out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSelection {
+    /// The name that it gets.
+    pub name: String,
+    /// The name that it has in the image.
+    pub source: Option<String>,
+    /// The number of nodes.
+    pub nodes: u16,
+    /// The token's label.
+    pub label: Option<String>,
+}
+
+/// The cluster that the restore of a [`ClusterSelection`] creates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlannedCluster {
+    /// The token's label.
+    pub label: String,
+    /// The number of nodes.
+    pub nodes: usize,
+    /// The number of token objects.
+    pub objects: u64,
 }
 
 /// A restore's plan, for people. All texts are phrases without a full stop.
@@ -56,8 +73,8 @@ pub struct PlanSummary {
     pub restored: Vec<Part>,
     /// The clusters and records that work, and stay as they are.
     pub kept: Vec<Part>,
-    /// Whether missing and damaged files come back, too.
-    pub has_files: bool,
+    /// The cluster, if the user has named one.
+    pub cluster: Option<PlannedCluster>,
     /// The clusters that don't come back although they are missing, each with the reason.
     pub skipped: Vec<String>,
     /// What is lost.
@@ -66,7 +83,7 @@ pub struct PlanSummary {
     pub revived: Vec<String>,
 }
 
-/// The result of a restore. After a dry run, it has only the plan.
+/// The result of a restore. A dry run has the same, but for `set_aside` and warnings about addresses.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Restored {
     /// The plan that it has followed.
@@ -83,7 +100,7 @@ pub struct Restored {
     pub needs_restart: bool,
     /// The address at which the original served the AWS APIs.
     pub aws: Option<SocketAddr>,
-    /// The backup's `client.toml`. The command writes this file, not the daemon.
+    /// The new content of `client.toml`. The command writes this file, not the daemon.
     pub client_config: Option<Blob>,
     /// The new content of `secrets.json`, which the command writes, too.
     pub secrets: Option<Blob>,

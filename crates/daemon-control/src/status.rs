@@ -101,3 +101,15 @@ impl fmt::Display for NodeState {
         })
     }
 }
+
+/// Returns the problem and its remedy if there are several clusters whose tokens have this label.
+pub fn ambiguous_label(label: &str, clusters: &[&str]) -> Option<(String, &'static str)> {
+    if clusters.len() < 2 || label.is_empty() {
+        return None;
+    }
+
+    // A client can choose the label, and no part of it may pose as a command to run.
+    let label = label.replace('`', "'");
+    let problem = format!("The tokens of clusters {} have the same label {label:?}", clusters.join(" and "));
+    Some((problem, "Applications can't select one by its label, so use the slot or the serial number"))
+}

@@ -45,8 +45,11 @@ impl Home {
     ///
     /// As [`Self::raise_format`].
     pub fn needs_upgrade(&self) -> Result<bool, HomeError> {
-        let has_clusters = fs::read_dir(self.clusters()).is_ok_and(|mut files| files.next().is_some());
-        Ok((has_clusters || self.store_settings().exists()) && self.format()? < HOME)
+        Ok((self.has_clusters() || self.store_settings().exists()) && self.format()? < HOME)
+    }
+
+    pub(crate) fn has_clusters(&self) -> bool {
+        fs::read_dir(self.clusters()).is_ok_and(|mut files| files.next().is_some())
     }
 
     /// Notes that the home directory has the newest format. Call it before anything is written in that
@@ -67,7 +70,7 @@ impl Home {
     }
 
     /// The format that it has. Strongroom 0.1, which wrote format 1, had no such file.
-    fn format(&self) -> Result<u32, HomeError> {
+    pub(crate) fn format(&self) -> Result<u32, HomeError> {
         let path = self.format_file();
         let text = match fs::read(&path) {
             Ok(text) => text,

@@ -5,7 +5,8 @@
 mod error;
 pub mod files;
 mod format;
-mod identities;
+mod inventory;
+mod inventory_file;
 mod key_ring;
 mod key_ring_file;
 mod key_source;
@@ -25,7 +26,8 @@ use strongroom_os::files::{Access, PRIVATE_FOLDER, access, create_folder, is_wri
 use strongroom_os::places;
 
 pub use error::HomeError;
-pub use identities::{Identities, Identity, Predecessor};
+pub use inventory::{Inventory, ListedCluster, ListedFile};
+pub use inventory_file::InventoryFile;
 pub use key_ring::{KeyRing, Standing};
 pub use key_source::{KeyCommand, KeyCommandError, KeySource};
 pub use root_keys::{KeyFile, KeyFileError, OtherKeysError, RootKeys};
@@ -246,7 +248,7 @@ impl Home {
 
     /// The same certificate, after the one that links it to [`Self::customer_ca`].
     pub fn api_chain(&self) -> PathBuf {
-        self.authorities().join("aws-apis-chain.crt")
+        ListedFile::ApiChain.path(self)
     }
 
     /// The clusters' audit logs.

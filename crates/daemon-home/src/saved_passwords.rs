@@ -26,6 +26,10 @@ pub struct ClusterSecrets {
     /// The crypto users.
     #[serde(default)]
     pub crypto_users: Vec<UserSecret>,
+    /// The first crypto user, if that user's password was wrong and is no longer saved. Commands must not
+    /// fall back to the next user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_crypto_user: Option<UserName>,
 }
 
 /// A user name and password.
@@ -55,6 +59,11 @@ impl std::fmt::Debug for UserSecret {
 }
 
 impl ClusterSecrets {
+    /// Returns the users of a new cluster.
+    pub const fn new(officer: UserSecret, crypto_users: Vec<UserSecret>) -> Self {
+        Self { officer: Some(officer), crypto_users, first_crypto_user: None }
+    }
+
     /// Returns each user with the role.
     pub fn users(&self) -> impl Iterator<Item = (Role, &UserSecret)> {
         let officer = self.officer.iter().map(|user| (Role::Admin, user));
@@ -108,6 +117,10 @@ impl SavedPasswords {
     /// Returns the name of the officer, or of the first crypto user.
     pub fn first(&self, cluster: &str, role: Role) -> Option<UserName> {
         let secrets = self.0.get(cluster)?;
+        if role == Role::CryptoUser && secrets.first_crypto_user.is_some() {
+            return secrets.first_crypto_user.clone();
+        }
+
         let user = match role {
             Role::Admin => secrets.officer.as_ref(),
             Role::CryptoUser => secrets.crypto_users.first(),
@@ -135,23 +148,35 @@ impl SavedPasswords {
         let secrets = self.0.entry(cluster.to_owned()).or_default();
         match role {
             Role::Admin => secrets.officer = Some(user),
+            Role::CryptoUser if secrets.first_crypto_user.as_ref() == Some(&user.username) => {
+                secrets.first_crypto_user = None;
+                secrets.crypto_users.insert(0, user);
+            }
             Role::CryptoUser => secrets.crypto_users.push(user),
             Role::UnactivatedAdmin | Role::Appliance => {}
         }
     }
 
-    /// Removes a user. Returns true if there was an entry.
-    pub fn forget(&mut self, cluster: &str, role: Role, name: &UserName) -> bool {
-        if self.user_mut(cluster, role, name).is_none() {
-            return false;
+    /// Removes a wrong password. The first crypto user stays the first.
+    pub fn forget_password(&mut self, cluster: &str, role: Role, name: &UserName) {
+        let is_first = role == Role::CryptoUser && self.first(cluster, role).as_ref() == Some(name);
+        self.forget_user(cluster, role, name);
+
+        if is_first && let Some(secrets) = self.0.get_mut(cluster) {
+            secrets.first_crypto_user = Some(name.clone());
         }
-        if let Some(secrets) = self.0.get_mut(cluster) {
-            match role {
-                Role::Admin => secrets.officer = None,
-                Role::CryptoUser => secrets.crypto_users.retain(|user| user.username != *name),
-                Role::UnactivatedAdmin | Role::Appliance => {}
+    }
+
+    /// Removes a user who was deleted.
+    pub fn forget_user(&mut self, cluster: &str, role: Role, name: &UserName) {
+        let Some(secrets) = self.0.get_mut(cluster) else { return };
+        match role {
+            Role::Admin => drop(secrets.officer.take_if(|officer| officer.username == *name)),
+            Role::CryptoUser => {
+                secrets.crypto_users.retain(|user| user.username != *name);
+                secrets.first_crypto_user.take_if(|first| first == name);
             }
+            Role::UnactivatedAdmin | Role::Appliance => {}
         }
-        true
     }
 }

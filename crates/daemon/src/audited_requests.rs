@@ -35,6 +35,7 @@ impl AuditedRequest {
                 Self::recorded(Some(&reset.cluster), format!("reset the password of {}:{}", reset.role, reset.user))
             }
             R::AcceptStore(Part::Cluster(cluster)) => Self::new(Some(cluster), ACCEPT_STORE),
+            R::AcceptStore(Part::Files) => Self::new(None, "give up lost CAs and files"),
             R::AcceptStore(part) => Self::new(None, format!("{ACCEPT_STORE}: {part}")),
             R::ConfirmClock => Self::new(None, "trust the system's clock after a jump"),
             R::Initialize { cluster, .. } => Self::new(Some(cluster), "install the cluster's certificate"),
@@ -80,7 +81,7 @@ impl AuditedRequest {
             B::Copy { id, .. } => Self::recorded(None, format!("copy {id}")),
             B::Delete { id } => Self::recorded(None, format!("delete {id}")),
             B::Restore(RestoreRequest { is_dry_run: true, .. }) => return None,
-            B::Restore(RestoreRequest { selection: Selection::Cluster { .. }, .. }) => {
+            B::Restore(RestoreRequest { selection: Selection::Cluster(_), .. }) => {
                 Self::recorded(None, "restore a cluster")
             }
             B::Restore(RestoreRequest { all_settings: true, .. }) => {

@@ -20,10 +20,12 @@ use crate::logging::LogFile;
 use crate::manager::apis::ApiHost;
 use crate::manager::{ClusterManager, Configured, Followed};
 use crate::monitoring::{Monitors, keep_timelines};
-use crate::recovery::{keep_backups, retry_unserved};
+use crate::recovery::{keep_backups, keep_images, retry_unserved};
 use crate::requests::RequestHandler;
 use crate::{ServeError, logging, process, temporary};
 
+/// The variable for `allow_hsm1`. Users can't configure the daemons of `run`, `explore` and the test kits.
+const ALLOW_HSM1: &str = "STRONGROOM_ALLOW_HSM1";
 /// How often the daemon looks whether a backup is due.
 const BACKUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the daemon retries the clusters and APIs that it can't serve.
@@ -116,6 +118,9 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         let api = &mut aws.get_or_insert_default().api;
         api.listen = address.unwrap_or(api.listen);
     }
+    if let Some(aws) = &mut aws {
+        aws.resources.allow_hsm1 |= std::env::var_os(ALLOW_HSM1).is_some_and(|value| value == "1");
+    }
     let serves_https = aws.as_ref().is_some_and(|aws| aws.api.https);
     let aws = Aws::start(&manager, aws)?;
     let xks = config.xks.map(|xks| xks.start(&manager)).transpose()?;
@@ -134,9 +139,10 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     };
     let control = ControlServer::start(&home, Arc::new(handler))?;
     tracing::info!("serving {}", home.path().display());
-    // Backups have their own thread, because a bucket's service can be slow. One that is being written when
-    // the process ends is complete or doesn't exist.
+    // Images have their own thread, so that a slow bucket delays no backup. A backup that is being written
+    // when the process ends is complete or doesn't exist.
     repeat("backups", BACKUP_CHECK_INTERVAL, &manager, keep_backups)
+        .and_then(|()| repeat("images", BACKUP_CHECK_INTERVAL, &manager, keep_images))
         .and_then(|()| repeat("retry", RETRY_INTERVAL, &manager, retry_unserved))
         .and_then(|()| {
             repeat("upkeep", UPKEEP_INTERVAL, &manager, move |manager| {

@@ -12,8 +12,8 @@ use strongroom_daemon::{ClusterManager, Network};
 use strongroom_daemon::{backup_command, keep_backups};
 use strongroom_daemon_backups::BackupPolicy;
 use strongroom_daemon_control::{
-    BackupCommand, BackupSource, ControlError, ControlRequest, ControlResponse, Fault, RequestError,
-    RestoreRequest, Selection, Status, call,
+    BackupCommand, BackupSource, ClusterSelection, ControlError, ControlRequest, ControlResponse, Fault,
+    RequestError, RestoreRequest, Selection, Status, call,
 };
 use strongroom_daemon_home::Home;
 use strongroom_model::{AttributeType as A, Attributes, Mechanism, MechanismType, NodeId, Params};
@@ -250,7 +250,12 @@ fn damaged_cluster_is_isolated_and_restorable() {
 
     let restore = |name: &str| {
         let source = BackupSource::Id(backup.id.clone());
-        let selection = Selection::Cluster { name: name.to_owned(), source: None, nodes: 2 };
+        let selection = Selection::Cluster(ClusterSelection {
+            name: name.to_owned(),
+            source: None,
+            nodes: 2,
+            label: None,
+        });
         let request = RestoreRequest {
             source,
             keys: None,
@@ -337,7 +342,9 @@ fn a_cluster_that_was_moved_or_lost_is_noticed() {
     drop(daemon);
     rename("default.witness", "other.witness");
     let daemon = started_again(&home.home);
-    assert!(only_problem(&daemon, "other").contains("its name was default"));
+    let [lost, renamed] = daemon.status().unserved.try_into().unwrap();
+    assert!(lost.name == "default" && lost.problem.contains("is missing"), "{lost:?}");
+    assert!(renamed.name == "other" && renamed.problem.contains("its name was default"), "{renamed:?}");
     drop(daemon);
     rename("other", "default");
     rename("other.witness", "default.witness");

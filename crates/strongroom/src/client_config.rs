@@ -12,7 +12,7 @@ use strongroom_model::{ProfileSettings, is_service_cluster};
 use toml::{Table, Value};
 
 use crate::error::{CliError, ErrorCode};
-use crate::{daemon, files, secrets};
+use crate::{daemon, files, secrets, slotless};
 
 /// The authority that certifies clusters, in the home directory. Programs need it for the nodes of other machines.
 const CUSTOMER_CA: &str = "authorities/customerCA.crt";
@@ -22,8 +22,12 @@ const CUSTOMER_CA: &str = "authorities/customerCA.crt";
 pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> Result<usize, CliError> {
     let before = read(home)?;
     let mut after = before.clone().unwrap_or_default();
-    // A new file lists the clusters in the order in which they were created.
+
+    slotless::unmark(home, wanted);
     let mut clusters = clusters.to_vec();
+    clusters.retain(|cluster| !slotless::is_marked(home, &cluster.name));
+
+    // A new file lists the clusters in the order in which they were created.
     let came = |cluster: &ClusterStatus| {
         fs::metadata(home.cluster(&cluster.name)).and_then(|made| made.created()).ok()
     };
@@ -106,30 +110,10 @@ pub(crate) fn change(home: &Home, cluster: &str, change: impl FnOnce(&mut Table)
     if *table == before { Ok(()) } else { write(home, &config) }
 }
 
-/// Brings back the slots and settings of a backup's file. If the present file has a cluster that wasn't restored, applications
-/// may use its slots, so the others are appended. Returns whether it has written the file.
-pub(crate) fn restore(
-    home: &Home,
-    backup: &[u8],
-    is_restored: impl Fn(&str) -> bool,
-) -> Result<bool, CliError> {
-    let parse = |text: &[u8]| strongroom_text::decode(text).ok()?.parse::<Table>().ok();
-    let tables =
-        |config: &Table| config.get("cluster").and_then(Value::as_array).cloned().unwrap_or_default();
-    let name = |table: &Value| table.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
-    let Some(saved) = parse(backup) else { return Ok(false) };
-    let mut present = files::or_set_aside(&home.client_config(), read(home))?.unwrap_or_default();
-    let mut merged = tables(&present);
-    if merged.iter().all(|table| is_restored(&name(table))) {
-        return write(home, &saved).map(|()| true);
-    }
-    let known: Vec<_> = merged.iter().map(name).collect();
-    merged.extend(tables(&saved).into_iter().filter(|table| !known.contains(&name(table))));
-    if merged.len() == known.len() {
-        return Ok(false);
-    }
-    present.insert("cluster".to_owned(), Value::Array(merged));
-    write(home, &present).map(|()| true)
+/// Writes the content that a restore has planned. A damaged file is set aside.
+pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
+    files::or_set_aside(&home.client_config(), read(home))?;
+    files::replace(&home.client_config(), PUBLIC, content)
 }
 
 /// Reads the configuration. Returns `None` if there is no file.
@@ -152,11 +136,15 @@ pub(crate) fn refresh(home: &Home, wanted: Option<&str>) -> Result<(), CliError>
     }
     // A user who has no access to the daemon uses the configuration as it is.
     let Ok(Some(status)) = daemon::status(home) else { return Ok(()) };
-    if let Some(name) = wanted.map(str::to_owned).or_else(|| first(home)) {
+    // Without the file, an unserved cluster may have been the first, and no other may take its place.
+    let unserved = status.unserved.iter().map(|cluster| &cluster.name).find(|name| !is_service_cluster(name));
+    if let Some(name) = wanted.map(str::to_owned).or_else(|| first(home)).or(unserved.cloned()) {
         daemon::check_served(&status, &name)?;
     }
     let meant = status.clusters.iter().find(|cluster| {
-        wanted.is_none_or(|wanted| cluster.name == wanted) && is_for_applications(cluster, wanted)
+        wanted.is_none_or(|wanted| cluster.name == wanted)
+            && is_for_applications(cluster, wanted)
+            && !slotless::is_marked(home, &cluster.name)
     });
     let Some(meant) = meant else { return Ok(()) };
     let _alone = secrets::lock(home)?;

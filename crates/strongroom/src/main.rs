@@ -25,6 +25,7 @@ mod prompt;
 mod secrets;
 mod session;
 mod shell;
+mod slotless;
 mod tokens;
 mod twin;
 mod views;

@@ -74,15 +74,21 @@ impl Secrets {
         }
     }
 
-    /// Changes the secrets while no other command can. `change` returns true if it changed something.
-    pub(crate) fn update(home: &Home, change: impl FnOnce(&mut Self) -> bool) -> Result<(), CliError> {
-        let mut secrets = Self::if_readable(home)?;
-        if secrets.clusters().next().is_none() {
-            return Ok(());
+    /// Changes the secrets while no other command can. Returns `None` if there are none that this user can
+    /// read.
+    pub(crate) fn update<T>(home: &Home, change: impl FnOnce(&mut Self) -> T) -> Result<Option<T>, CliError> {
+        if Self::if_readable(home)?.clusters().next().is_none() {
+            return Ok(None);
         }
+
         let _alone = lock(home)?;
-        secrets = Self::load(home)?;
-        if change(&mut secrets) { secrets.save(home) } else { Ok(()) }
+        let before = Self::load(home)?;
+        let mut secrets = before.clone();
+        let result = change(&mut secrets);
+        if *secrets != *before {
+            secrets.save(home)?;
+        }
+        Ok(Some(result))
     }
 
     /// Writes the passwords that the daemon has chosen in a restore. The caller holds the lock.

@@ -123,40 +123,39 @@ impl SessionManager {
         access: &Access,
         clusters: &ReplicationClusters,
     ) -> Result<Option<[Access; 2]>, CliError> {
-        let (_, config) = find(&access.selector)?;
         let named = |wanted: &Option<String>| -> Result<Access, CliError> {
-            let wanted = wanted.as_deref().or(access.selector.cluster.as_deref());
-            let cluster = Some(pick(config.clone(), wanted)?.name);
-            Ok(Access { selector: ClusterSelector { cluster, ..access.selector.clone() }, ..access.clone() })
+            let mut selector = access.selector.clone();
+            selector.cluster = wanted.clone().or(selector.cluster);
+            let (_, config) = find(&selector)?;
+            selector.cluster = Some(pick(config, selector.cluster.as_deref())?.name);
+            Ok(Access { selector, ..access.clone() })
         };
         let (source, destination) =
             (named(&clusters.source_cluster_id)?, named(&clusters.destination_cluster_id)?);
         Ok((source.selector.cluster != destination.selector.cluster).then_some([source, destination]))
     }
 
-    /// Logs in to the cluster that a key or user is copied to: as the user in `DESTINATION_STRONGROOM_PIN` or
-    /// `DESTINATION_CLOUDHSM_PIN`, or as the user of the source.
-    pub(crate) fn login_beyond(
+    /// Logs in to both clusters of a replication as the same user, unless `DESTINATION_STRONGROOM_PIN` or
+    /// `DESTINATION_CLOUDHSM_PIN` names another for the destination.
+    pub(crate) fn login_to_both(
         &self,
-        source: &Access,
-        destination: &Access,
+        [source, destination]: &[Access; 2],
         usual: Role,
-    ) -> Result<Session, CliError> {
+    ) -> Result<[Session; 2], CliError> {
         if self.is_interactive() {
-            return self.login(destination, usual);
+            return Ok([self.login(source, usual)?, self.login(destination, usual)?]);
         }
-        let session = |access: &Access| -> Result<Session, CliError> {
-            let (home, config) = find(&access.selector)?;
-            Ok(Session::new(home, pick(config, access.selector.cluster.as_deref())?))
-        };
-        let there = session(destination)?;
-        let identity = match identity::at_destination(usual)? {
-            Some(identity) => identity,
-            // Cloned clusters have the same users. If not, the login fails.
-            None => there.same_as(session(source)?.identity(source, usual)?)?,
-        };
-        there.log_in_as(identity)?;
-        Ok(there)
+        let from = self.anonymous(&source.selector)?;
+        let to = self.anonymous(&destination.selector)?;
+
+        // Clones have the same users, but a restored copy has no saved passwords.
+        let is_copy =
+            Secrets::if_readable(from.home()).is_ok_and(|secrets| secrets.of(from.cluster()).is_none());
+        let identity = if is_copy { to.identity(destination, usual)? } else { from.identity(source, usual)? };
+
+        from.log_in_as(from.same_as(identity.clone())?)?;
+        to.log_in_as(to.same_as(identity::at_destination(usual)?.unwrap_or(identity))?)?;
+        Ok([from, to])
     }
 }
 
@@ -193,6 +192,14 @@ impl Session {
     pub(crate) fn logged_in_user(&self) -> Option<LoggedInUser> {
         self.0.client.identity()?;
         self.0.logged_in.borrow().clone()
+    }
+
+    /// Returns words such as "as bob in cluster default", for commands that delete or sign.
+    pub(crate) fn as_whom(&self) -> String {
+        match &*self.0.logged_in.borrow() {
+            Some(LoggedInUser { user, .. }) => format!("as {user} in cluster {}", self.cluster()),
+            None => format!("in cluster {}", self.cluster()),
+        }
     }
 
     /// Returns the logged-in user, or fails if there is none.
@@ -298,7 +305,8 @@ impl Session {
     /// Forgets a saved password that was changed. Using it again and again would lock the user.
     fn saved_password_is_wrong(&self, role: Role, user: &UserName) -> CliError {
         let removed =
-            Secrets::update(self.home(), |secrets| secrets.forget(self.cluster(), role, user)).is_ok();
+            Secrets::update(self.home(), |secrets| secrets.forget_password(self.cluster(), role, user))
+                .is_ok();
         let file = self.home().secrets();
         let then = match removed {
             true => format!("; it was removed from {}", file.display()),

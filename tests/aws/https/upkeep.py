@@ -82,6 +82,17 @@ class Upkeep(unittest.TestCase):
         service.strongroom(*trouble["cause"].split("`")[1].split()[1:])
         self.assert_trusted()
 
+    def test_damaged_chain_is_not_replaced_and_comes_back(self):
+        service, root = self.service, self.service.ca.read_text()
+        self.back_up()
+        service.chain.write_text("")
+        service.restart()
+        self.assertEqual(service.ca.read_text(), root)
+        service.certificate(context=strict(service.ca.with_name("customerCA.crt")))
+        [trouble] = [found for found in service.strongroom("status")["troubles"] if "HTTPS" in found["text"]]
+        service.strongroom(*trouble["cause"].split("`")[1].split()[1:])
+        self.assert_trusted()
+
     def test_bad_handshakes_are_closed(self):
         huge_record, huge_hello = b"\x16\x03\x01\xff\xff", b"\x16\x03\x01\x00\x04\x01\xff\xff\xff"
         for start in [huge_record, huge_hello, b"\x16" + bytes(range(256))]:

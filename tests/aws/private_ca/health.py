@@ -111,8 +111,11 @@ class Health(unittest.TestCase):
         (home / "clusters").rename(newer)
         older.rename(home / "clusters")
         self.restart()
-        for cluster, whole, lacking in [("aws-kms", kept, rotated), (CLUSTER, issuer.arn, younger.arn)]:
-            cause = self.trouble(f"{cluster} lacks the key material of 1 key")["cause"]
+        for words, whole, lacking in [
+            ("aws-kms lacks the newest", kept, rotated),
+            (f"{CLUSTER} lacks the", issuer.arn, younger.arn),
+        ]:
+            cause = self.trouble(f"{words} key material of 1 key")["cause"]
             self.assertTrue(lacking in cause and whole not in cause, cause)
         self.status("--check", ok=False)
         self.service.stop()

@@ -95,7 +95,7 @@ impl ResourceManager {
         if kind.hsm == HsmType::Hsm1Medium && !self.config.allow_hsm1 {
             return Err(errors::invalid(
                 "Provided HsmType is not supported. AWS has ended hsm1.medium: use hsm2m.medium, or set allow_hsm1 = true in \
-                 the section [aws] of the daemon's configuration",
+                 the section [aws] of the daemon's configuration, or start Strongroom with STRONGROOM_ALLOW_HSM1=1",
             ));
         }
         let own = resources.clusters.values();

@@ -27,6 +27,11 @@ pub trait DataPlane: Send + Sync {
         false
     }
 
+    /// Returns whether an image is the newest with some part of the installation, and so must not expire.
+    fn is_needed(&self, _image: &str) -> bool {
+        false
+    }
+
     /// Returns an address for a new node of a cluster: the requested one, or any that is free. `promised` are
     /// the addresses of other nodes that are still to be made.
     ///

@@ -45,7 +45,7 @@ use work::{Retries, Work};
 
 pub use config::{LimitError, ResourceConfig};
 pub use data_plane::{DataPlane, DataPlaneError, PlacedNode};
-pub use stored::INVENTORY;
+pub use stored::RECORD_KINDS;
 pub use strongroom_aws::{Clock, SystemClock};
 
 /// How often [`HostedService::run`] looks for changes in the clusters, such as an activation.

@@ -179,7 +179,10 @@ impl ResourceManager {
             let is_last = last.get(image.cluster.as_str()).is_some_and(|id| *id == image.id);
             let days = i64::from(record.retention.days());
             let has_expired = now >= created(image).plus_seconds(days * DAY);
-            if has_expired && image.origin.is_none() && !never_expires(image) && !is_last {
+            if !has_expired || image.origin.is_some() || never_expires(image) || is_last {
+                continue;
+            }
+            if !(image.parts.is_installation && self.plane.is_needed(&image.id)) {
                 expired.push((image, seconds(now.plus_seconds(DELETION_WINDOW))));
             }
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use strongroom_aws::Exception;
-use strongroom_aws::stored::{Inventory, decode, encode};
+use strongroom_aws::stored::{RecordKinds, decode, encode};
 use strongroom_store::{Exportable, RecordSet, RecordsError, Write};
 
 use super::DataPlane;
@@ -90,7 +90,7 @@ impl Exportable for Resources {
 
 /// The things of value among the records. A deleted cluster counts while it has a record, because that says
 /// who owns its backups.
-pub const INVENTORY: Inventory = &[("clusters", CLUSTER_KEY)];
+pub const RECORD_KINDS: RecordKinds = &[("clusters", CLUSTER_KEY)];
 
 /// Makes changes by one commit, and logs a failure.
 pub(super) fn save(resources: &mut Attempt<'_>, entries: Vec<Entry>) -> Result<(), Exception> {

@@ -37,7 +37,7 @@ pub(super) struct ChunkKey {
 /// The place of a chunk.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
-    offset: u64,
+    pub(super) offset: u64,
     number: u64,
 }
 

@@ -1,12 +1,12 @@
 //! An image that was verified completely. It knows what it contains, and reads the records again when
 //! somebody needs them.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Write};
 
-use strongroom_crypto::password::HashCost;
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_formats::v2::{self, ImageItem};
+use strongroom_model::{Role, UserName};
 use strongroom_node::state::{Record, RecordKey};
 
 use super::chunks::{ChunkReader, Position, Source, begins_part};
@@ -38,8 +38,13 @@ pub struct ImageCluster {
     pub summary: Summary,
     /// Its certificate as PEM, if it had one.
     pub certificate: Option<String>,
+    /// Its token's label.
+    pub label: String,
+    /// The size of its part of the image.
+    pub bytes: u64,
+    /// The hash of each user's password.
+    pub password_hashes: BTreeMap<(Role, UserName), String>,
     pub(super) head: v2::Backup,
-    password_hashes: Vec<String>,
     start: Position,
 }
 
@@ -78,6 +83,9 @@ impl Image {
                 if !begins_part(&item) {
                     image.check_record(&part, item, &mut keys)?;
                 } else if index == 0 && !matches!(part, OpenPart::Installation) {
+                    if let (OpenPart::Cluster, Some(ended)) = (&part, image.clusters.last_mut()) {
+                        ended.bytes = at.offset - ended.start.offset;
+                    }
                     keys.clear();
                     part = image.begin_part(item, at);
                 } else {
@@ -155,7 +163,9 @@ impl Image {
                     summary: Summary::default(),
                     certificate: None,
                     head,
-                    password_hashes: Vec::new(),
+                    label: String::new(),
+                    bytes: 0,
+                    password_hashes: BTreeMap::new(),
                     start,
                 });
                 OpenPart::Cluster
@@ -188,7 +198,7 @@ impl Image {
         let (key, twice) = match (part, item, self.clusters.last_mut()) {
             (OpenPart::Cluster, ImageItem::ClusterRecord(stored), Some(cluster)) => {
                 let (key, record) = decode(stored)?;
-                cluster.note(&record);
+                cluster.note(&key, &record);
                 (keys::encode(&key), "one record of a cluster twice")
             }
             (OpenPart::Api, ImageItem::ApiRecord(record), _) => (record.key, "one record of an API twice"),
@@ -205,15 +215,15 @@ impl ImageCluster {
         Lineage::new(&self.head.serial, &self.head.masking)
     }
 
-    /// Returns the number of users whose password hashes are cheaper than those of this cost.
-    pub fn cheaper_hashes(&self, cost: HashCost) -> usize {
-        self.password_hashes.iter().filter(|hash| cost.exceeds(hash)).count()
-    }
-
-    fn note(&mut self, record: &Record) {
+    fn note(&mut self, key: &RecordKey, record: &Record) {
         self.summary.count(record);
         match record {
-            Record::User(user) => self.password_hashes.push(user.password.clone()),
+            Record::User(user) => {
+                if let RecordKey::User(role, name) = key {
+                    self.password_hashes.insert((*role, name.clone()), user.password.clone());
+                }
+            }
+            Record::Policy(policy) => self.label.clone_from(&policy.label),
             Record::Identity(identity) => {
                 self.certificate = identity.cluster.as_ref().map(|der| to_pem(PemKind::Certificate, der));
             }

@@ -14,7 +14,7 @@ use strongroom_store::{Store, Write};
 
 use super::Image;
 use super::envelope::changed;
-use crate::create::{check_shape, new_serial};
+use crate::create::{check_label, check_shape, new_serial};
 use crate::draft::Draft;
 use crate::keys::{self, BOOTS, HANDLES, MEMBERS, META, RESTORING, STATE};
 use crate::members::{Members, check_numbers};
@@ -33,8 +33,10 @@ const MAX_REVISION: Revision = 1 << 48;
 /// The options of a restored cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoreOptions {
-    /// The name, as in [`CreateOptions`](crate::CreateOptions). The token keeps its label.
+    /// The name, as in [`CreateOptions`](crate::CreateOptions).
     pub name: String,
+    /// The token's label; `None` for that in the backup.
+    pub label: Option<String>,
     /// The numbers of its nodes: 1 to [`MAX_NODES`](strongroom_model::limits::MAX_NODES).
     pub nodes: Vec<u16>,
     /// The lowest number that later nodes can get.
@@ -52,6 +54,7 @@ impl RestoreOptions {
     pub fn new(name: &str, nodes: impl IntoIterator<Item = u16>) -> Self {
         Self {
             name: name.to_owned(),
+            label: None,
             nodes: nodes.into_iter().collect(),
             next_node: 0,
             is_in_place: false,
@@ -67,6 +70,7 @@ impl RestoreOptions {
     /// [`ClusterError::Options`] with a message for users.
     pub fn check(&self) -> Result<(), ClusterError> {
         check_shape(&self.name, self.nodes.len().try_into().unwrap_or(u16::MAX))?;
+        self.label.as_deref().map_or(Ok(()), check_label)?;
         check_numbers(&self.name, self.last_node(), 1)
     }
 
@@ -196,7 +200,8 @@ fn renewed(record: Record, options: &RestoreOptions) -> Record {
             let CloudHsmOptions { hsm, mode, .. } =
                 options.cloudhsm_options.unwrap_or(policy.cloudhsm_options);
             let cloudhsm_options = CloudHsmOptions { hsm, mode, ..policy.cloudhsm_options };
-            Record::Policy(Arc::new(Policy { cloudhsm_options, ..(*policy).clone() }))
+            let label = options.label.as_ref().unwrap_or(&policy.label).clone();
+            Record::Policy(Arc::new(Policy { label, cloudhsm_options, ..(*policy).clone() }))
         }
         Record::User(user) => {
             let epoch = u64::from_le_bytes(random::bytes());

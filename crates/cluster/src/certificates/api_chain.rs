@@ -48,20 +48,46 @@ impl ApiChain {
         Ok(Self { root, intermediate })
     }
 
-    /// Reads the result of [`Self::to_pem`]. Returns `None` unless it's intact, and for this authority and
-    /// these names.
-    pub fn from_pem(text: &str, authority: &Authority, names: &PermittedNames) -> Option<Self> {
+    /// Reads the result of [`Self::to_pem`]. Returns `None` unless it's intact.
+    pub fn from_pem(content: &[u8]) -> Option<Self> {
+        let text = str::from_utf8(content).ok()?;
         let (intermediate, root) = text.split_at(text.rfind(BEGIN)?);
         let intermediate = Certificate::from_pem(intermediate).ok()?;
         let root = Certificate::from_pem(root).ok()?;
         intermediate.check_signature(&root).and_then(|()| root.check_signature(&root)).ok()?;
-        let fits = intermediate.public_key_info().ok()? == authority.certificate().public_key_info().ok()?
-            && names.are_those_of(&intermediate);
-        fits.then_some(Self { root, intermediate })
+        Some(Self { root, intermediate })
+    }
+
+    /// Returns whether the chain certifies this authority for these names. A chain for all IP addresses stays
+    /// in use when the server needs fewer, because clients already trust its root.
+    pub fn is_for(&self, authority: &Authority, names: &PermittedNames) -> bool {
+        if self.intermediate.public_key_info().ok() != authority.certificate().public_key_info().ok() {
+            return false;
+        }
+
+        let any_address = PermittedNames { networks: Default::default(), ..names.clone() };
+        names.are_those_of(&self.intermediate) || any_address.are_those_of(&self.intermediate)
     }
 
     /// Returns both certificates.
     pub fn to_pem(&self) -> String {
         self.intermediate.to_pem() + &self.root.to_pem()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::AuthorityKind;
+
+    #[test]
+    fn chain_for_all_addresses_also_serves_the_loopback() {
+        let now = 1_800_000_000;
+        let authority = Authority::make(AuthorityKind::Customer, now).unwrap();
+        let all = PermittedNames { domains: ["localhost".to_owned()].into(), networks: Default::default() };
+        let loopback = PermittedNames { networks: [([127, 0, 0, 0].into(), 8)].into(), ..all.clone() };
+
+        assert!(ApiChain::new(&authority, &all, now).unwrap().is_for(&authority, &loopback));
+        assert!(!ApiChain::new(&authority, &loopback, now).unwrap().is_for(&authority, &all));
     }
 }

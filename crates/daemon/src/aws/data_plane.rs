@@ -50,6 +50,10 @@ impl DataPlane for RealPlane {
         self.0.problem_of(&Part::Cluster(cluster.to_owned())).is_some()
     }
 
+    fn is_needed(&self, image: &str) -> bool {
+        self.backups().needed().contains(image)
+    }
+
     fn find_address(
         &self,
         cluster: &str,

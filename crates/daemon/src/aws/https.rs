@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use strongroom_aws::ApiConfig;
 use strongroom_cluster::{ApiChain, Authority, SystemClock};
 use strongroom_crypto::x509::PermittedNames;
-use strongroom_daemon_home::{HomeError, files};
+use strongroom_daemon_home::{HomeError, ListedFile, files};
 use strongroom_http::{CertificateSource, ServerConfig, Tls};
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_node::Clock;
@@ -77,10 +77,9 @@ impl ApiCertificates {
         names.insert(local.to_string());
         let validity = now.saturating_sub(MARGIN)..=now + MARGIN;
         let (certificate, key) = authority.certify_apis(names.into_iter().collect(), validity)?;
-        let intermediate = self.chain(&authority, now)?.intermediate.der().to_vec();
-        let config =
-            ServerTls::new(Pair::new(vec![certificate, intermediate], &key)?, &ClientTrust::default(), true)?
-                .config();
+        let mut chain = vec![certificate];
+        chain.extend(self.chain(&authority, now)?.map(|chain| chain.intermediate.der().to_vec()));
+        let config = ServerTls::new(Pair::new(chain, &key)?, &ClientTrust::default(), true)?.config();
         if issued.len() == MAX_CERTIFICATES {
             issued.clear();
         }
@@ -89,8 +88,8 @@ impl ApiCertificates {
     }
 
     /// Reads the chain, or creates one if there is none for this authority and these names. Writes the file
-    /// that clients trust.
-    fn chain(&self, authority: &Authority, now: u64) -> Result<ApiChain, Box<dyn Error>> {
+    /// that clients trust. Returns `None` if the chain is lost, since a new root would hide that.
+    fn chain(&self, authority: &Authority, now: u64) -> Result<Option<ApiChain>, Box<dyn Error>> {
         let home = self.manager.home();
         let write = |path: &Path, text: String| {
             let is_there = fs::read_to_string(path).is_ok_and(|present| present == text);
@@ -98,10 +97,11 @@ impl ApiCertificates {
                 if is_there { Ok(()) } else { files::replace(path, text.as_bytes(), files::PUBLIC) };
             written.map_err(|error| HomeError::io("write", path, error))
         };
-        let saved = fs::read_to_string(home.api_chain()).ok();
-        let chain = match saved.and_then(|text| ApiChain::from_pem(&text, authority, &self.permitted)) {
-            Some(chain) => chain,
-            None => {
+        let inventory = self.manager.inventory();
+        let chain = match self.manager.api_chain() {
+            Some(chain) if chain.is_for(authority, &self.permitted) => chain,
+            None if inventory.get().files.contains(&ListedFile::ApiChain) => return Ok(None),
+            _ => {
                 if home.api_ca().exists() {
                     tracing::warn!(
                         "the AWS APIs have a new CA: give their clients {}",
@@ -113,7 +113,8 @@ impl ApiCertificates {
         };
         write(&home.api_chain(), chain.to_pem())?;
         write(&home.api_ca(), chain.root.to_pem())?;
-        Ok(chain)
+        inventory.change(|inventory| inventory.files.insert(ListedFile::ApiChain));
+        Ok(Some(chain))
     }
 }
 

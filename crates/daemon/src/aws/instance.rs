@@ -48,6 +48,12 @@ impl Running {
         let mut aws = Self::default();
         let home = manager.home();
         let path = home.records_of(AwsApi::CloudHsm);
+        // `status` must name lost records, also of an API that isn't configured.
+        for api in [AwsApi::Kms, AwsApi::PrivateCa] {
+            if config.is_none() && manager.has_lost_records(api) {
+                aws.isolate(api, read_records(manager, api))?;
+            }
+        }
         // On several machines, each can have HSMs that the API of another creates.
         if config.is_none() && !manager.has_store(AwsApi::CloudHsm) {
             return Ok(aws);

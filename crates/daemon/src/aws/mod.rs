@@ -30,7 +30,7 @@ pub use self::error::AwsError;
 pub(crate) use self::xks::{XksConfig, XksError};
 
 use self::instance::Running;
-use self::records::{OpenError, inventory, read_records};
+use self::records::{OpenError, read_records, record_kinds};
 use crate::manager::ClusterManager;
 use crate::manager::apis::ApiHost;
 use crate::manager::unserved::{Remedy, Unserved};
@@ -88,8 +88,15 @@ impl Aws {
         if *has_stopped {
             return Err("the daemon is stopping".to_owned());
         }
-        if !self.manager.has_store(api) && !self.manager.has_lost_store(api) {
+        if !self.manager.has_store(api) {
             return Ok(None);
+        }
+        // Choosing the remedy again could download an image, for which a backup must not wait.
+        if let Some(problem) = self.problem(api)
+            && matches!(problem.remedy(), Remedy::Restore | Remedy::AcceptOlder)
+            && !self.manager.may_recover(api)
+        {
+            return Err(problem.to_string());
         }
         read_records(&self.manager, api).map(|snapshot| Some(snapshot.into())).map_err(|error| match error {
             OpenError::Fatal(error) => error.to_string(),
@@ -106,7 +113,7 @@ impl Aws {
 
 impl RecordSource for Aws {
     fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, String> {
-        Ok(self.export(api)?.map(|export| ApiExport { export, inventory: inventory(api) }))
+        Ok(self.export(api)?.map(|export| ApiExport { export, inventory: record_kinds(api) }))
     }
 
     fn has_stopped(&self) -> bool {

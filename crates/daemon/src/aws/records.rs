@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use strongroom_aws::stored::Inventory;
+use strongroom_aws::stored::RecordKinds;
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
 use strongroom_daemon_machines::AdoptError;
@@ -51,25 +51,29 @@ pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<
     if let Err(marker) = RestoreMarker::check(manager.home(), Some(&part)) {
         return unserved(marker.to_string(), Remedy::InCause);
     }
-    if let Some(cluster) = api.own_cluster().filter(|_| manager.has_lost_store(api)) {
-        let path = manager.home().records_of(api);
-        let cause = format!(
-            "{} is missing, so there are no records of the keys in the cluster {cluster}",
-            path.display()
-        );
-        return unserved(cause, Remedy::RestoreOrAccept);
-    }
-    let failed = |error| OpenError::new(manager, api, error);
-    match manager.stores() {
-        Some(stores) => stores.adopt_records(api).map_err(|error| match error {
-            AdoptError::Copy(error) => failed(error),
-            AdoptError::Setup(error) => OpenError::Fatal(AwsError::Start(error.into())),
-        }),
-        None => {
-            let open = || SledStore::open(&manager.home().records_of(api));
-            Ok(Arc::new(manager.early_stores.take(api).unwrap_or_else(open).map_err(failed)?))
+    let path = manager.home().records_of(api);
+    if manager.has_lost_records(api) {
+        let mut cause = format!("its store {} is missing", path.display());
+        if let Some(cluster) = api.own_cluster() {
+            cause += &format!(", so there are no records of the keys in the cluster {cluster}");
         }
+        return unserved(cause, Remedy::RestoreOrGiveUp);
     }
+
+    let failed = |error| OpenError::new(manager, api, error);
+    let Some(stores) = manager.stores() else {
+        let store =
+            manager.early_stores.take(api).unwrap_or_else(|| SledStore::open(&path)).map_err(failed)?;
+        manager.inventory().change(|inventory| inventory.apis.insert(api));
+        return Ok(Arc::new(store));
+    };
+
+    // The records move to etcd, where the acknowledged revision shows a loss.
+    manager.inventory().change(|inventory| inventory.apis.remove(&api));
+    stores.adopt_records(api).map_err(|error| match error {
+        AdoptError::Copy(error) => failed(error),
+        AdoptError::Setup(error) => OpenError::Fatal(AwsError::Start(error.into())),
+    })
 }
 
 /// Reads the records of an API that doesn't run.
@@ -83,10 +87,10 @@ pub(super) fn read_records(manager: &ClusterManager, api: AwsApi) -> Result<Snap
 }
 
 /// Returns the kinds of an API's records that users create.
-pub(super) const fn inventory(api: AwsApi) -> Inventory {
+pub(super) const fn record_kinds(api: AwsApi) -> RecordKinds {
     match api {
-        AwsApi::CloudHsm => strongroom_aws_cloudhsm::INVENTORY,
-        AwsApi::Kms => strongroom_aws_kms::INVENTORY,
-        AwsApi::PrivateCa => strongroom_aws_private_ca::INVENTORY,
+        AwsApi::CloudHsm => strongroom_aws_cloudhsm::RECORD_KINDS,
+        AwsApi::Kms => strongroom_aws_kms::RECORD_KINDS,
+        AwsApi::PrivateCa => strongroom_aws_private_ca::RECORD_KINDS,
     }
 }

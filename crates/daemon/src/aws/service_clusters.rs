@@ -8,10 +8,9 @@ use strongroom_aws::hsm::{Hsm, LazyHsm};
 use strongroom_aws_kms::KMS_USER;
 use strongroom_aws_private_ca::CA_USER;
 use strongroom_client::{ClusterConfig, Endpoint, Tls, TlsFiles};
-use strongroom_daemon_control::{ClusterStatus, CreateCluster, NodeStatus};
+use strongroom_daemon_control::{ClusterStatus, CreateCluster, NodeStatus, Part};
 use strongroom_daemon_home::files;
 use strongroom_daemon_home::files::FileError;
-use strongroom_daemon_machines::SharedStores;
 use strongroom_model::{Blob, CA_CLUSTER, CloudHsmOptions, KMS_CLUSTER, Profile, Role, UserName};
 use strongroom_node::UserOverview;
 use strongroom_node::state::Replica;
@@ -67,17 +66,9 @@ impl ServiceCluster {
             Ok(Hsm::new(config, self.user(), password.clone()))
         };
         let checked = Arc::clone(manager);
+        let part = Part::Cluster(self.name.to_owned());
         LazyHsm::new(connect, user_epoch(manager, self.name, self.user()))
-            .missing_if(move || self.is_missing(&checked))
-    }
-
-    /// Returns whether the cluster exists neither here, in any state, nor in etcd.
-    fn is_missing(self, manager: &ClusterManager) -> bool {
-        let may_be_in_etcd = |stores: Arc<SharedStores>| {
-            stores.look().map_or(true, |found| found.clusters.iter().any(|name| name == self.name))
-        };
-        matches!(manager.cluster_of(self.name), Err(ManagerError::NoCluster { .. }))
-            && !manager.stores().is_some_and(may_be_in_etcd)
+            .missing_if(move || checked.problem_of(&part).is_some_and(|problem| problem.is_lost()))
     }
 
     /// Returns how to reach the cluster. Creates it with this password, and a node on this machine, if they

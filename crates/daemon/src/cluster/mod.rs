@@ -26,7 +26,7 @@ use strongroom_cluster::{Certificates, Cluster};
 use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::Backups;
 use strongroom_daemon_control::{BackupInfo, BackupReason, ClusterStatus, NodeState, NodeStatus};
-use strongroom_daemon_home::{Home, HomeError, Identity, check_socket_path, files};
+use strongroom_daemon_home::{Home, HomeError, ListedCluster, check_socket_path, files};
 use strongroom_daemon_listener::{ClusterInterceptor, Interceptor, Listener, SharedState, TlsPolicy};
 use strongroom_model::{NodeId, Profile};
 use strongroom_monitor::{Mark, MarkKind, Moment};
@@ -185,9 +185,9 @@ impl ClusterService {
     }
 
     /// Returns the cluster's serial number, and its nodes on this machine.
-    pub(crate) fn identity(&self) -> Identity {
+    pub(crate) fn listing(&self) -> ListedCluster {
         let nodes = self.cluster.own_nodes().into_iter().map(|node| node.0).collect();
-        Identity { serial: self.cluster.info().serial, nodes, predecessor: None }
+        ListedCluster { serial: Some(self.cluster.info().serial), nodes, is_shared: self.cluster.is_shared() }
     }
 
     /// Returns the cluster's certificates, or `None` if it has no key.

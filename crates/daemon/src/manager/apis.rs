@@ -116,13 +116,10 @@ impl ClusterManager {
     /// Returns whether an API has a store, or has had one.
     pub(crate) fn has_store(&self, api: AwsApi) -> bool {
         let path = self.home.records_of(api);
-        self.stores().is_some() || path.exists() || path.with_extension("witness").exists()
-    }
-
-    /// Returns whether all files of an API's records are gone, although its cluster has keys.
-    pub(crate) fn has_lost_store(&self, api: AwsApi) -> bool {
-        let has_keys = |cluster| self.status_of(cluster).is_some_and(|status| status.objects > 0);
-        !self.has_store(api) && api.own_cluster().is_some_and(has_keys)
+        self.inventory().get().apis.contains(&api)
+            || self.stores().is_some()
+            || path.exists()
+            || path.with_extension("witness").exists()
     }
 
     /// Returns whether an API has records that users have created, or records that can't be read.

@@ -1,6 +1,7 @@
 //! The certificate authorities in the home directory: two roots for the emulated hardware, and one that acts
 //! as the customer's and certifies the AWS APIs for HTTPS. Each is created when it's first needed.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -9,8 +10,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use strongroom_cluster::{Authority, AuthorityKind, HardwareRoots, SystemClock};
 use strongroom_crypto::seal::SealingKey;
-use strongroom_daemon_home::{Home, HomeError, check_private, files};
-use strongroom_formats::v2::NamedBytes;
+use strongroom_daemon_home::{Home, HomeError, InventoryFile, ListedFile, check_private, files};
 use strongroom_model::Blob;
 use strongroom_node::Clock;
 
@@ -23,6 +23,7 @@ const KINDS: [AuthorityKind; 3] =
 /// under the root key.
 pub(crate) struct Authorities {
     home: Home,
+    inventory: Arc<InventoryFile>,
     loaded: Mutex<LoadedAuthorities>,
 }
 
@@ -39,8 +40,8 @@ pub enum AuthorityError {
     NotCreated { path: PathBuf, error: strongroom_model::Error },
     /// The file is missing or damaged, or another root key has encrypted it.
     #[error(
-        "{} is missing or damaged, or another root.key has sealed it: restore it from a backup, or move it and its .crt file \
-         away to get a new CA, which clients don't trust yet",
+        "{} is missing or damaged, or another root.key has sealed it: `strongroom status` says how to restore it \
+         or give it up. A cluster changes to a new CA with `strongroom cluster renew-certificate --new-ca`",
         path.display()
     )]
     NotOpened { path: PathBuf },
@@ -49,8 +50,12 @@ pub enum AuthorityError {
 }
 
 impl Authorities {
-    pub(crate) fn new(home: &Home, roots: &[&SealingKey]) -> Self {
-        Self { home: home.clone(), loaded: Mutex::new(LoadedAuthorities::new(roots)) }
+    pub(crate) fn new(home: &Home, inventory: &Arc<InventoryFile>, roots: &[&SealingKey]) -> Self {
+        Self {
+            home: home.clone(),
+            inventory: Arc::clone(inventory),
+            loaded: Mutex::new(LoadedAuthorities::new(roots)),
+        }
     }
 
     /// Uses other root keys from now on. The first one seals, and each of them opens.
@@ -92,9 +97,16 @@ impl Authorities {
             .collect()
     }
 
-    /// Returns what is wrong with a key file.
+    /// Returns why a key file that isn't lost can't be used, such as its permissions.
     pub(crate) fn damage(&self) -> Option<AuthorityError> {
-        self.export().into_iter().find_map(|(_, content)| content.err())
+        let mut errors = self.export().into_iter().filter_map(|(_, content)| content.err());
+        errors.find(|error| !matches!(error, AuthorityError::NotOpened { .. }))
+    }
+
+    /// Returns whether a listed key file is missing or can't be decrypted.
+    pub(super) fn is_lost(&self, file: ListedFile) -> bool {
+        let Some(kind) = KINDS.into_iter().find(|kind| listed(*kind) == file) else { return false };
+        matches!(self.read(kind, &self.loaded.lock().sealing), Err(AuthorityError::NotOpened { .. }))
     }
 
     /// Seals the keys under the present root key, and writes certificates again that were changed or removed.
@@ -107,35 +119,27 @@ impl Authorities {
         }
     }
 
-    /// Writes the authorities of a backup that are missing or damaged here, and with `replace` all that
-    /// differ. Returns their files.
+    /// Writes these authorities of a backup, and reads all again when they're next needed.
     pub(crate) fn import(
         &self,
-        backup: &[NamedBytes],
-        replace: bool,
+        authorities: &BTreeMap<ListedFile, Blob>,
         mut move_away: impl FnMut(PathBuf) -> io::Result<()>,
-    ) -> Result<Vec<PathBuf>, AuthorityError> {
+    ) -> Result<(), AuthorityError> {
         let mut loaded = self.loaded.lock();
-        let mut written = Vec::new();
         (loaded.customer, loaded.hardware) = (None, None);
+
         for kind in KINDS {
-            let Some(NamedBytes { content, .. }) = backup.iter().find(|ca| ca.name == name(kind)) else {
-                continue;
-            };
-            if !matches!(self.read(kind, &loaded.sealing), Ok(Some(present)) if !replace || present == *content)
-            {
-                let path = self.key_file(kind);
-                move_away(path.clone()).map_err(|error| HomeError::io("move", &path, error))?;
-                self.seal(kind, content, &loaded.sealing)?;
-                written.push(path);
-            }
+            let Some(content) = authorities.get(&listed(kind)) else { continue };
+            let path = self.key_file(kind);
+            move_away(path.clone()).map_err(|error| HomeError::io("move", &path, error))?;
+            self.seal(kind, content, &loaded.sealing)?;
             self.load(kind, &loaded.sealing)?;
         }
-        Ok(written)
+        Ok(())
     }
 
     fn key_file(&self, kind: AuthorityKind) -> PathBuf {
-        self.home.authorities().join(format!("{}.key", name(kind)))
+        listed(kind).path(&self.home)
     }
 
     fn seal(&self, kind: AuthorityKind, content: &[u8], sealing: &[SealingKey]) -> Result<(), HomeError> {
@@ -152,7 +156,9 @@ impl Authorities {
                 return Err(HomeError::io("read", &path, error).into());
             }
             // A new authority would overwrite the certificate that clients trust.
-            Err(_) if path.with_extension("crt").exists() => return Err(AuthorityError::NotOpened { path }),
+            Err(_) if self.inventory.get().files.contains(&listed(kind)) => {
+                return Err(AuthorityError::NotOpened { path });
+            }
             Err(_) => return Ok(None),
         };
         check_private(&path, 0o077, files::PRIVATE)?;
@@ -177,6 +183,8 @@ impl Authorities {
                 authority
             }
         };
+        self.inventory.change(|inventory| inventory.files.insert(listed(kind)));
+
         // Users may have moved or changed the certificate's file.
         let path = self.home.authorities().join(format!("{}.crt", name(kind)));
         let text = authority.certificate().to_pem();
@@ -215,11 +223,15 @@ fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
 }
 
 /// Returns the name of an authority's files without their extension.
-const fn name(kind: AuthorityKind) -> &'static str {
+fn name(kind: AuthorityKind) -> &'static str {
+    listed(kind).authority().expect("the file is that of a CA")
+}
+
+const fn listed(kind: AuthorityKind) -> ListedFile {
     match kind {
-        AuthorityKind::AwsRoot => "AWS_CloudHSM_EMULATOR_Root-G1",
-        AuthorityKind::ManufacturerRoot => "manufacturer_EMULATOR_root",
-        AuthorityKind::Customer => "customerCA",
+        AuthorityKind::AwsRoot => ListedFile::AwsRoot,
+        AuthorityKind::ManufacturerRoot => ListedFile::ManufacturerRoot,
+        AuthorityKind::Customer => ListedFile::CustomerCa,
     }
 }
 
@@ -236,6 +248,12 @@ mod tests {
         (dir, home)
     }
 
+    fn open(home: &Home, root: &SealingKey) -> Authorities {
+        let inventory = InventoryFile::new(home);
+        inventory.load(Default::default);
+        Authorities::new(home, &Arc::new(inventory), &[root])
+    }
+
     fn mode(path: &Path) -> u32 {
         fs::metadata(path).unwrap().permissions().mode() & 0o777
     }
@@ -244,8 +262,8 @@ mod tests {
     fn ca_is_created_once_with_private_key_file() {
         let (_dir, home) = home();
         let root = SealingKey::generate();
-        let made = Authorities::new(&home, &[&root]).customer().unwrap();
-        let again = Authorities::new(&home, &[&root]);
+        let made = open(&home, &root).customer().unwrap();
+        let again = open(&home, &root);
         assert_eq!(again.customer().unwrap().certificate(), made.certificate());
         assert_eq!(fs::read_to_string(home.customer_ca()).unwrap(), made.certificate().to_pem());
         let key = home.authorities().join("customerCA.key");
@@ -260,7 +278,7 @@ mod tests {
         assert_eq!(aws, roots.aws.certificate().to_pem());
 
         fs::remove_file(home.customer_ca()).unwrap();
-        Authorities::new(&home, &[&root]).customer().unwrap();
+        open(&home, &root).customer().unwrap();
         assert!(home.customer_ca().exists());
     }
 
@@ -268,10 +286,10 @@ mod tests {
     fn exposed_damaged_or_foreign_ca_is_refused() {
         let (_dir, home) = home();
         let root = SealingKey::generate();
-        Authorities::new(&home, &[&root]).customer().unwrap();
+        open(&home, &root).customer().unwrap();
         let key = home.authorities().join("customerCA.key");
         fs::set_permissions(&key, fs::Permissions::from_mode(0o640)).unwrap();
-        let refusal = |root: &SealingKey| Authorities::new(&home, &[root]).customer().unwrap_err();
+        let refusal = |root: &SealingKey| open(&home, root).customer().unwrap_err();
         let is_not_opened = |error| matches!(error, AuthorityError::NotOpened { path, .. } if path == key);
         assert!(matches!(refusal(&root), AuthorityError::Home(HomeError::Exposed { wanted: 0o600, .. })));
         fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).unwrap();
@@ -279,6 +297,9 @@ mod tests {
         let mut sealed = fs::read(&key).unwrap();
         sealed[40] ^= 1;
         fs::write(&key, sealed).unwrap();
+        assert!(is_not_opened(refusal(&root)));
+
+        fs::remove_file(&key).and(fs::remove_file(home.customer_ca())).unwrap();
         assert!(is_not_opened(refusal(&root)));
     }
 }

@@ -3,8 +3,10 @@
 use strongroom_cluster::{Renewal, SystemClock};
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::ClusterCertificates;
+use strongroom_daemon_home::ListedFile;
 use strongroom_node::Clock;
 
+use super::inventory::paths_of;
 use super::{ClusterManager, ManagerError};
 use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::expiry::{Expiry, ServiceCertificates};
@@ -72,6 +74,10 @@ impl ClusterManager {
     ) -> Result<ClusterCertificates, ManagerError> {
         let service = self.clusters.get(cluster)?;
         if self.certificates(cluster)?.csr.is_none() {
+            // Whoever has moved the CA's files away and then asks for a new CA gives up the former one.
+            if renewal.new_ca && !paths_of(ListedFile::CustomerCa, &self.home).any(|path| path.exists()) {
+                self.inventory().change(|inventory| inventory.files.remove(&ListedFile::CustomerCa));
+            }
             self.renew(&service, renewal, SystemClock.now())?;
         } else if renewal.new_ca {
             return Err(ServiceError::CustomerCa { cluster: cluster.to_owned() }.into());

@@ -94,6 +94,11 @@ impl ConfirmedTime {
     }
 }
 
+/// Returns whether the system's time is so far ahead of a confirmed one that deletions wait.
+pub(crate) const fn is_jump(confirmed: u64, now: u64) -> bool {
+    now > confirmed.saturating_add(MAX_STEP)
+}
+
 impl State {
     const fn at(time: u64) -> Self {
         Self { seen: time, confirmed: time, since_jump: 0 }
@@ -104,7 +109,7 @@ impl State {
         let has_jumped = now.abs_diff(self.seen.saturating_add(elapsed)) > MAX_STEP;
         let since_jump = if has_jumped { 0 } else { self.since_jump.saturating_add(elapsed) };
         let confirmed = self.confirmed.saturating_add(elapsed);
-        if now <= confirmed.saturating_add(MAX_STEP) || since_jump >= PROBATION {
+        if !is_jump(confirmed, now) || since_jump >= PROBATION {
             return Self::at(now);
         }
         if has_jumped {

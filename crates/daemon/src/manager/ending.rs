@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
 
-use strongroom_daemon_home::{Home, HomeError, Identities};
+use strongroom_daemon_home::{Home, HomeError};
 use strongroom_os::files::{flush_folder, remove_tree};
 
 /// The extension of the file that marks a cluster as removed.
@@ -38,14 +38,13 @@ pub(crate) fn finish_removal(home: &Home, name: &str) -> io::Result<()> {
 }
 
 /// Deletes the files of all clusters that are marked as removed.
-pub(crate) fn finish(home: &Home, identities: &Identities) -> Result<(), HomeError> {
+pub(crate) fn finish(home: &Home) -> Result<(), HomeError> {
     let dir = home.clusters();
     let unreadable = |error| HomeError::io("read", &dir, error);
     for entry in fs::read_dir(&dir).map_err(unreadable)? {
         let name = entry.map_err(unreadable)?.file_name();
         let name = name.to_str().and_then(|name| name.strip_suffix(MARK)?.strip_suffix('.'));
         if let Some(name) = name {
-            identities.forget(name);
             remove(home, name).map_err(|error| HomeError::io("remove", &home.cluster(name), error))?;
             tracing::info!("deleted the files of the removed cluster {name}");
         }
@@ -80,7 +79,7 @@ mod tests {
         fs::remove_dir_all(home.cluster("half-gone")).unwrap();
         mark(&home, "staying").unwrap();
         unmark(&home, "staying").unwrap();
-        finish(&home, &Identities::open(&home)).unwrap();
+        finish(&home).unwrap();
         let mut left: Vec<_> = fs::read_dir(home.clusters())
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())

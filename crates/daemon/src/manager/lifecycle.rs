@@ -4,8 +4,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use strongroom_cluster::{CreateOptions, Issue};
-use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, Part, ResetPassword};
-use strongroom_daemon_home::{AwsApi, Predecessor};
+use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, ResetPassword};
 use strongroom_model::{CloudHsmOptions, NodeId, Profile, is_managed_cluster};
 
 use super::{ClusterManager, ManagerError};
@@ -88,21 +87,6 @@ impl ClusterManager {
             certificates: Issue::Awaiting(hardware),
         };
         self.at_address(name, first_node, address, || self.create(options))
-    }
-
-    /// Returns the cluster that a new one with this name would hide: its files are gone, although nobody has
-    /// deleted it. `up` also starts the daemon, so it can come before anybody has noticed the loss.
-    pub(super) fn predecessor_of_new(&self, name: &str) -> Option<Predecessor> {
-        // Another machine may have deleted it, and the APIs' clusters are compared with their records.
-        if self.stores().is_some() || AwsApi::of_cluster(name).is_some() {
-            return None;
-        }
-        let former =
-            self.backups.identities().all().remove(name).filter(|_| !self.home.cluster(name).exists())?;
-        former.predecessor.or_else(|| {
-            let backup = self.backups.newest_with(&Part::Cluster(name.to_owned()));
-            Some(Predecessor { backup: backup.map(|info| info.id.clone()), nodes: former.nodes.len() })
-        })
     }
 
     /// Deletes a cluster, and returns its last backup.

@@ -239,6 +239,7 @@ impl ClusterManager {
         let stores = self.need_stores()?;
         let moved =
             if to_etcd { self.move_to_etcd(&service, &stores) } else { self.move_home(&service, &stores) };
+        self.list_cluster(&service);
         moved.map_err(|error| ManagerError::NotMoved(name.to_owned(), Box::new(error)))?;
         tracing::info!("moved cluster {name} to {}", if to_etcd { "etcd" } else { "the home directory" });
         Ok(service.status())
@@ -350,8 +351,9 @@ impl ClusterManager {
                     drop(service);
                     self.clusters.clear_away(&name, || {
                         stores.forget(&name);
-                        self.backups.identities().forget(&name);
+                        self.note_removal_from_etcd(&name);
                     });
+                    self.register_lost_clusters();
                     followed.stopped.retain(|stopped| *stopped != name);
                 }
             }

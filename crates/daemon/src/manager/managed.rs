@@ -96,16 +96,19 @@ impl ClusterManager {
                     .expect("a cluster in etcd was opened from these stores")
                     .remove(name)?);
             }
+            // After a crash in between, the next start finds the cluster, and lists it again.
+            self.unlist_cluster(name);
             // Without a complete mark, the next start must not remove the cluster.
             ending::mark(&self.home, name).map_err(|error| {
                 let _ = ending::unmark(&self.home, name);
+                self.list_cluster(&service);
                 ManagerError::NotMarked(name.to_owned(), error)
             })
         };
         service.end(last)?;
         drop(service);
         self.clusters.clear_away(name, || {
-            self.backups.identities().forget(name);
+            self.unlist_cluster(name);
             self.remove_ended(name);
         });
         strongroom_os::process::release_free_memory();

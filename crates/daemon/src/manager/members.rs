@@ -95,6 +95,6 @@ impl ClusterManager {
         cluster: &str,
         change: impl FnOnce(&ClusterService) -> Result<T, ServiceError>,
     ) -> Result<T, ManagerError> {
-        self.with(cluster, |service| change(service).inspect(|_| self.note_identity(service)))
+        self.with(cluster, |service| change(service).inspect(|_| self.list_cluster(service)))
     }
 }

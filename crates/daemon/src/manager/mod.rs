@@ -4,7 +4,7 @@ pub(crate) mod apis;
 pub(crate) mod authorities;
 mod certificates;
 pub(crate) mod clock;
-mod confirmed_time;
+pub(crate) mod confirmed_time;
 pub(crate) mod disk_space;
 mod early_stores;
 pub(crate) mod ending;
@@ -12,6 +12,7 @@ mod error;
 pub(crate) mod expiry;
 pub(crate) mod fault_plans;
 pub(crate) mod inspection;
+pub(crate) mod inventory;
 mod lifecycle;
 pub(crate) mod machines;
 mod managed;
@@ -108,6 +109,8 @@ pub struct ClusterManager {
     allows_plans: AtomicBool,
     /// Why scheduled backups fail, if they do.
     pub(crate) backup_problem: Mutex<Option<ScheduleError>>,
+    /// Why images can't be uploaded, checked or deleted, if they can't.
+    pub(crate) image_problem: Mutex<Option<ScheduleError>>,
     pub(crate) early_stores: EarlyStores,
     apis: OnceLock<Weak<dyn ApiHost>>,
     /// The file that the daemon reads its configuration from, if it exists.
@@ -129,28 +132,14 @@ impl ClusterManager {
         // It gets the slot of a deleted cluster, whose applications may still have handles.
         let has_namesake = AwsApi::of_cluster(name).is_none()
             && (self.home.audit_of(name).exists() || !self.backups.list(Some(name)).is_empty());
-        let predecessor = self.predecessor_of_new(name);
-        if predecessor.is_some() {
-            self.logs.retire_lost(name)?;
-        }
-        let status =
-            self.create_and_serve(reservation, options.first_node + options.nodes - 1, false, |store| {
-                let cluster = Cluster::create(
-                    store,
-                    &options,
-                    &self.keys().root,
-                    self.clocks.of(name),
-                    self.hash_cost,
-                )?;
-                if has_namesake {
-                    cluster.skip_handles(SystemClock::since_epoch())?;
-                }
-                Ok(cluster)
-            })?;
-        if let Some(predecessor) = predecessor {
-            self.backups.identities().note_predecessor(name, predecessor);
-        }
-        Ok(status)
+        self.create_and_serve(reservation, options.first_node + options.nodes - 1, false, |store| {
+            let cluster =
+                Cluster::create(store, &options, &self.keys().root, self.clocks.of(name), self.hash_cost)?;
+            if has_namesake {
+                cluster.skip_handles(SystemClock::since_epoch())?;
+            }
+            Ok(cluster)
+        })
     }
 
     /// Creates a cluster in a new store by `create`, and serves it.
@@ -200,7 +189,7 @@ impl ClusterManager {
         let service = service.inspect_err(|_| self.remove_failed_cluster(name, last_node, had_logs))?;
         let status = service.status();
         tracing::info!("created cluster {name}: {} nodes, profile {}", status.nodes.len(), status.profile);
-        self.note_identity(&service);
+        self.list_cluster(&service);
         reservation.fill(service);
         Ok(status)
     }
@@ -219,11 +208,6 @@ impl ClusterManager {
                 Cluster::restore(store, image, index, options, &self.keys().root, clock, self.hash_cost)
             })
         })
-    }
-
-    /// Remembers a cluster's serial number and nodes, for the day on which its store can't tell them.
-    fn note_identity(&self, service: &ClusterService) {
-        self.backups.identities().note([(service.cluster().name().to_owned(), service.identity())]);
     }
 
     /// Returns the name of the cluster that commands use without `--cluster`.

@@ -36,11 +36,11 @@ pub(crate) enum OpenError {
     )]
     Renamed { former: String, path: PathBuf },
     #[error(
-        "the directory {} is missing, but its commit marker {name}.witness exists: restore the directory, or delete the marker to give \
-         up the cluster, and restart the daemon",
-        path.display()
+        "{path} is missing, or a restore of it was interrupted. If you have moved it, stop the daemon, and restore the \
+         directory and {path}.witness",
+        path = .0.display()
     )]
-    Missing { name: String, path: PathBuf },
+    Lost(PathBuf),
     #[error("{}{error}", place(path, error))]
     Unreadable { path: PathBuf, error: ClusterError },
     #[error(transparent)]
@@ -107,7 +107,7 @@ pub(crate) fn open(
         Ok(cluster) => Ok(Opened::Unserved(OpenError::Renamed { former: cluster.name().to_owned(), path })),
         Err(ClusterError::Empty) => {
             tracing::warn!(
-                "the creation of cluster {name} was interrupted, so it isn't served: create it again with `strongroom up`"
+                "cluster {name} isn't served, because the command that creates or restores it was interrupted: repeat it"
             );
             Ok(Opened::Incomplete)
         }

@@ -84,6 +84,19 @@ impl Registry {
         }
     }
 
+    /// Takes those of the names that are free for clusters that can't be served. `names` is called under the
+    /// lock, so that no deletion can end in between.
+    pub(crate) fn add_unserved(
+        &self,
+        names: impl FnOnce() -> Vec<String>,
+        problem: impl Fn(&str) -> Unserved,
+    ) {
+        let mut list = self.list.lock();
+        for name in names() {
+            list.entries.entry(name).or_insert_with_key(|name| Entry::Unserved(Arc::new(problem(name))));
+        }
+    }
+
     /// Returns whether there is a cluster that works.
     pub(crate) fn has_any_served(&self) -> bool {
         self.list.lock().entries.values().any(|entry| !matches!(entry, Entry::Unserved(_)))

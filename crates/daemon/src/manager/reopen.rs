@@ -43,6 +43,7 @@ impl ClusterManager {
         {
             self.clusters.update_problem(name, Unserved::cluster(name.to_owned(), &error, &self.backups));
         }
+        self.register_lost_clusters();
         Ok(())
     }
 
@@ -84,7 +85,7 @@ impl ClusterManager {
         let service =
             ClusterService::start(&self.home, cluster, false, &self.common, &self.logs, &self.addresses);
         let service = service.inspect_err(|_| self.logs.forget(reservation.name(), false))?;
-        self.note_identity(&service);
+        self.list_cluster(&service);
         reservation.fill(service);
         Ok(())
     }

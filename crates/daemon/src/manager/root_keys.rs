@@ -208,6 +208,11 @@ impl ClusterManager {
     }
 
     fn switch_keys(&self, keys: &KeyRing, files: &mut SetAside) -> io::Result<()> {
+        self.inventory().change(|inventory| {
+            inventory.apis.clear();
+            inventory.files.clear();
+        });
+
         // The logs of a former cluster may be in the folder already.
         let logs = fs::read_dir(self.home.audit()).into_iter().flatten().flatten().map(|log| log.path());
         for path in [self.home.backups(), self.home.authorities()].into_iter().chain(logs) {

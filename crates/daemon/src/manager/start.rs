@@ -10,7 +10,7 @@ use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::{BackupPolicy, Backups};
 use strongroom_daemon_control::Part;
-use strongroom_daemon_home::{Home, KeySource};
+use strongroom_daemon_home::{Home, KeySource, ListedFile};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::{SharedStores, leave, own_address};
 
@@ -69,7 +69,8 @@ impl ClusterManager {
         let keys = root_keys::with_lost_ring(home, &keys, &backups).map_or(keys, Arc::new);
         backups.set_keys(&keys);
         let root = keys.first_root();
-        ending::finish(home, backups.identities())?;
+        ending::finish(home)?;
+        backups.load_inventory();
         // As late as possible, since an older version can't read the home directory any more. Each cluster
         // notes its start.
         home.raise_format()?;
@@ -99,9 +100,10 @@ impl ClusterManager {
             opened.push((name, cluster));
         }
         opened.extend(names.missing.into_iter().map(|name| {
-            let problem = OpenError::Missing { path: home.cluster(&name), name: name.clone() };
+            let problem = OpenError::Lost(home.cluster(&name));
             (name, Opened::Unserved(problem))
         }));
+        let found: Vec<_> = opened.iter().map(|(name, _)| name.clone()).collect();
         let needs_other_root = opened.iter().any(|(_, cluster)| cluster.needs_other_root());
         let opens_data =
             !needs_other_root && opened.iter().any(|(_, cluster)| matches!(cluster, Opened::Cluster(_)));
@@ -136,12 +138,11 @@ impl ClusterManager {
                 Opened::Incomplete => continue,
                 Opened::Unserved(problem) => problem,
             };
-            not_served.insert(name.clone(), Unserved::cluster(name, &problem, &backups).logged());
+            not_served.insert(name.clone(), Unserved::cluster(name, &problem, &backups));
         }
-        backups.identities().note(served.iter().map(|(name, service)| (name.clone(), service.identity())));
-        let authorities = Authorities::new(home, &keys.roots());
+        let authorities = Authorities::new(home, backups.inventory(), &keys.roots());
         authorities.repair();
-        Ok(Self {
+        let manager = Self {
             home: home.clone(),
             authorities,
             service_certificates,
@@ -162,12 +163,34 @@ impl ClusterManager {
             unfired: Mutex::default(),
             allows_plans: AtomicBool::new(true),
             backup_problem: Mutex::default(),
+            image_problem: Mutex::default(),
             early_stores,
             apis: OnceLock::new(),
             config_file,
             configured: OnceLock::new(),
             maintenance: Mutex::default(),
             lock,
-        })
+        };
+        manager.take_inventory(&found);
+        Ok(manager)
+    }
+
+    /// Compares the inventory with the clusters whose stores the start has `found`, in any state.
+    fn take_inventory(&self, found: &[String]) {
+        self.list_files(&ListedFile::OF_AUTHORITIES);
+        for service in self.clusters.all() {
+            self.list_cluster(&service);
+        }
+
+        for (name, cluster) in self.inventory().get().clusters {
+            if cluster.is_shared && self.stores().is_some() && !found.contains(&name) {
+                self.note_removal_from_etcd(&name);
+            }
+        }
+
+        self.register_lost_clusters();
+        for problem in self.clusters.problems().values() {
+            tracing::error!("{problem}");
+        }
     }
 }

@@ -38,7 +38,7 @@ pub(crate) enum Remedy {
     /// Data is lost.
     Restore,
     /// The store is gone, and an empty one would hide that.
-    RestoreOrAccept,
+    RestoreOrGiveUp,
 }
 
 impl Unserved {
@@ -81,7 +81,8 @@ impl Unserved {
                 );
                 return Self::new(part, cause, Remedy::Restore, backups);
             }
-            OpenError::Missing { .. } | OpenError::InEtcd(_) => Remedy::Restore,
+            OpenError::Lost(_) => Remedy::RestoreOrGiveUp,
+            OpenError::InEtcd(_) => Remedy::Restore,
             // Each attempt counts as a start of the cluster, so only a lack of space is retried.
             OpenError::Service(ServiceError::Start(HomeError::Io { error, .. }))
                 if error.kind() == std::io::ErrorKind::StorageFull =>
@@ -111,17 +112,14 @@ impl Unserved {
         self.remedy
     }
 
+    /// Returns whether the part's store is gone.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.remedy == Remedy::RestoreOrGiveUp
+    }
+
     /// Returns whether all data is probably there, so that a restore would lose some for nothing.
     pub(crate) const fn is_intact(&self) -> bool {
         matches!(self.remedy, Remedy::Retry | Remedy::Accept)
-    }
-
-    fn accept_command(&self) -> String {
-        match &self.part {
-            Part::Cluster(name) => format!("`strongroom store accept --cluster {name}`"),
-            Part::Api(api) => format!("`strongroom store accept --api {}`", api.name()),
-            Part::Files => unreachable!("files have no store"),
-        }
     }
 }
 
@@ -137,22 +135,17 @@ impl fmt::Display for Unserved {
             Remedy::InCause => Ok(()),
             Remedy::Retry => f.write_str(". Nothing is lost, and the daemon retries every few seconds"),
             Remedy::Accept => {
-                write!(f, ". The data needs no backup: {} serves it again", self.accept_command())
+                write!(f, ". The data needs no backup: {} serves it again", accept_command(&self.part))
             }
             Remedy::AcceptOlder => write!(
                 f,
                 ". What is left is newer than any backup here: {} serves that, and keeps a copy of the current files",
-                self.accept_command()
+                accept_command(&self.part)
             ),
             Remedy::Restore => {
                 write!(f, ". {} replaces it with a backup, and keeps the current files", restore())
             }
-            Remedy::RestoreOrAccept => write!(
-                f,
-                ". {} brings them back. Without a backup, {} gives up those keys",
-                restore(),
-                self.accept_command()
-            ),
+            Remedy::RestoreOrGiveUp => write!(f, ". {}", restore_or_give_up(&self.part, &self.backups)),
         }
     }
 }
@@ -167,10 +160,13 @@ impl std::error::Error for Unserved {}
 
 /// Returns the command that restores a part from its newest intact backup.
 pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
-    let source = source_options(backups.newest_with(part).as_ref().map(|backup| backup.id.as_str()));
+    let source = match backups.newest_with(part) {
+        Some(backup) => format!("--id {}", backup.id),
+        None => "--file FILE --keys FOLDER".to_owned(),
+    };
     let selection = match part {
         Part::Cluster(name) => {
-            let nodes = backups.identities().all().remove(name).map_or(0, |identity| identity.nodes.len());
+            let nodes = backups.inventory().get().clusters.get(name).map_or(0, |listed| listed.nodes.len());
             // The command's default is two, and the clusters of the APIs get their nodes back anyway.
             let is_default = matches!(nodes, 0 | 2) || AwsApi::of_cluster(name).is_some();
             if is_default { format!("--name {name}") } else { format!("--name {name} --nodes {nodes}") }
@@ -181,9 +177,21 @@ pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
     format!("`strongroom backup restore {source} {selection}`")
 }
 
-/// Returns the options that name a backup of the list, or else one that is stored elsewhere.
-pub(crate) fn source_options(id: Option<&str>) -> String {
-    id.map_or_else(|| "--file FILE --keys FOLDER".to_owned(), |id| format!("--id {id}"))
+/// Returns the advice for a part that the inventory lists, and that is gone.
+pub(crate) fn restore_or_give_up(part: &Part, backups: &Backups) -> String {
+    let give_up = match part {
+        Part::Cluster(name) => format!("`strongroom cluster delete --cluster {name}`"),
+        Part::Api(_) | Part::Files => accept_command(part),
+    };
+    format!("{} restores it. To give it up instead, run {give_up}", restore_command(part, backups))
+}
+
+fn accept_command(part: &Part) -> String {
+    match part {
+        Part::Cluster(name) => format!("`strongroom store accept --cluster {name}`"),
+        Part::Api(api) => format!("`strongroom store accept --api {}`", api.name()),
+        Part::Files => "`strongroom store accept --files`".to_owned(),
+    }
 }
 
 /// Returns the revision of a part in its newest backup: 0 without a backup, and the highest if it's unknown.

@@ -45,8 +45,10 @@ impl Recovery<'_> {
         });
         let Some(stores) = manager.stores() else {
             let store = SledStore::open(&home.records_of(api))?;
+            manager.inventory().change(|inventory| inventory.apis.insert(api));
             return wiping_stack(|| replace_records(&store, records, revision));
         };
+        manager.inventory().change(|inventory| inventory.apis.remove(&api));
         if let Some(damaged) = stores.damaged_records(api.name())? {
             let records = wiping_stack(|| records.collect::<Result<_, ClusterError>>())?;
             // No cluster's name has a dot.
@@ -66,7 +68,7 @@ impl Recovery<'_> {
     pub(super) fn match_hsms(&self, mut absent: Vec<String>) -> Option<String> {
         let manager = self.manager;
         absent.retain(|name| {
-            manager.backups().identities().serial(name).is_none()
+            !manager.inventory().get().clusters.contains_key(name)
                 && manager.problem_of(&Part::Cluster(name.clone())).is_none()
         });
         let error = manager.apis()?.service(AwsApi::CloudHsm)?.follow_restore(&absent).err()?;

@@ -38,6 +38,11 @@ impl Recovery<'_> {
             return Ok(());
         }
         keep_raw(files, name, &records)?;
+
+        // After a crash, the cluster must count as lost, and not as deleted by another machine.
+        manager
+            .inventory()
+            .change(|inventory| inventory.clusters.entry(name.to_owned()).or_default().is_shared = false);
         Ok(store.discard(&records).map_err(MachinesError::Store)?)
     }
 }

@@ -33,6 +33,9 @@ pub enum RecoveryError {
         "the daemon hasn't refused the store of {0}, so there is nothing to accept: see `strongroom status`"
     )]
     NothingToAccept(Part),
+    /// `store accept --files` finds no problem.
+    #[error("no CA or file is lost, so there is nothing to accept: see `strongroom status`")]
+    NoLostFiles,
     /// The AWS APIs can't be stopped for a change of their records, or don't start after it.
     #[error("the AWS APIs can't be restarted: {0}; run `strongroom down`, then this command again")]
     Apis(Box<dyn std::error::Error + Send + Sync>),

@@ -1,24 +1,25 @@
-//! Carries out a restore's plan. What it replaces is moved away, never deleted.
+//! Carries out a restore's plan, and decides nothing. What it replaces is moved away, never deleted.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use strongroom_cluster::{Image, RestoreOptions, SystemClock};
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_backups::OpenedImage;
 use strongroom_daemon_control::{Part, RestoreRequest, Restored, Selection};
-use strongroom_daemon_home::{AwsApi, HomeError};
+use strongroom_daemon_home::{AwsApi, Home, HomeError, ListedFile, files};
 use strongroom_model::{NodeId, is_managed_cluster};
 
 use super::api_records::is_of_cloudhsm_api;
 use super::facts::{HomeFacts, ImageFacts};
-use super::plan::{ClusterStep, Former, KeyStep, Plan, Refusal, plan};
+use super::plan::{ClusterStep, FilePlan, Former, KeyStep, Plan, Refusal, plan};
 use super::{Recovery, RecoveryError};
-use crate::manager::ending;
 use crate::manager::registry::NameReservation;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::root_keys::given_keys;
-use crate::manager::set_aside::{SetAside, are_linked};
+use crate::manager::set_aside::SetAside;
 use crate::manager::unserved::{Remedy, Unserved};
+use crate::manager::{ClusterManager, ending};
 
 /// A restore that is under way.
 struct Run<'a> {
@@ -29,40 +30,43 @@ struct Run<'a> {
     done: Restored,
 }
 
+/// Plans a restore, and carries it out unless it's a dry run.
+pub(super) fn restore(manager: &ClusterManager, request: &RestoreRequest) -> Result<Restored, RecoveryError> {
+    let given = request.keys.as_ref().map(given_keys).transpose()?.map(Arc::new);
+    // The schedule does this within seconds anyway. A dry run that skipped it would plan another restore.
+    let copied = manager.follow_key_files(true)?;
+
+    // The whole image is checked before anything is created or moved. Backups don't wait for its download.
+    let opened = manager.backups().read_with(&request.source, given.or(copied).as_ref())?;
+    Recovery::begin(manager).restore(request, opened)
+}
+
 impl Recovery<'_> {
-    /// Plans a restore, and carries it out unless it's a dry run.
-    pub(super) fn restore(&self, request: &RestoreRequest) -> Result<Restored, RecoveryError> {
+    fn restore(&self, request: &RestoreRequest, mut opened: OpenedImage) -> Result<Restored, RecoveryError> {
         let manager = self.manager;
-        if let Selection::Cluster { name, nodes, .. } = &request.selection {
-            RestoreOptions::new(name, 0..*nodes).check()?;
-        }
-        let given = request.keys.as_ref().map(given_keys).transpose()?.map(Arc::new);
-        // The schedule does this within seconds anyway. A dry run that skipped it would plan another restore.
-        let copied = manager.follow_key_files(true)?;
-        // The whole image is checked before anything is created or moved.
-        let mut opened = manager.backups().read_with(&request.source, given.or(copied).as_ref())?;
         let image = ImageFacts::of(&opened, manager.is_own(&opened.keys))?;
         // Records that another machine has just restored must count as intact.
         if let Some(apis) = manager.apis() {
             apis.retry();
         }
         let with_apis = !image.has_own_keys
-            || !matches!(&request.selection, Selection::Cluster { name, .. } if AwsApi::of_cluster(name).is_none());
-        let home = self.survey(&opened.keys, with_apis);
-        let first = plan(&image, &home, &request.selection, request.replace)?;
+            || !matches!(&request.selection, Selection::Cluster(wanted) if AwsApi::of_cluster(&wanted.name).is_none());
+        let home = self.survey(&image, &opened.keys, with_apis);
+        let first = plan(&image, &home, request)?;
         if first.keys != KeyStep::Adopt {
             manager.check_sealing()?;
         }
         if request.is_dry_run {
-            return Ok(Restored { plan: first.summary(&image, &home), ..Restored::default() });
+            return Ok(first.report(&image, &home));
         }
         if !first.pauses_apis() {
             return self.execute(request, &first, &mut opened, &image, &home);
         }
         let (mut done, plan) = self.without_apis(|| {
             // A client may have created something before the APIs stopped.
-            let home = HomeFacts { api_clusters: home.api_clusters, ..self.survey(&opened.keys, true) };
-            let plan = plan(&image, &home, &request.selection, request.replace)?;
+            let home =
+                HomeFacts { api_clusters: home.api_clusters, ..self.survey(&image, &opened.keys, true) };
+            let plan = plan(&image, &home, request)?;
             Ok((self.execute(request, &plan, &mut opened, &image, &home)?, plan))
         })?;
         if plan.restored().iter().any(is_of_cloudhsm_api) {
@@ -80,14 +84,13 @@ impl Recovery<'_> {
         image: &ImageFacts,
         home: &HomeFacts,
     ) -> Result<Restored, RecoveryError> {
-        plan.clusters.iter().try_for_each(|step| step.options.check())?;
-        let done = Restored {
-            plan: plan.summary(image, home),
-            has_other_keys: !image.has_own_keys && plan.keys != KeyStep::Adopt,
-            ..Restored::default()
-        };
-        let run = Run { request, plan, opened, aside: self.begin_set_aside()?, done };
-        if plan.is_single { self.run_or_undo(run) } else { self.run_with_marker(run) }
+        let run =
+            Run { request, plan, opened, aside: self.begin_set_aside()?, done: plan.report(image, home) };
+        let outcome = if plan.is_single { self.run_or_undo(run) } else { self.run_with_marker(run) };
+
+        // The image may lack a cluster, and a failed restore may have moved one away.
+        self.manager.register_lost_clusters();
+        outcome
     }
 
     /// Restores one cluster. After a failure, the former one has its files back.
@@ -107,11 +110,6 @@ impl Recovery<'_> {
             }
             return Err(error);
         }
-        let is_first = plan.clusters[0].former == Former::Nothing && self.manager.services().len() == 1;
-        if run.opened.image.installation.is_whole && (plan.keys == KeyStep::Adopt || is_first) {
-            let warning = "The backup has the rest of the installation, too: restore that without --name";
-            run.done.warnings.push(warning.to_owned());
-        }
         Ok(Restored { set_aside: run.aside.finish(), ..run.done })
     }
 
@@ -119,8 +117,6 @@ impl Recovery<'_> {
     fn run_with_marker(&self, mut run: Run<'_>) -> Result<Restored, RecoveryError> {
         let home = self.manager.home();
         let earlier = RestoreMarker::read(home);
-        // The interrupted restore may have written the configuration.
-        run.done.needs_restart = earlier.is_some();
         let mut marker =
             earlier.unwrap_or_else(|| RestoreMarker { id: run.done.plan.backup.clone(), parts: Vec::new() });
         marker.parts.extend(run.plan.restored());
@@ -131,17 +127,10 @@ impl Recovery<'_> {
         done.set_aside = aside.finish();
         written.map_err(|error| RecoveryError::Halfway(Box::new(error)))?;
 
-        let installation = &opened.image.installation;
-        let lacks = |part| format!("The backup lacks {part}, which the daemon couldn't read at that time");
-        done.warnings.extend(installation.missing.iter().map(lacks));
-        let summary = &mut done.plan;
-        let parts =
-            std::mem::take(&mut summary.restored).into_iter().chain(std::mem::take(&mut summary.kept));
-        (summary.restored, summary.kept) = parts.partition(|part| marker.parts.contains(part));
         // Another backup may lack a cluster of the interrupted one. Incomplete records stay unserved.
-        let is_everything = request.selection == Selection::Everything && installation.is_whole;
+        let is_everything = request.selection == Selection::Everything && opened.image.installation.is_whole;
         let is_given_up = |part: &Part| is_everything && matches!(part, Part::Cluster(_));
-        marker.parts.retain(|part| !summary.restored.contains(part) && !is_given_up(part));
+        marker.parts.retain(|part| !done.plan.restored.contains(part) && !is_given_up(part));
         marker.save(home)?;
         Ok(done)
     }
@@ -156,14 +145,14 @@ impl Recovery<'_> {
         let mut reservations = Vec::new();
         for (name, may_end) in restored.chain(plan.displaced.iter().map(|name| (name, true))) {
             let mut reservation = self.reserve(name, may_end)?;
+            if plan.displaced.contains(name) {
+                self.manager.unlist_cluster(name);
+            }
             self.move_cluster(name, aside)?;
             if !plan.is_single {
                 reservation.forget_unserved();
             }
             reservations.push(reservation);
-        }
-        for name in &plan.displaced {
-            self.manager.backups().identities().forget(name);
         }
         Ok(reservations)
     }
@@ -173,17 +162,13 @@ impl Recovery<'_> {
         run: &mut Run<'_>,
         mut reservations: Vec<NameReservation<'_>>,
     ) -> Result<(), RecoveryError> {
-        let Run { request, plan, opened: OpenedImage { image, keys, .. }, aside, done } = run;
+        let Run { plan, opened: OpenedImage { image, keys, .. }, aside, done, .. } = run;
         let manager = self.manager;
         let home = manager.home();
         match plan.keys {
             KeyStep::Keep => {}
-            KeyStep::Merge => self.merge_keys(keys, done)?,
+            KeyStep::Merge { changes_first } => self.merge_keys(keys, changes_first)?,
             KeyStep::Adopt => {
-                if are_linked(home, &manager.keys()) {
-                    let warning = "root.key and maker.key were symbolic links, and are files with the backup's keys now";
-                    done.warnings.push(warning.to_owned());
-                }
                 // Both describe the clusters that were just moved away.
                 for file in [home.client_config(), home.secrets()].into_iter().filter(|_| !plan.is_single) {
                     aside.take(file).map_err(|error| aside.move_error(error))?;
@@ -194,21 +179,49 @@ impl Recovery<'_> {
                 }
             }
         }
+
+        manager.inventory().change(|inventory| inventory.extend(plan.expected.clone()));
         if plan.has_files {
-            self.restore_files(image, request.all_settings, aside, done)?;
+            self.write_files(&plan.files, aside)?;
         }
+
         for (step, reservation) in plan.clusters.iter().zip(reservations) {
             self.restore_cluster(image, step, reservation, &mut done.warnings)?;
         }
         for api in &plan.apis {
             self.restore_records(*api, image, aside)?;
         }
-        if !plan.apis.is_empty() && manager.confirmed_time().lag() > 0 {
-            let warning = "For 24 hours, deletions go by the backup's time. Cancel those that you no longer want, then run \
-                           `strongroom clock confirm`";
-            done.warnings.push(warning.to_owned());
+        Ok(())
+    }
+
+    /// Writes all files but `client.toml` and `secrets.json`, which the command writes.
+    fn write_files(&self, plan: &FilePlan, aside: &mut SetAside) -> Result<(), RecoveryError> {
+        let manager = self.manager;
+        let home = manager.home();
+
+        if let Some(chain) = plan.listed.get(&ListedFile::ApiChain) {
+            aside.take(home.api_chain()).map_err(|error| aside.move_error(error))?;
+            write(&home.api_chain(), chain, files::PUBLIC)?;
         }
-        done.secrets = self.restored_passwords(image, plan);
+        manager.authorities.import(&plan.listed, |path| aside.take(path))?;
+        manager.authorities.repair();
+        if let Some(chain) = manager.api_chain() {
+            write(&home.api_ca(), chain.root.to_pem().as_bytes(), files::PUBLIC)?;
+        }
+
+        for (path, content) in &plan.twins {
+            let (cluster, name) = Home::parse_twin_path(path).expect("the survey has checked the path");
+            home.write_twin(cluster, name, content)?;
+        }
+        for (path, content) in &plan.inactive {
+            write(path, content, files::PRIVATE)?;
+        }
+        if let Some(content) = &plan.config {
+            write(&home.config(), content, files::PRIVATE)?;
+        }
+
+        manager.list_files(&ListedFile::OF_AUTHORITIES);
+        manager.inventory().confirm();
         Ok(())
     }
 
@@ -236,17 +249,10 @@ impl Recovery<'_> {
                 manager.addresses.allot(name, NodeId(node), None)?;
             }
         }
-        let fast_hashes = cluster.cheaper_hashes(manager.hash_cost);
         let options =
             RestoreOptions { skips_handles_until: Some(SystemClock::since_epoch()), ..options.clone() };
         manager.restore_and_serve(reservation, image, *index, &options)?;
         manager.audit(name, &OwnerAction::RestoreBackup { id: image.header.id.clone() });
-        if fast_hashes > 0 {
-            warnings.push(format!(
-                "The backup of {name} is of a temporary cluster, and {fast_hashes} of its users have insecure fast password \
-                 hashes until their next login"
-            ));
-        }
         Ok(())
     }
 
@@ -294,4 +300,8 @@ impl Recovery<'_> {
             ),
         }
     }
+}
+
+fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
+    files::replace(path, content, mode).map_err(|error| HomeError::io("write", path, error))
 }

@@ -1,8 +1,8 @@
 //! Backups, restores, repairs and new root keys: everything that an operator does against the loss of keys.
 //!
-//! A restore has three steps. `facts.rs` describes the image and the installation, `plan/` decides from those
-//! values alone, and `executor.rs` carries the plan out. `consistency/` then compares the parts, as `status`
-//! does.
+//! A restore has three steps. `survey.rs` describes the image and the installation as the values of
+//! `facts.rs`, `plan/` decides from those alone, and `executor.rs` carries the plan out. `consistency/` then
+//! compares the parts, as `status` does.
 
 mod api_records;
 mod consistency;
@@ -10,13 +10,11 @@ mod damaged_in_etcd;
 mod error;
 mod executor;
 mod facts;
-mod files;
-mod passwords;
 mod plan;
 mod repair;
 mod rotation;
 mod schedule;
-mod settings;
+mod survey;
 mod whole_backup;
 
 use std::sync::Arc;
@@ -26,8 +24,9 @@ use strongroom_cluster::SystemClock;
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_backups::OpenedImage;
 use strongroom_daemon_control::{
-    BackupCommand, BackupInfo, BackupReason, ControlResponse, PlanSummary, Selection,
+    BackupCommand, BackupInfo, BackupReason, ControlResponse, RestoreRequest, Restored,
 };
+use strongroom_daemon_home::{Home, ListedFile};
 use strongroom_node::Clock;
 
 pub(crate) use self::consistency::Consistency;
@@ -35,6 +34,7 @@ pub use self::error::RecoveryError;
 use self::facts::{HomeFacts, ImageFacts};
 pub(crate) use self::repair::retry_unserved;
 pub use self::schedule::keep_backups;
+pub(crate) use self::schedule::keep_images;
 use crate::manager::ClusterManager;
 use crate::manager::root_keys::given_keys;
 
@@ -67,22 +67,15 @@ pub fn backup_command(
             let _recovery = Recovery::begin(manager);
             audited(manager.back_up(&cluster, BackupReason::Requested)?, created)
         }
-        BackupCommand::CreateWhole => {
-            let recovery = Recovery::begin(manager);
-            let info = recovery.back_up_whole()?;
-            // This is how an operator gives up a cluster that has disappeared. Its backups stay.
-            for name in consistency::vanished(manager) {
-                backups.identities().forget(&name);
-            }
-            backups.identities().forget_predecessors();
-            audited(info, created)
-        }
+        BackupCommand::CreateWhole => audited(Recovery::begin(manager).back_up_whole()?, created),
         BackupCommand::Restore(request) => {
-            let restored = Recovery::begin(manager).restore(&request);
+            let restored = executor::restore(manager, &request);
             strongroom_os::process::release_free_memory();
             return Ok(ControlResponse::Restored(Box::new(restored?)));
         }
         BackupCommand::CheckConsistency => {
+            // The command has just written the files of its restore.
+            manager.list_files(&ListedFile::OF_COMMANDS);
             return Ok(ControlResponse::Disagreements(Consistency::default().troubles(manager)));
         }
         BackupCommand::List { cluster } => {
@@ -111,20 +104,20 @@ pub fn backup_command(
 /// # Errors
 ///
 /// [`RecoveryError`] if such a restore would be refused.
-pub fn plan_for_new_home(opened: &OpenedImage, selection: &Selection) -> Result<PlanSummary, RecoveryError> {
+pub fn plan_for_new_home(
+    home: &Home,
+    opened: &OpenedImage,
+    request: &RestoreRequest,
+) -> Result<Restored, RecoveryError> {
     let image = ImageFacts::of(opened, false)?;
-    let home = HomeFacts::default();
-    Ok(plan::plan(&image, &home, selection, false)?.summary(&image, &home))
+    let home = HomeFacts::of_new(home);
+    Ok(plan::plan(&image, &home, request)?.report(&image, &home))
 }
 
 impl<'a> Recovery<'a> {
     /// Waits for the right.
     pub(crate) fn begin(manager: &'a ClusterManager) -> Self {
         Self { manager, _alone: manager.maintenance.lock() }
-    }
-
-    fn try_begin(manager: &'a ClusterManager) -> Option<Self> {
-        Some(Self { manager, _alone: manager.maintenance.try_lock()? })
     }
 
     /// Calls `change` while the AWS APIs are stopped.

@@ -9,6 +9,7 @@ use strongroom_store::SledStore;
 
 use super::api_records::is_of_cloudhsm_api;
 use super::{Recovery, RecoveryError};
+use crate::manager::inventory::paths_of;
 use crate::manager::opening::accepted_marker;
 use crate::manager::unserved::{Remedy, Unserved};
 use crate::manager::{ClusterManager, ManagerError};
@@ -37,10 +38,16 @@ impl Recovery<'_> {
     pub(crate) fn accept_store(&self, part: &Part) -> Result<(), RecoveryError> {
         let manager = self.manager;
         let home = manager.home();
+        if *part == Part::Files {
+            return self.give_up_files();
+        }
+
         let unserved = |problem| Err(ManagerError::Unserved(problem).into());
         let problem = manager.problem_of(part).ok_or_else(|| RecoveryError::NothingToAccept(part.clone()))?;
         match (part, problem.remedy()) {
-            (_, Remedy::Retry | Remedy::InCause) => return unserved(problem),
+            (_, Remedy::Retry | Remedy::InCause) | (Part::Cluster(_), Remedy::RestoreOrGiveUp) => {
+                return unserved(problem);
+            }
             (Part::Cluster(name), _) => {
                 let marker = accepted_marker(home, name);
                 files::replace(&marker, b"", files::PRIVATE)
@@ -49,9 +56,8 @@ impl Recovery<'_> {
                 manager.reopen(name)?;
             }
             (Part::Api(api), _) if manager.may_recover(*api) => return unserved(problem),
-            (Part::Api(api), Remedy::RestoreOrAccept) => {
-                // This creates an empty store.
-                self.without_apis(|| Ok(SledStore::open(&home.records_of(*api)).map(drop)?))?;
+            (Part::Api(api), Remedy::RestoreOrGiveUp) => {
+                self.without_apis(|| Ok(manager.inventory().change(|inventory| inventory.apis.remove(api))))?;
             }
             (Part::Api(api), _) => {
                 SledStore::accept(&home.records_of(*api))?;
@@ -66,6 +72,31 @@ impl Recovery<'_> {
         manager.problem_of(part).map_or(Ok(()), unserved)
     }
 
+    /// Takes the lost CAs and files out of the inventory, and moves what is left of them away.
+    fn give_up_files(&self) -> Result<(), RecoveryError> {
+        let manager = self.manager;
+        // Under a wrong root key, every CA seems lost.
+        manager.check_root_key()?;
+        let lost = manager.lost_files();
+        if lost.is_empty() {
+            return Err(RecoveryError::NoLostFiles);
+        }
+
+        let mut aside = self.begin_set_aside()?;
+        for file in lost {
+            for path in paths_of(file, manager.home()) {
+                aside.take(path).map_err(|error| aside.move_error(error))?;
+            }
+            manager.inventory().change(|inventory| inventory.files.remove(&file));
+            tracing::warn!("somebody has given up {}", file.name());
+        }
+        aside.finish();
+
+        // A start of the APIs writes the new file that their clients must trust.
+        manager.authorities.switch_root_keys(&manager.keys().roots());
+        self.without_apis(|| Ok(()))
+    }
+
     /// Deletes a cluster of the home directory that can't be served. It can't get a last backup, so this
     /// moves its files away, and returns their folder.
     pub(crate) fn delete_unserved(&self, name: &str) -> Result<PathBuf, RecoveryError> {
@@ -77,7 +108,7 @@ impl Recovery<'_> {
             Ok(_) => return Err(ManagerError::Exists.into()),
         };
         let may_be_in_etcd = manager.stores().is_some() && !manager.home().cluster(name).exists();
-        if may_be_in_etcd || AwsApi::of_cluster(name).is_some() {
+        if !problem.is_lost() && (may_be_in_etcd || AwsApi::of_cluster(name).is_some()) {
             return Err(ManagerError::Unserved(problem).into());
         }
         let mut reservation = manager.clusters.reserve_again(name)?;
@@ -87,8 +118,8 @@ impl Recovery<'_> {
             return Err(error);
         }
         manager.addresses.free_all(name);
-        let backups = manager.backups();
-        backups.note_deletion(name, backups.identities().serial(name).as_deref());
+        manager.backups().note_deletion(name, manager.inventory().get().serial(name));
+        manager.unlist_cluster(name);
         reservation.forget_unserved();
         drop(reservation);
         let folder = aside.path().to_owned();
@@ -96,7 +127,7 @@ impl Recovery<'_> {
             "deleted cluster {name}, which couldn't be served: its files are in {}",
             folder.display()
         );
-        // `status` misses the cluster as long as the newest backup names it.
+        // The newest backup must not list the cluster, because it replaces a lost inventory.
         if let Err(error) = self.back_up_whole() {
             tracing::warn!("the backup after that has failed: {error}");
         }

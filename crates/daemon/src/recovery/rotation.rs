@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_backups::OutdatedKeysError;
-use strongroom_daemon_control::{KeyCopies, Restored, RotatedKeys};
+use strongroom_daemon_control::{KeyCopies, RotatedKeys};
 use strongroom_daemon_home::{KeyRing, OtherKeysError, RootKeys};
 
-use super::plan::Refusal;
 use super::{Recovery, RecoveryError};
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::root_keys::given_keys;
@@ -92,27 +91,16 @@ impl Recovery<'_> {
     }
 
     /// Learns the former root keys that a backup of this installation knows.
-    pub(super) fn merge_keys(&self, of_backup: &KeyRing, done: &mut Restored) -> Result<(), RecoveryError> {
+    pub(super) fn merge_keys(&self, of_backup: &KeyRing, changes_first: bool) -> Result<(), RecoveryError> {
         let manager = self.manager;
         let _key_files = manager.key_files.lock();
-        let own = manager.keys();
-        let merged = own.merged(of_backup);
-        if own.changed().is_some() || merged.pairs().count() == own.pairs().count() {
-            return Ok(());
-        }
-        let has_other_first = merged.first_root().to_bytes() != own.first_root().to_bytes();
-        if has_other_first && manager.stores().is_some() {
-            // The names of all records in etcd depend on the first key.
-            return Err(Refusal::OtherKeysInEtcd.into());
-        }
+        let merged = manager.keys().merged(of_backup);
         merged.save(manager.home()).map_err(OtherKeysError::NotReplaced)?;
-        done.files.extend(manager.home().key_ring());
-        let is_idle = manager.services().is_empty();
-        if has_other_first && is_idle {
+
+        // Running clusters use the former first key until the restart.
+        if changes_first && manager.services().is_empty() {
             manager.logs().switch_root_keys(merged.first_root());
         }
-        // Running parts use the former first key.
-        done.needs_restart |= has_other_first && !is_idle;
         manager.use_keys(merged);
         Ok(())
     }

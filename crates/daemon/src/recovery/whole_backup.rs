@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use strongroom_client::{Config, ConfigError};
 use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
-use strongroom_daemon_home::{AwsApi, Home, SavedPasswords};
+use strongroom_daemon_home::{AwsApi, Home, ListedFile};
 use strongroom_formats::v2::{Installation, NamedBytes};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
@@ -16,8 +16,7 @@ use crate::cluster::{BACKUP_CLAIM, ClusterService};
 use crate::manager::restore_marker::RestoreMarker;
 
 pub(super) const CONFIG: &str = "config.toml";
-pub(super) const CLIENT_CONFIG: &str = "client.toml";
-pub(super) const API_CHAIN: &str = "authorities/aws-apis-chain.crt";
+const CLIENT_CONFIG: &str = ListedFile::ClientConfig.name();
 
 impl Recovery<'_> {
     /// Makes a backup of the installation on request.
@@ -83,6 +82,7 @@ impl Recovery<'_> {
                 is_service_cluster(service.cluster().name()) && !is_included(service)
             };
             if !self.manager.services().iter().any(is_late) {
+                self.manager.inventory().confirm();
                 return Ok(backup);
             }
         }
@@ -106,8 +106,18 @@ impl Recovery<'_> {
                 Err(_) => installation.missing.push(format!("the CA {name}")),
             }
         }
-        let paths =
-            [self.manager.config_file.clone(), home.client_config(), home.secrets(), home.api_chain()];
+
+        self.manager.list_files(&ListedFile::OF_COMMANDS);
+        let lost = self.manager.lost_files();
+        let mut paths = vec![(CONFIG, self.manager.config_file.clone())];
+        for file in ListedFile::OF_COMMANDS.into_iter().chain([ListedFile::ApiChain]) {
+            if lost.contains(&file) {
+                installation.missing.push(file.name().to_owned());
+            } else {
+                paths.push((file.name(), file.path(home)));
+            }
+        }
+
         let twins: Vec<_> = match Config::from_file(&home.client_config()) {
             Ok(config) => config.clusters.into_iter().filter_map(|cluster| cluster.twin).collect(),
             Err(ConfigError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),
@@ -123,9 +133,7 @@ impl Recovery<'_> {
             let name = path.strip_prefix(home.path()).ok()?.to_str()?;
             Home::parse_twin_path(name).map(|_| (name, path.clone()))
         });
-        for (name, path) in
-            [CONFIG, CLIENT_CONFIG, SavedPasswords::FILE, API_CHAIN].into_iter().zip(paths).chain(twins)
-        {
+        for (name, path) in paths.into_iter().chain(twins) {
             match fs::read(&path) {
                 Ok(content) => {
                     installation.files.push(NamedBytes { name: name.to_owned(), content: content.into() })

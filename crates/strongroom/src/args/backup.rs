@@ -29,7 +29,7 @@ pub(crate) enum BackupCommand {
     /// Create a backup of the whole installation, or of one cluster
     ///
     /// A backup of the installation has all clusters, the records of the AWS APIs, the CAs, the configuration and the saved
-    /// passwords.
+    /// passwords. If it lacks a part that is damaged or lost, the exit code is 3.
     Create {
         #[command(flatten)]
         home: HomeOption,
@@ -77,8 +77,8 @@ pub(crate) enum BackupCommand {
     /// Restore an installation, or create a cluster from a backup
     ///
     /// Without --name, it restores every part of the backup that is missing or damaged here, and leaves the others alone. With
-    /// --name, it creates one cluster with the users, keys, certificates, policy and token label of the old one. The command
-    /// starts the daemon if none runs, and keeps all files that it replaces.
+    /// --name, it creates one cluster with the users, keys, certificates and policy of the old one. The
+    /// command starts the daemon if none runs, and keeps all files that it replaces.
     Restore(Restore),
 }
 
@@ -97,6 +97,12 @@ pub(crate) struct Restore {
     /// Number of nodes, with --name
     #[arg(long, value_name = "N", default_value_t = 2, requires = "name", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: u16,
+    /// Label of the token, with --name; a copy beside its source has its name by default
+    #[arg(long, value_name = "LABEL", requires = "name")]
+    pub(crate) token_label: Option<String>,
+    /// Give the cluster no slot, with --name, so that only commands reach it
+    #[arg(long, requires = "name")]
+    pub(crate) no_slot: bool,
     /// Restore one AWS API with its clusters, or the CAs and the configuration
     #[arg(long, value_name = "PART", conflicts_with = "name")]
     pub(crate) only: Option<PartName>,

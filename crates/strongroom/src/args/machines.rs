@@ -111,4 +111,7 @@ pub(crate) struct AcceptStore {
     /// Accept the records of an AWS API instead of a cluster
     #[arg(long, value_name = "API", conflicts_with = "cluster", value_parser = AwsApi::ALL.map(AwsApi::name))]
     pub(crate) api: Option<String>,
+    /// Give up the CAs and files that `status` reports as missing or damaged
+    #[arg(long, conflicts_with_all = ["cluster", "api"])]
+    pub(crate) files: bool,
 }

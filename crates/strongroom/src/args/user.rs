@@ -41,6 +41,8 @@ pub(crate) enum UserCommand {
         access: Access,
     },
     /// Set the password of a user, and unlock the user
+    ///
+    /// If secrets.json has the user's password, the command saves the new one there.
     ChangePassword {
         #[command(flatten)]
         user: UserWithPassword,

@@ -15,7 +15,7 @@ use strongroom_daemon_backups::verify_file;
 use strongroom_daemon_control::{
     BackupCommand as Ask, BackupInfo, ControlError, ControlRequest, KeyCopies, Trouble, VerifiedBackup, call,
 };
-use strongroom_daemon_home::{Home, KeyRing, RootKeys};
+use strongroom_daemon_home::{Home, KeyRing, ListedFile, RootKeys};
 use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use self::text::{deleted, table};
@@ -23,17 +23,28 @@ use self::transfer::{Given, Staged};
 use crate::args::{BackupCommand, BackupImage};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
-use crate::output::{Output, Text, say};
+use crate::output::{Output, Printer, Text, say};
 use crate::privileges::as_caller;
 use crate::secrets;
 
+/// The exit code after a backup that was made, but lacks a part.
+const INCOMPLETE: u8 = 3;
+
 /// Creates, lists, checks, changes and restores backups.
-pub(crate) fn run(command: &BackupCommand) -> Result<Output, CliError> {
+pub(crate) fn run(command: &BackupCommand, printer: Printer) -> Result<Output, CliError> {
     match command {
         BackupCommand::Create { home, cluster } => {
             let ask = cluster.clone().map_or(Ask::CreateWhole, |cluster| Ask::Create { cluster });
             let made = one(&super::home(home)?, ask)?;
-            Ok(text::created(&made).with(json(&made)))
+            let output = text::created(&made).with(json(&made));
+
+            // No key depends on these files, and users may have deleted them on purpose.
+            let harmless = ListedFile::OF_COMMANDS.map(ListedFile::name);
+            if made.parts.missing.iter().all(|part| harmless.contains(&part.as_str())) {
+                return Ok(output);
+            }
+            printer.print(Ok(output));
+            Ok(Output::Exit(INCOMPLETE))
         }
         BackupCommand::List { home, cluster } => list(&super::home(home)?, cluster.clone()),
         BackupCommand::Verify { home, selection } => verify(&super::home(home)?, selection),

@@ -110,7 +110,8 @@ fn signed(
     let extras = Extras { approvals, ..Extras::default() };
     let signature = session.call_with(Some(key), &extras, &request)?.into_bytes()?;
     let (key, signature) = (key.reference(), to_base64(&signature));
-    let text = say(format!("Signed with the key {key}. The signature in base64:")).copyable(&signature);
+    let text = say(format!("Signed with the key {key} {}. The signature in base64:", session.as_whom()))
+        .copyable(&signature);
     Ok(text.with(json!({"key-reference": key, "signature": signature})))
 }
 

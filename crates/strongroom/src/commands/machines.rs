@@ -14,7 +14,7 @@ use crate::args::{AcceptStore, HomeOption, Join, MoveStore, StoreCommand};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
-use crate::{client_config, module_path, secrets};
+use crate::{client_config, module_path, secrets, slotless};
 
 /// The word for the home directory as a place of clusters.
 const HOME: &str = "home";
@@ -77,8 +77,9 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
 
 /// Writes the clusters to client.toml.
 pub(super) fn enter(home: &Home, status: &Status) -> Result<(), CliError> {
-    match status.clusters.iter().find(|cluster| !is_service_cluster(&cluster.name)) {
-        Some(first) => client_config::update(home, &status.clusters, &first.name).map(drop),
+    let mut names = status.clusters.iter().map(|cluster| &cluster.name);
+    match names.find(|name| !is_service_cluster(name) && !slotless::is_marked(home, name)) {
+        Some(first) => client_config::update(home, &status.clusters, first).map(drop),
         None => Ok(()),
     }
 }
@@ -93,6 +94,12 @@ pub(crate) fn store(command: &StoreCommand) -> Result<Output, CliError> {
 
 fn accept(arguments: &AcceptStore) -> Result<Output, CliError> {
     let home = super::home(&arguments.home)?;
+    if arguments.files {
+        call::<()>(&home, ControlRequest::AcceptStore(Part::Files)).map_err(refused(ErrorCode::Store))?;
+        let message = "The daemon has given up the lost files. If a CA was among them, clients need its new certificate";
+        return Ok(say(format!("{message}.")).with(json!({ "message": message })));
+    }
+
     let accept_here = |part: Part, member: &str, name: &str| {
         let message = format!("the daemon has accepted the store of {part}");
         let text = say(format!("The daemon has accepted the store of {part}."));

@@ -79,7 +79,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
         Command::Trace(command) => trace::run(&command, printer),
         Command::Console(arguments) => console::run(&arguments),
         Command::Audit(command) => audit::run(&command, printer),
-        Command::Backup(command) => backup::run(&command),
+        Command::Backup(command) => backup::run(&command, printer),
         Command::RootKeys(command) => root_keys::run(&command),
         Command::Clock(command) => clock::run(&command),
         Command::Ksp(command) => ksp::run(&command),

@@ -30,7 +30,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Ou
             let (session, extras) = officer(sessions, access, approval)?;
             session.done(&extras, &Request::DeregisterTrustAnchor { reference })?;
             let message = format!("Trust anchor with reference {reference:#04x} deregistered successfully");
-            Ok(say(format!("Deregistered the trust anchor {reference:#04x}."))
+            Ok(say(format!("Deregistered the trust anchor {reference:#04x} {}.", session.as_whom()))
                 .with(json!({"message": message})))
         }
         MtlsCommand::ListTrustAnchors { selector } => list(sessions, selector),

@@ -34,7 +34,11 @@ pub(crate) fn run(
             let session = sessions.login(access, Role::Admin)?;
             let all = *scope == Scope::All;
             session.done(&Extras::default(), &Request::DeleteQuorumTokens { all })?;
-            let text = say(if all { "Deleted all quorum tokens." } else { "Deleted your quorum tokens." });
+            let text = say(format!(
+                "Deleted {} quorum tokens {}.",
+                if all { "all" } else { "your" },
+                session.as_whom()
+            ));
             Ok(text.with("Deletion of quorum token(s) successful".into()))
         }
         TokenSignCommand::ListQuorumValues { selector } => list_values(sessions, selector),

@@ -135,8 +135,9 @@ fn as_text((name, value): (OsString, OsString)) -> Option<(String, String)> {
 fn is_for_daemon(name: &str) -> bool {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     let is_proxy = ["http_proxy", "https_proxy", "all_proxy", "no_proxy"].contains(&&*name.to_lowercase());
-    let is_known =
-        ["STRONGROOM_LOG", "AWS_", "SSL_CERT_", "RUST_BACKTRACE"].iter().any(|start| name.starts_with(start));
+    let is_known = ["STRONGROOM_LOG", "STRONGROOM_ALLOW_HSM1", "AWS_", "SSL_CERT_", "RUST_BACKTRACE"]
+        .iter()
+        .any(|start| name.starts_with(start));
     is_plain && (is_proxy || is_known)
 }
 

@@ -1,5 +1,6 @@
 //! Finds the user to log in as.
 
+use std::env::VarError;
 use std::fs::File;
 use std::{env, io};
 
@@ -21,12 +22,14 @@ const DESTINATION: [[&str; 2]; 2] = [
 ];
 
 /// A user, with the password if it's known.
+#[derive(Clone)]
 pub(super) struct Identity {
     pub(super) role: Role,
     pub(super) user: UserName,
     pub(super) password: Password,
 }
 
+#[derive(Clone)]
 pub(super) enum Password {
     /// From the command line or the environment.
     Given(Zeroizing<String>),
@@ -51,6 +54,10 @@ impl Session {
             None => secrets.first(self.cluster(), role).ok_or_else(|| self.no_saved_user(role))?,
         };
         let password = secrets.user_mut(self.cluster(), role, &user);
+        if password.is_none() && access.login_username.is_none() {
+            return Err(self.no_saved_password(&user));
+        }
+
         let password = password
             .map_or(Password::Unknown, |known| Password::Saved(Zeroizing::new(known.password.clone())));
         Ok(Identity { role, user, password })
@@ -70,6 +77,17 @@ impl Session {
             }
             other => Ok(other),
         }
+    }
+
+    fn no_saved_password(&self, user: &UserName) -> CliError {
+        let cluster = self.cluster();
+        let message = format!(
+            "the first crypto user of cluster {cluster} is {user}, whose new password isn't in {}. Add \
+             --login-username {user}, or set STRONGROOM_PIN, or save it with `strongroom up --cluster {cluster} \
+             --crypto-user {user}:-`",
+            self.home().secrets().display()
+        );
+        CliError::new(ErrorCode::Login, message)
     }
 
     fn no_saved_user(&self, role: Role) -> CliError {
@@ -98,10 +116,9 @@ pub(super) fn at_destination(usual: Role) -> Result<Option<Identity>, CliError> 
 
 /// Reads the first pair of variables that is set.
 fn from_environment(variables: [[&str; 2]; 2], usual: Role) -> Result<Option<Identity>, CliError> {
-    let variable = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     for [pin_variable, role_variable] in variables {
-        let Some(pin) = variable(pin_variable).map(Zeroizing::new) else { continue };
-        let role = match variable(role_variable) {
+        let Some(pin) = variable(pin_variable)?.map(Zeroizing::new) else { continue };
+        let role = match variable(role_variable)? {
             Some(role) => input::without_mark(&role).trim().parse()?,
             None => usual,
         };
@@ -115,4 +132,16 @@ fn from_environment(variables: [[&str; 2]; 2], usual: Role) -> Result<Option<Ide
         return Ok(Some(Identity { role, user: user.parse()?, password }));
     }
     Ok(None)
+}
+
+/// Reads a variable. One that can't be read must not count as unset, which would select another user.
+fn variable(name: &str) -> Result<Option<String>, CliError> {
+    match env::var(name) {
+        Ok(value) if !value.is_empty() => Ok(Some(value)),
+        Ok(_) | Err(VarError::NotPresent) => Ok(None),
+        Err(VarError::NotUnicode(_)) => Err(CliError::new(
+            ErrorCode::Password,
+            format!("{name} isn't UTF-8: convert its value, or unset it"),
+        )),
+    }
 }

@@ -9,11 +9,19 @@ use strongroom_daemon_home::{Home, default_home};
 use crate::args::ClusterSelector;
 use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
-use crate::{client_config, privileges};
+use crate::{client_config, privileges, slotless};
 
 /// Returns the home directory and the client configuration. The directory of another configuration can also have a
 /// `secrets.json`.
 pub(crate) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
+    let (home, mut config) = find_file(selector)?;
+    if let Some(name) = &selector.cluster {
+        config.clusters.extend(slotless::config(&home, name)?);
+    }
+    Ok((home, config))
+}
+
+fn find_file(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
     let of_home = |home: PathBuf| -> Result<(Home, Config), CliError> {
         let home = privileges::enter(home)?;
         client_config::refresh(&home, selector.cluster.as_deref())?;

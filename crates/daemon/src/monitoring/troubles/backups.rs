@@ -13,7 +13,9 @@ pub(super) fn unfinished_restore(manager: &ClusterManager) -> Option<Trouble> {
 }
 
 pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Trouble> {
-    let ScheduleError { since, message, .. } = manager.backup_problem.lock().clone()?;
+    let problems = [&manager.backup_problem, &manager.image_problem];
+    let ScheduleError { since, message, .. } =
+        problems.into_iter().find_map(|problem| problem.lock().clone())?;
     let trouble = Trouble::new(Severity::Warning, "Backups fail".to_owned(), About::Daemon);
     Some(begun(manager, trouble.because(message), Some(since)))
 }

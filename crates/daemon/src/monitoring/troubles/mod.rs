@@ -9,6 +9,7 @@ mod clock;
 mod cluster;
 mod disk;
 mod etcd;
+mod labels;
 
 use std::time::Duration;
 
@@ -63,6 +64,7 @@ fn of_daemon(
     troubles.extend(apis::unserved(manager));
     troubles.extend(backups::damaged_images(manager));
     troubles.extend(backups::missing_parts(manager));
+    troubles.extend(labels::troubles(manager));
     troubles.extend(clock::trouble(manager));
     troubles.extend(etcd::trouble(manager));
     troubles.extend(backups::failing_schedule(manager));

@@ -1,11 +1,11 @@
 //! Compares the records of the AWS APIs with their clusters. They can differ after a restore of only one.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use strongroom_aws::{HostedService, KeyMaterial};
+use strongroom_aws::{HostedService, KeyMaterial, MaterialVersion};
 use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::{AttributeType, ObjectClass, Value};
@@ -23,6 +23,35 @@ const MAX_LABEL: usize = 256;
 /// The troubles of the last comparison, and until when they're reused.
 #[derive(Default)]
 pub(super) struct Comparison(Mutex<Option<(Vec<Trouble>, Instant)>>);
+
+/// Which material a key has lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Loss {
+    All,
+    Imported,
+    Current,
+    NonCurrent,
+}
+
+impl Loss {
+    /// Judges a key that should have `total` versions of material.
+    fn of(lost: &[&KeyMaterial], total: usize) -> Option<Self> {
+        if lost.first()?.is_imported {
+            return Some(Self::Imported);
+        }
+        if lost.len() == total {
+            return Some(Self::All);
+        }
+        if lost.iter().any(|material| material.version == MaterialVersion::Current) {
+            return Some(Self::Current);
+        }
+
+        // KMS can't delete one version, so a rotation on demand is how an owner accepts its loss.
+        lost.iter()
+            .any(|material| material.version == MaterialVersion::NonCurrent)
+            .then_some(Self::NonCurrent)
+    }
+}
 
 impl Comparison {
     pub(super) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {
@@ -57,23 +86,56 @@ fn without_material(
     if missing.is_empty() {
         return Vec::new();
     }
-    let mut by_cluster = BTreeMap::<_, BTreeSet<_>>::new();
+
     // The service may have deleted some meanwhile, which begins with their records.
-    for key in api.key_material().into_iter().filter(|key| missing.contains(key)) {
-        by_cluster.entry(key.cluster).or_default().insert(key.arn);
+    let mut by_key = BTreeMap::<_, Vec<_>>::new();
+    for material in api.key_material() {
+        by_key.entry((material.cluster.clone(), material.arn.clone())).or_default().push(material);
     }
-    let trouble = |(cluster, arns): (String, BTreeSet<String>)| {
-        let keys = if arns.len() == 1 { "key" } else { "keys" };
-        let text = format!("The cluster {cluster} lacks the key material of {} {keys}", arns.len());
-        let named = Vec::from_iter(arns.iter().take(MAX_NAMED).map(String::as_str)).join(", ");
-        let more = if arns.len() > MAX_NAMED { " and more" } else { "" };
-        let remedy = remedy(manager, &cluster);
-        let cause = format!(
-            "That affects {named}{more}. {remedy}. If no backup has it, delete what is affected through the API"
-        );
-        Trouble::of_daemon(Severity::Bad, text, cause)
+
+    let mut by_loss = BTreeMap::<_, Vec<_>>::new();
+    for ((cluster, arn), materials) in by_key {
+        let lost: Vec<_> = materials.iter().filter(|material| missing.contains(material)).collect();
+        if let Some(loss) = Loss::of(&lost, materials.len()) {
+            by_loss.entry((cluster, loss)).or_default().push(arn);
+        }
+    }
+    by_loss.into_iter().map(|((cluster, loss), arns)| describe(manager, &cluster, loss, &arns)).collect()
+}
+
+fn describe(manager: &ClusterManager, cluster: &str, loss: Loss, arns: &[String]) -> Trouble {
+    let (severity, what, last_resort) = match loss {
+        Loss::All => (
+            Severity::Bad,
+            "the key material",
+            "they can never decrypt or sign again, and deleting them through the API ends this trouble",
+        ),
+        Loss::Imported => (
+            Severity::Bad,
+            "imported key material",
+            "keep the keys: call DeleteImportedKeyMaterial for that material, and import it again",
+        ),
+        Loss::Current => (
+            Severity::Bad,
+            "the newest key material",
+            "keep the keys, which still decrypt what earlier material has encrypted. RotateKeyOnDemand makes them \
+             encrypt again",
+        ),
+        Loss::NonCurrent => (
+            Severity::Warning,
+            "earlier key material",
+            "keep the keys, which still encrypt, and decrypt what other material has encrypted. RotateKeyOnDemand \
+             ends this warning",
+        ),
     };
-    by_cluster.into_iter().map(trouble).collect()
+
+    let keys = if arns.len() == 1 { "key" } else { "keys" };
+    let text = format!("The cluster {cluster} lacks {what} of {} {keys}", arns.len());
+    let named = arns[..arns.len().min(MAX_NAMED)].join(", ");
+    let more = if arns.len() > MAX_NAMED { " and more" } else { "" };
+    let remedy = remedy(manager, cluster);
+    let cause = format!("That affects {named}{more}. {remedy}. If no backup has the material, {last_resort}");
+    Trouble::of_daemon(severity, text, cause)
 }
 
 fn remedy(manager: &ClusterManager, cluster: &str) -> String {
@@ -125,4 +187,26 @@ fn keys_in(manager: &ClusterManager, cluster: &str) -> Option<HashSet<(String, S
         keys.insert((label, String::new()));
     }
     Some(keys)
+}
+
+#[cfg(test)]
+mod tests {
+    use MaterialVersion::{Current, NonCurrent, RotatedOnDemand};
+
+    use super::*;
+
+    #[test]
+    fn only_a_key_without_any_material_is_lost_for_good() {
+        for (version, is_imported, total, expected) in [
+            (Current, false, 1, Some(Loss::All)),
+            (Current, true, 1, Some(Loss::Imported)),
+            (Current, false, 2, Some(Loss::Current)),
+            (NonCurrent, false, 2, Some(Loss::NonCurrent)),
+            (RotatedOnDemand, false, 2, None),
+        ] {
+            let [arn, cluster, label, id] = Default::default();
+            let lost = KeyMaterial { arn, cluster, label, id, version, is_imported };
+            assert_eq!(Loss::of(&[&lost], total), expected);
+        }
+    }
 }

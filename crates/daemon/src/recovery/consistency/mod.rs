@@ -3,13 +3,13 @@
 //! shows it. Every disagreement names its remedy.
 
 mod clusters;
+mod inventory;
 mod key_material;
 mod logins;
 mod root_keys;
 
 use strongroom_daemon_control::Trouble;
 
-pub(super) use self::clusters::vanished;
 use crate::manager::ClusterManager;
 
 /// The check, with the results that are expensive to get again. The console asks each second.
@@ -23,6 +23,7 @@ impl Consistency {
     /// Returns all disagreements.
     pub(crate) fn troubles(&self, manager: &ClusterManager) -> Vec<Trouble> {
         let mut troubles = root_keys::troubles(manager);
+        troubles.extend(inventory::troubles(manager));
         troubles.extend(clusters::troubles(manager));
         troubles.extend(self.key_material.troubles(manager));
         troubles.extend(self.logins.troubles(manager));

@@ -3,12 +3,12 @@
 use std::fs;
 
 use strongroom_daemon_backups::OutdatedKeysError;
-use strongroom_daemon_control::{Part, Severity, Trouble};
+use strongroom_daemon_control::{Severity, Trouble};
 use strongroom_daemon_home::{Home, KeyFile};
 
+use super::inventory::UNUSABLE_CA;
 use crate::manager::ClusterManager;
 use crate::manager::set_aside::are_linked;
-use crate::manager::unserved::restore_command;
 
 pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     let mut troubles = Vec::new();
@@ -52,12 +52,7 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
         ));
     }
     if let Some(error) = manager.authority_damage() {
-        let cause = format!("{error}. {} brings it back", restore_command(&Part::Files, manager.backups()));
-        troubles.push(Trouble::of_daemon(
-            Severity::Warning,
-            "A CA of the home directory can't be used",
-            cause,
-        ));
+        troubles.push(Trouble::of_daemon(Severity::Warning, UNUSABLE_CA, error));
     }
     troubles
 }

@@ -48,6 +48,8 @@ pub enum Refusal {
     OtherKeysInEtcd,
     #[error("{0}")]
     FixedKeys(String),
+    #[error("{0}")]
+    InvalidOptions(String),
     #[error(
         "the restore needs {} MiB in {}, and {} MiB are free: free some space, and run the command again. Nothing was \
          changed", needed >> 20, home.display(), free >> 20

@@ -1,99 +1,171 @@
 //! Says what a plan brings back, loses and revives. `--dry-run` and the restore print the same.
 
-use strongroom_daemon_control::{BackupInfo, PlanSummary};
-use strongroom_daemon_home::AwsApi;
+use std::path::PathBuf;
+
+use strongroom_daemon_control::{Part, PlanSummary, PlannedCluster, Restored};
+use strongroom_daemon_home::{AwsApi, Inventory, ListedFile};
 use strongroom_model::is_service_cluster;
 
 use super::{ClusterStep, Former, KeyStep, Plan, Skip};
 use crate::recovery::facts::{HomeFacts, ImageFacts};
 
 impl Plan {
-    pub(in crate::recovery) fn summary(&self, image: &ImageFacts, home: &HomeFacts) -> PlanSummary {
-        let source =
-            self.clusters.first().filter(|_| self.is_single).map(|step| &image.clusters[step.index].name);
-        PlanSummary {
-            backup: image.id.clone(),
-            created: image.created,
-            source: source.filter(|name| !name.is_empty()).cloned(),
-            restored: self.restored(),
-            kept: self.kept.clone(),
-            has_files: self.has_files,
-            skipped: self.skipped.iter().map(|(name, skip)| skipped(name, skip, home)).collect(),
-            lost: self.lost(image, home),
-            revived: self.revived(home),
+    /// Returns the result of the restore, before it has begun.
+    pub(in crate::recovery) fn report(&self, image: &ImageFacts, home: &HomeFacts) -> Restored {
+        Restored {
+            plan: self.summary(image, home),
+            files: self.written_files(home),
+            set_aside: None,
+            warnings: self.warnings(image, home),
+            has_other_keys: !image.has_own_keys && self.keys != KeyStep::Adopt,
+            needs_restart: self.needs_restart(home),
+            aws: self.files.aws,
+            client_config: self.files.listed.get(&ListedFile::ClientConfig).cloned(),
+            secrets: self.files.listed.get(&ListedFile::SavedPasswords).cloned(),
         }
     }
 
-    fn lost(&self, image: &ImageFacts, home: &HomeFacts) -> Vec<String> {
-        let mut lost = Vec::new();
-        lost.extend(
-            self.clusters_that(|step| step.options.is_in_place)
-                .map(|them| format!("later changes in {them}")),
-        );
-        for api in &self.apis {
-            lost.push(match api {
-                AwsApi::CloudHsm => "later changes in the records of the CloudHSM API".to_owned(),
-                AwsApi::Kms => "later keys, aliases, grants and key stores of KMS".to_owned(),
-                AwsApi::PrivateCa => {
-                    "later CAs, and the records of certificates that were issued later".to_owned()
-                }
-            });
+    /// Returns the parts that come back, and those that stay. What an interrupted restore has finished counts
+    /// as coming back.
+    pub(super) fn restored_and_kept(&self, home: &HomeFacts) -> (Vec<Part>, Vec<Part>) {
+        let interrupted = home.interrupted.as_deref().unwrap_or_default();
+        let (finished, kept) = self.kept.iter().cloned().partition(|part| interrupted.contains(part));
+        ([self.restored(), finished].concat(), kept)
+    }
+
+    fn summary(&self, image: &ImageFacts, home: &HomeFacts) -> PlanSummary {
+        let (restored, kept) = self.restored_and_kept(home);
+        let mut summary = PlanSummary {
+            backup: image.id.clone(),
+            created: image.created,
+            restored,
+            kept,
+            skipped: self.skipped.iter().map(|(name, skip)| skipped(name, skip, home)).collect(),
+            lost: [self.lost(home), self.in_newer_backups(image, home)].concat(),
+            revived: self.revived(home),
+            ..PlanSummary::default()
+        };
+
+        if self.is_single
+            && let [step] = &self.clusters[..]
+        {
+            let source = &image.clusters[step.index];
+            if !source.name.is_empty() {
+                summary.source = Some(source.name.clone());
+            }
+
+            let label = step.label(image).to_owned();
+            summary.cluster =
+                Some(PlannedCluster { label, nodes: step.options.nodes.len(), objects: source.objects });
         }
-        let is_replaced = |step: &ClusterStep| matches!(step.former, Former::Empty | Former::Namesake);
-        lost.extend(
-            self.clusters_that(is_replaced)
-                .map(|them| format!("the present {them}, whose files are set aside")),
-        );
-        lost.extend(
-            self.displaced.iter().map(|name| format!("the empty cluster {name}, whose files are set aside")),
-        );
+        summary
+    }
+
+    fn written_files(&self, home: &HomeFacts) -> Vec<PathBuf> {
+        let paths = home.paths();
+        let mut files: Vec<_> = self.files.listed.keys().map(|file| file.path(&paths)).collect();
+        files.extend(self.files.twins.keys().map(|name| home.path.join(name)));
+
+        if self.files.config.is_some() {
+            files.push(paths.config());
+        }
+        if matches!(self.keys, KeyStep::Merge { .. }) {
+            files.extend(paths.key_ring());
+        }
+        if self.has_files && home.inventory.is_rebuilt {
+            files.push(home.path.join(Inventory::FILE));
+        }
+        files
+    }
+
+    fn needs_restart(&self, home: &HomeFacts) -> bool {
+        // An interrupted restore may have written the configuration.
+        if self.files.config.is_some() || (home.interrupted.is_some() && !self.is_single) {
+            return true;
+        }
+
+        // Running clusters use the former first key.
+        self.keys == KeyStep::Merge { changes_first: true } && !self.untouched(home).is_empty()
+    }
+
+    fn lost(&self, home: &HomeFacts) -> Vec<String> {
+        let mut lost = Vec::new();
+        if let Some(clusters) = self.clusters_that(|step| step.options.is_in_place) {
+            lost.push(format!("later changes in {clusters}"));
+        }
+
+        for api in &self.apis {
+            let what = match api {
+                AwsApi::CloudHsm => "later changes in the records of the CloudHSM API",
+                AwsApi::Kms => "later keys, aliases, grants and key stores of KMS",
+                AwsApi::PrivateCa => "later CAs, and the records of certificates that were issued later",
+            };
+            lost.push(what.to_owned());
+        }
+
+        if let Some(clusters) =
+            self.clusters_that(|step| matches!(step.former, Former::Empty | Former::Namesake))
+        {
+            lost.push(format!("the present {clusters}, whose files are set aside"));
+        }
+
+        for name in &self.displaced {
+            lost.push(format!("the empty cluster {name}, whose files are set aside"));
+        }
+
         if self.keys == KeyStep::Adopt && !home.backups.is_empty() {
             lost.push("the backups under the present root keys, which are set aside".to_owned());
         }
+        lost
+    }
+
+    /// Returns what another backup would bring back instead.
+    fn in_newer_backups(&self, image: &ImageFacts, home: &HomeFacts) -> Vec<String> {
+        let mut lost = Vec::new();
         for step in self.clusters.iter().filter(|step| step.options.is_in_place) {
             let name = &step.options.name;
             let serial = image.clusters[step.index].lineage.serial.as_str();
-            let newer = home.newer_backup(image, |info| info.serial_of(name) == Some(serial));
-            lost.extend(newer.map(|info| format!("what the newer {} has of cluster {name}", info.id)));
+            if let Some(newer) = home.newer_backup(image, |info| info.serial_of(name) == Some(serial)) {
+                lost.push(format!("what the newer {} has of cluster {name}", newer.id));
+            }
         }
+
         for api in &self.apis {
-            let newer =
-                home.newer_backup(image, |info| info.parts.apis.iter().any(|name| name == api.name()));
-            lost.extend(newer.map(|info| format!("what the newer {} has of {}", info.id, api.title())));
+            if let Some(newer) = home.newer_backup(image, |info| info.parts.apis.contains(&api.name().into()))
+            {
+                lost.push(format!("what the newer {} has of {}", newer.id, api.title()));
+            }
         }
         lost
     }
 
     fn revived(&self, home: &HomeFacts) -> Vec<String> {
-        let was_deleted = |step: &ClusterStep| {
-            let name = &step.options.name;
-            let is_final = |info: &BackupInfo| info.cluster == *name && info.parts.is_final;
-            step.options.is_in_place
-                && !home.identities.contains_key(name)
-                && home.backups.iter().any(is_final)
-        };
-        let mut revived =
-            Vec::from_iter(self.clusters_that(was_deleted).map(|them| format!("the deleted {them}")));
-        let of_users = self.clusters_that(|step| !is_service_cluster(&step.options.name));
-        revived.extend(of_users.map(|them| {
-            format!("in {them}, the keys, users, passwords and TLS keys that were deleted or replaced later")
-        }));
-        let of_services = self.clusters_that(|step| is_service_cluster(&step.options.name));
-        revived.extend(
-            of_services
-                .map(|them| format!("in {them}, key material that was deleted later, imported or not")),
-        );
-        revived.extend(self.apis.iter().map(|api| {
-            match api {
+        let mut revived = Vec::new();
+        if let Some(clusters) = self.clusters_that(|step| undoes_deletion(step, home)) {
+            revived.push(format!("the deleted {clusters}"));
+        }
+
+        if let Some(clusters) = self.clusters_that(|step| !is_service_cluster(&step.options.name)) {
+            revived.push(format!(
+                "in {clusters}, the keys, users, passwords and TLS keys that were deleted or replaced later"
+            ));
+        }
+
+        if let Some(clusters) = self.clusters_that(|step| is_service_cluster(&step.options.name)) {
+            revived.push(format!("in {clusters}, key material that was deleted later, imported or not"));
+        }
+
+        for api in &self.apis {
+            let what = match api {
                 AwsApi::CloudHsm => "clusters that the CloudHSM API has deleted later",
                 AwsApi::Kms => "KMS keys and grants that were disabled, deleted or revoked later",
                 AwsApi::PrivateCa => {
                     "CAs and certificates that were deleted or revoked later: call RevokeCertificate again, which also \
                      takes the serial numbers of certificates that were issued later"
                 }
-            }
-            .to_owned()
-        }));
+            };
+            revived.push(what.to_owned());
+        }
         revived
     }
 
@@ -108,13 +180,20 @@ impl Plan {
     }
 }
 
+fn undoes_deletion(step: &ClusterStep, home: &HomeFacts) -> bool {
+    let name = &step.options.name;
+    step.options.is_in_place
+        && !home.inventory.clusters.contains_key(name)
+        && home.backups.iter().any(|info| info.cluster == *name && info.parts.is_final)
+}
+
 fn skipped(name: &str, skip: &Skip, home: &HomeFacts) -> String {
     match skip {
         Skip::Deleted => format!(
             "cluster {name}, because the CloudHSM API has deleted it or its HSMs: call CreateHsm, or CreateCluster with \
              one of its backups"
         ),
-        Skip::NewerBackup(id) if home.identities.contains_key(name) => {
+        Skip::NewerBackup(id) if home.inventory.clusters.contains_key(name) => {
             format!(
                 "cluster {name}, because a newer backup has it: run `strongroom backup restore --id {id} --name {name}`"
             )

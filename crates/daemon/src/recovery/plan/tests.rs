@@ -1,10 +1,13 @@
 //! Plans for images and installations that exist only as values.
 
 use strongroom_cluster::Lineage;
-use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
-use strongroom_daemon_home::Identity;
+use strongroom_daemon_control::{
+    BackupInfo, BackupReason, BackupSource, BackupState, ClusterSelection, Selection,
+};
+use strongroom_daemon_home::{ListedCluster, ListedFile};
 
 use super::*;
+use crate::recovery::facts::{BackedUpCluster, KeyFacts, PresentCluster, PresentRecords, Problem};
 
 const MANAGED: &str = "cluster-aaaaaaaaaaa";
 
@@ -20,6 +23,8 @@ fn image(clusters: &[&str]) -> ImageFacts {
         nodes: vec![0, 2],
         next_node: 3,
         objects: 1,
+        label: (*name).to_owned(),
+        ..BackedUpCluster::default()
     };
     ImageFacts {
         id: "backup-image".to_owned(),
@@ -32,7 +37,11 @@ fn image(clusters: &[&str]) -> ImageFacts {
 }
 
 fn served(serial: &str, objects: u64) -> PresentCluster {
-    PresentCluster::Served { lineage: lineage(serial), objects, is_shared: false }
+    PresentCluster::Served(working(serial, objects))
+}
+
+fn working(serial: &str, objects: u64) -> ServedCluster {
+    ServedCluster { lineage: lineage(serial), label: serial.to_owned(), objects, is_shared: false }
 }
 
 const fn damaged() -> PresentCluster {
@@ -44,9 +53,9 @@ fn home(clusters: &[(&str, &str, PresentCluster)]) -> HomeFacts {
     let mut home = HomeFacts::default();
     for (name, serial, state) in clusters {
         home.clusters.insert((*name).to_owned(), state.clone());
-        home.identities.insert(
+        home.inventory.clusters.insert(
             (*name).to_owned(),
-            Identity { serial: (*serial).to_owned(), nodes: vec![4, 5], predecessor: None },
+            ListedCluster { serial: Some((*serial).to_owned()), nodes: vec![4, 5], is_shared: false },
         );
     }
     home
@@ -75,7 +84,23 @@ fn later_backup(cluster: &str) -> BackupInfo {
 }
 
 fn named(name: &str, source: Option<&str>) -> Selection {
-    Selection::Cluster { name: name.to_owned(), source: source.map(str::to_owned), nodes: 2 }
+    Selection::Cluster(ClusterSelection { source: source.map(str::to_owned), ..wanted(name) })
+}
+
+fn wanted(name: &str) -> ClusterSelection {
+    ClusterSelection { name: name.to_owned(), source: None, nodes: 2, label: None }
+}
+
+fn plan(image: &ImageFacts, home: &HomeFacts, selection: &Selection, replace: bool) -> Result<Plan, Refusal> {
+    let request = RestoreRequest {
+        source: BackupSource::Id(image.id.clone()),
+        keys: None,
+        selection: selection.clone(),
+        replace,
+        all_settings: false,
+        is_dry_run: true,
+    };
+    super::plan(image, home, &request)
 }
 
 /// Describes the clusters of a plan in few words, or names the kind of refusal.
@@ -96,8 +121,7 @@ fn named_restore_takes_no_source_silently() {
     let one = image(&["default", "aws-kms"]);
     let new = HomeFacts::default();
     let hurt = home(&[("pay", "pay", damaged())]);
-    let vanished = HomeFacts { clusters: Default::default(), ..hurt.clone() };
-    let lacking = ImageFacts { missing: vec!["cluster pay".to_owned()], ..one.clone() };
+    let lacking = ImageFacts { lacking: hurt.inventory.clone(), ..one.clone() };
     for (image, home, selection, expected) in [
         (&two, &new, named("pay", None), "pay in place over Nothing [0, 2]"),
         (&two, &new, named("pay-old", None), "NoSource"),
@@ -106,7 +130,6 @@ fn named_restore_takes_no_source_silently() {
         (&two, &hurt, named("pay", None), "pay in place over Damaged [4, 5]"),
         (&one, &new, named("clone", None), "default cloned over Nothing [0, 1]"),
         (&one, &hurt, named("pay", None), "NoSource"),
-        (&one, &vanished, named("pay", None), "NoSource"),
         (&lacking, &new, named("pay", None), "NoSource"),
         (&one, &hurt, named("pay", Some("default")), "default cloned over Namesake [0, 1]"),
         (&one, &new, named("aws-private-ca", None), "NotInImage"),
@@ -122,7 +145,7 @@ fn named_restore_takes_no_source_silently() {
 fn restore_replaces_only_what_has_nothing_to_lose() {
     let image = image(&["pay"]);
     let intact = PresentCluster::Unserved(Problem::Intact("advice".to_owned()));
-    let shared = PresentCluster::Served { lineage: lineage("other"), objects: 0, is_shared: true };
+    let shared = PresentCluster::Served(ServedCluster { is_shared: true, ..working("other", 0) });
     let over = |former| format!("pay in place over {former}");
     // The results are for everything and for the named cluster, each without and with --replace.
     for (serial, state, expected) in [
@@ -170,7 +193,7 @@ fn api_cluster_never_comes_back_over_its_newest_backup() {
     assert_eq!(plan(&image, &home, &Selection::Everything, false).unwrap().skipped[0].1, Skip::Deleted);
     // With HSMs in its record it's missing, and the user has chosen this point in time.
     home.api_clusters.insert(MANAGED.to_owned(), true);
-    let summary = plan(&image, &home, &Selection::Everything, false).unwrap().summary(&image, &home);
+    let summary = plan(&image, &home, &Selection::Everything, false).unwrap().report(&image, &home).plan;
     assert_eq!(summary.restored, [Part::Cluster(MANAGED.to_owned())]);
     assert!(summary.lost.iter().any(|lost| lost.contains("backup-later")), "{summary:?}");
 }
@@ -180,6 +203,7 @@ fn root_keys_are_adopted_only_if_nothing_needs_the_present_ones() {
     let image = ImageFacts { has_own_keys: false, ..image(&["default"]) };
     let with_records =
         HomeFacts { apis: [(AwsApi::Kms, PresentRecords::WithData)].into(), ..HomeFacts::default() };
+    let fixed_keys = KeyFacts { fixed_source: Some("a command".to_owned()), ..KeyFacts::default() };
     // The results are whether everything, and whether the named cluster, adopts them.
     for (home, of_everything, of_named) in [
         (home(&[]), true, true),
@@ -190,7 +214,7 @@ fn root_keys_are_adopted_only_if_nothing_needs_the_present_ones() {
         (with_records, false, false),
         (HomeFacts { backups: vec![later_backup("gone")], ..HomeFacts::default() }, false, false),
         (HomeFacts { uses_etcd: true, ..HomeFacts::default() }, false, false),
-        (HomeFacts { fixed_key_source: Some("a command".to_owned()), ..HomeFacts::default() }, false, false),
+        (HomeFacts { keys: fixed_keys, ..HomeFacts::default() }, false, false),
     ] {
         let everything = plan(&image, &home, &Selection::Everything, true).ok().map(|plan| plan.keys);
         assert_eq!(everything, of_everything.then_some(KeyStep::Adopt), "{home:?}");
@@ -214,4 +238,55 @@ fn service_cluster_comes_with_its_records_unless_they_work() {
     home.clusters.insert("aws-kms".to_owned(), served("aws-kms", 3));
     assert_eq!(restored(&home), Err(Refusal::Exists));
     assert_eq!(outcome(&image, &home, &Selection::Only(Part::Api(AwsApi::PrivateCa)), false), "NotInImage");
+}
+
+#[test]
+fn copy_gets_a_label_of_its_own_or_a_warning() {
+    let image = ImageFacts { is_whole: false, ..image(&["pay"]) };
+    let beside_source = home(&[("pay", "pay", served("pay", 1))]);
+
+    for (home, label, expected) in [
+        (&home(&[]), None, ("pay", 0)),
+        (&beside_source, None, ("copy", 0)),
+        (&beside_source, Some("pay"), ("pay", 1)),
+    ] {
+        let selection =
+            Selection::Cluster(ClusterSelection { label: label.map(str::to_owned), ..wanted("copy") });
+        let report = plan(&image, home, &selection, false).unwrap().report(&image, home);
+        assert_eq!((report.plan.cluster.unwrap().label.as_str(), report.warnings.len()), expected);
+    }
+}
+
+#[test]
+fn cluster_gets_its_former_nodes_or_a_warning() {
+    let image = image(&["pay"]);
+    let mut home = home(&[("pay", "pay", damaged())]);
+    home.inventory.clusters.get_mut("pay").unwrap().nodes = vec![1, 2, 3, 7];
+    let all = Selection::Cluster(ClusterSelection { nodes: 4, ..wanted("pay") });
+    assert_eq!(outcome(&image, &home, &all, false), "pay in place over Damaged [1, 2, 3, 7]");
+
+    let warnings = plan(&image, &home, &named("pay", None), false).unwrap().warnings(&image, &home);
+    assert_eq!(warnings, ["The number of nodes of cluster pay changes from 4 to 2: --nodes sets it"]);
+}
+
+#[test]
+fn named_restore_needs_space_only_for_its_cluster() {
+    let mut image = ImageFacts { bytes: 100 * MIB, ..image(&["large", "small"]) };
+    image.clusters[0].bytes = image.bytes;
+    let home = HomeFacts { free_bytes: Some(20 * MIB), ..HomeFacts::default() };
+
+    assert_eq!(outcome(&image, &home, &named("large", None), false), "NoSpace");
+    assert_eq!(outcome(&image, &home, &named("small", None), false), "small in place over Nothing [0, 2]");
+}
+
+#[test]
+fn other_ca_stays_with_a_warning_while_a_cluster_works() {
+    let image = ImageFacts { files: [(ListedFile::CustomerCa, b"former"[..].into())].into(), ..image(&[]) };
+
+    for (state, expected) in [(served("pay", 1), (0, 1)), (damaged(), (1, 0))] {
+        let mut home = home(&[("pay", "pay", state)]);
+        home.files.insert(ListedFile::CustomerCa, b"present"[..].into());
+        let files = plan(&image, &home, &Selection::Everything, false).unwrap().files;
+        assert_eq!((files.listed.len(), files.warnings.len()), expected);
+    }
 }

@@ -1,10 +1,12 @@
 //! `strongroom backup restore`.
 
+use std::net::SocketAddr;
+
 use strongroom_daemon::plan_for_new_home;
 use strongroom_daemon_backups::open_file;
 use strongroom_daemon_control::{
-    BackupCommand as Ask, ControlError, ControlRequest, Part, PlanSummary, RestoreRequest, Restored,
-    Selection, Status, call,
+    BackupCommand as Ask, BackupSource, ClusterSelection, ControlError, ControlRequest, KeyCopies, Part,
+    PlanSummary, RestoreRequest, Restored, Selection, Status, call,
 };
 use strongroom_daemon_home::Home;
 use strongroom_model::is_service_cluster;
@@ -18,7 +20,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::Output;
 use crate::privileges::as_caller;
 use crate::secrets::{self, Secrets};
-use crate::{client_config, module_path};
+use crate::{client_config, module_path, slotless};
 
 /// Restores an installation or a cluster.
 pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
@@ -26,16 +28,21 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     let module = module_path::find()?;
     let home = &crate::commands::home(&options.home)?;
     let mut given = Given::open(&options.selection)?;
+    if options.no_slot
+        && let Some(name) = &options.name
+    {
+        slotless::check_name(home, name)?;
+    }
     let is_running = daemon::status(home)?.is_some();
     if options.dry_run {
-        return restore_text::planned(&plan(home, is_running, &mut given, options)?);
+        return restore_text::planned(home, &plan(home, is_running, &mut given, options)?);
     }
     if !is_running {
         home.prepare().map_err(CliError::from)?;
     }
     let _alone = secrets::lock(home)?;
     let mut restored = request(home, is_running, &mut given, options)?;
-    restore_files(home, &mut restored)?;
+    restore_files(home, &restored)?;
     let status = match options.name {
         Some(_) => daemon::running_status(home)?,
         None => restart(home, is_running, &mut restored)?,
@@ -51,26 +58,25 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
         .iter()
         .find(|cluster| cluster.name == *name)
         .ok_or(ControlError::UnexpectedResponse)?;
+    if options.no_slot {
+        slotless::mark(home, name)?;
+    }
     let enter = || client_config::update(home, std::slice::from_ref(cluster), name);
-    let slot = (!is_service_cluster(name)).then(enter).transpose()?;
+    let slot = (!options.no_slot && !is_service_cluster(name)).then(enter).transpose()?;
     let slot = slot.map(|index| client_config::slot_id(cluster, index));
     Ok(restore_text::of_cluster(home, &module, &restored, cluster, slot))
 }
 
 /// Returns the plan. It leaves a daemon as it has found it, and creates no home directory.
-fn plan(
-    home: &Home,
-    is_running: bool,
-    given: &mut Given,
-    options: &Restore,
-) -> Result<PlanSummary, CliError> {
+fn plan(home: &Home, is_running: bool, given: &mut Given, options: &Restore) -> Result<Restored, CliError> {
     let is_new = home.path().read_dir().map_or(true, |mut files| files.next().is_none());
     if !is_running && is_new {
         let not_running = || ControlError::NotRunning { home: home.path().to_owned() };
         let path = options.selection.file.as_ref().ok_or_else(not_running)?;
         let keys = key_ring(home, given.keys.as_ref())?;
         return as_caller(path, || {
-            plan_for_new_home(&open_file(path, &keys).map_err(failed)?, &selection(options)).map_err(failed)
+            let request = to_request(options, BackupSource::File(path.clone()), None);
+            plan_for_new_home(home, &open_file(path, &keys).map_err(failed)?, &request).map_err(failed)
         });
     }
     if !is_running && home.needs_upgrade()? {
@@ -86,15 +92,31 @@ fn plan(
     if !is_running && daemon::status(home)?.is_some() {
         daemon::end_with_service(home)?;
     }
-    Ok(planned?.plan)
+
+    let mut planned = planned?;
+    if is_running
+        && options.name.is_none()
+        && let Restart::ByUser(advice) = Restart::of(home, true, &planned, &daemon::running_status(home)?)
+    {
+        planned.warnings.push(advice);
+    }
+    Ok(planned)
 }
 
-fn selection(options: &Restore) -> Selection {
-    match (options.name.clone(), options.only) {
-        (Some(name), _) => Selection::Cluster { name, source: options.cluster.clone(), nodes: options.nodes },
+fn to_request(options: &Restore, source: BackupSource, keys: Option<KeyCopies>) -> RestoreRequest {
+    let selection = match (options.name.clone(), options.only) {
+        (Some(name), _) => Selection::Cluster(ClusterSelection {
+            name,
+            source: options.cluster.clone(),
+            nodes: options.nodes,
+            label: options.token_label.clone(),
+        }),
         (None, Some(part)) => Selection::Only(part.into()),
         (None, None) => Selection::Everything,
-    }
+    };
+
+    let Restore { replace, all_settings, dry_run, .. } = *options;
+    RestoreRequest { source, keys, selection, replace, all_settings, is_dry_run: dry_run }
 }
 
 fn request(
@@ -105,14 +127,7 @@ fn request(
 ) -> Result<Restored, CliError> {
     let mut send = || {
         let (source, _staged) = given.source(home)?;
-        let request = RestoreRequest {
-            source,
-            keys: given.keys.clone(),
-            selection: selection(options),
-            replace: options.replace,
-            all_settings: options.all_settings,
-            is_dry_run: options.dry_run,
-        };
+        let request = to_request(options, source, given.keys.clone());
         match (call(home, ControlRequest::Backup(Ask::Restore(request))), &options.name) {
             (Err(ControlError::Exists), Some(name)) => Err(taken(home, name)?),
             (result, _) => result.map_err(refused(ErrorCode::Backup)),
@@ -122,33 +137,54 @@ fn request(
 }
 
 /// Restores the files that commands write.
-fn restore_files(home: &Home, restored: &mut Restored) -> Result<(), CliError> {
-    let is_restored = |name: &str| restored.plan.restored.contains(&Part::Cluster(name.to_owned()));
-    if let Some(backup) = &restored.client_config
-        && client_config::restore(home, backup, is_restored)?
-    {
-        restored.files.push(home.client_config());
+fn restore_files(home: &Home, restored: &Restored) -> Result<(), CliError> {
+    if let Some(content) = &restored.client_config {
+        client_config::restore(home, content)?;
     }
     if let Some(content) = &restored.secrets {
         Secrets::restore(home, content)?;
-        restored.files.push(home.secrets());
     }
     Ok(())
 }
 
-/// Restarts the daemon with the restored configuration, unless somebody else manages it or may be using it.
+/// How the daemon comes to use a restored configuration.
+enum Restart {
+    Needless,
+    /// Somebody else manages the daemon or may be using it, and gets this advice.
+    ByUser(String),
+    /// The command restarts it, with the AWS APIs at this address.
+    Now(Option<SocketAddr>),
+}
+
+impl Restart {
+    fn of(home: &Home, was_running: bool, restored: &Restored, status: &Status) -> Self {
+        let aws = status.aws.or(restored.aws);
+        if !restored.needs_restart && aws == status.aws {
+            return Self::Needless;
+        }
+
+        let is_used = restored.plan.kept.iter().any(|part| matches!(part, Part::Cluster(_)));
+        if was_running && (is_used || !Service::is_installed_for(home)) {
+            let option = aws.map(|address| format!(" with --aws {address}")).unwrap_or_default();
+            return Self::ByUser(format!(
+                "Restart the daemon{option}, so that it serves everything as before"
+            ));
+        }
+        Self::Now(aws)
+    }
+}
+
 fn restart(home: &Home, was_running: bool, restored: &mut Restored) -> Result<Status, CliError> {
     let status = daemon::running_status(home)?;
-    let aws = status.aws.or(restored.aws);
-    if !restored.needs_restart && aws == status.aws {
-        return Ok(status);
-    }
-    let is_used = restored.plan.kept.iter().any(|part| matches!(part, Part::Cluster(_)));
-    if was_running && (is_used || !Service::is_installed_for(home)) {
-        let option = aws.map(|address| format!(" with --aws {address}")).unwrap_or_default();
-        restored.warnings.push(format!("Restart the daemon{option}, so that it serves everything as before"));
-        return Ok(status);
-    }
+    let aws = match Restart::of(home, was_running, restored, &status) {
+        Restart::Needless => return Ok(status),
+        Restart::ByUser(advice) => {
+            restored.warnings.push(advice);
+            return Ok(status);
+        }
+        Restart::Now(aws) => aws,
+    };
+
     daemon::end_with_service(home)?;
     let start = |aws| daemon::start_for(home, StartOptions { aws, ..StartOptions::default() }, Ok);
     // The address may belong to the former machine.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
-use strongroom_daemon_control::{ClusterStatus, Part, PlanSummary, Restored, Status};
+use strongroom_daemon_control::{ClusterStatus, Part, PlannedCluster, Restored, Status};
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
 
@@ -12,15 +12,27 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Text, say, time};
 
 /// Describes a dry run. It fails if the restore would do nothing.
-pub(super) fn planned(plan: &PlanSummary) -> Result<Output, CliError> {
-    if plan.restored.is_empty() && !plan.has_files {
-        return Err(nothing_to_restore(plan, &[]));
+pub(super) fn planned(home: &Home, planned: &Restored) -> Result<Output, CliError> {
+    check_not_empty(planned)?;
+
+    let created = time(planned.plan.created);
+    let message = format!(
+        "This would restore the state of {created} UTC. Nothing was changed{}",
+        other_keys(home, planned)
+    );
+    let mut text = say(format!("{message}.")).wrapped_fields(fields(home, planned));
+    let mut data = json!({ "message": message, "dry_run": true });
+
+    if let Some(PlannedCluster { label, nodes, objects }) = &planned.plan.cluster {
+        text = text.gap().fields([
+            ("token label", label.clone()),
+            ("nodes", nodes.to_string()),
+            ("objects", objects.to_string()),
+        ]);
+        data["label"] = json!(label);
+        data["objects"] = json!(objects);
     }
-    let message = format!("This would restore the state of {} UTC. Nothing was changed", time(plan.created));
-    let files =
-        if plan.has_files { "the CAs, settings and saved passwords that are missing or damaged" } else { "" };
-    let text = say(format!("{message}.")).wrapped_fields(fields(plan).chain([("files", files.to_owned())]));
-    Ok(text.with(with_plan(json!({ "message": message, "dry_run": true }), plan)))
+    Ok(with_plan(text, data, planned))
 }
 
 /// Describes the restore of an installation, or of some of its parts. It fails if nothing was restored.
@@ -30,25 +42,19 @@ pub(super) fn of_parts(
     done: &Restored,
     status: &Status,
 ) -> Result<Output, CliError> {
-    if done.plan.restored.is_empty() && done.files.is_empty() {
-        return Err(nothing_to_restore(&done.plan, &done.warnings));
-    }
+    check_not_empty(done)?;
+
     let message = format!(
         "Restored the state of {} UTC. In the restored parts, later changes are undone, also revocations and deletions",
         time(done.plan.created)
     );
-    let files =
-        done.files.iter().map(|path| path.strip_prefix(home.path()).unwrap_or(path).display().to_string());
     let endpoint = status::aws_endpoint(status);
-    let text = say(format!("{message}."))
-        .wrapped_fields(fields(&done.plan).chain([("files", files.collect::<Vec<_>>().join(", "))]))
-        .gap()
-        .fields([
-            ("module", module.display().to_string()),
-            ("config", home.client_config().display().to_string()),
-            ("AWS APIs", endpoint.as_str().unwrap_or_default().to_owned()),
-            ("set_aside", set_aside(done)),
-        ]);
+    let text = say(format!("{message}.")).wrapped_fields(fields(home, done)).gap().fields([
+        ("module", module.display().to_string()),
+        ("config", home.client_config().display().to_string()),
+        ("AWS APIs", endpoint.as_str().unwrap_or_default().to_owned()),
+        ("set_aside", set_aside(done)),
+    ]);
     Ok(finish(text, json!({ "message": message, "aws_endpoint": endpoint }), home, module, done))
 }
 
@@ -60,19 +66,11 @@ pub(super) fn of_cluster(
     cluster: &ClusterStatus,
     slot: Option<u64>,
 ) -> Output {
-    let mut message = "The cluster has the users and passwords of the backup".to_owned();
-    if done.has_other_keys {
-        message += &format!(
-            ". This home directory has other root keys than the backup: store copies of {} and {} in a directory of their own, because \
-             new backups need them",
-            home.root_key().display(),
-            home.maker_key().display()
-        );
-    }
+    let message = format!("The cluster has the users and passwords of the backup{}", other_keys(home, done));
     let nodes = count(cluster.nodes.len(), "node");
     let objects = count(cluster.objects as usize, "object");
     let text = say(format!("Restored cluster {} with {nodes} and {objects}. {message}.", cluster.name))
-        .wrapped_fields(fields(&done.plan))
+        .wrapped_fields(fields(home, done))
         .gap()
         .fields([
             ("token label", cluster.label.clone()),
@@ -93,17 +91,31 @@ pub(super) fn of_cluster(
 }
 
 fn finish(text: Text, mut data: Value, home: &Home, module: &Path, done: &Restored) -> Output {
-    data["files"] = json!(done.files);
     data["module"] = json!(module);
     data["config"] = json!(home.client_config());
     data["set_aside"] = json!(done.set_aside);
-    data["warnings"] = json!(done.warnings);
-    let text = done.warnings.iter().fold(text, |text, warning| text.warn(format!("{warning}.")));
-    text.with(with_plan(data, &done.plan))
+    with_plan(text, data, done)
+}
+
+/// Returns a further sentence if the home directory keeps other root keys than those of the backup.
+fn other_keys(home: &Home, done: &Restored) -> String {
+    if !done.has_other_keys {
+        return String::new();
+    }
+    format!(
+        ". This home directory has other root keys than the backup: store copies of {} and {} in a directory of their \
+         own, because new backups need them",
+        home.root_key().display(),
+        home.maker_key().display()
+    )
 }
 
 /// Returns the lines of a plan. A name stands only before the first of its lines.
-fn fields(plan: &PlanSummary) -> impl Iterator<Item = (&'static str, String)> {
+fn fields(
+    home: &Home,
+    Restored { plan, files, .. }: &Restored,
+) -> impl Iterator<Item = (&'static str, String)> {
+    let files = files.iter().map(|path| path.strip_prefix(home.path()).unwrap_or(path).display().to_string());
     let source = plan.source.as_ref().map(|name| format!("cluster {name} in ")).unwrap_or_default();
     let lists = [("skipped", &plan.skipped), ("lost", &plan.lost), ("revived", &plan.revived)];
     let lines = lists.into_iter().flat_map(|(name, lines)| {
@@ -114,10 +126,10 @@ fn fields(plan: &PlanSummary) -> impl Iterator<Item = (&'static str, String)> {
         ("restored", names(&plan.restored).join(", ")),
         ("unchanged", names(&plan.kept).join(", ")),
     ];
-    first.into_iter().chain(lines)
+    first.into_iter().chain(lines).chain([("files", files.collect::<Vec<_>>().join(", "))])
 }
 
-fn with_plan(mut data: Value, plan: &PlanSummary) -> Value {
+fn with_plan(text: Text, mut data: Value, Restored { plan, files, warnings, .. }: &Restored) -> Output {
     data["backup"] = json!(plan.backup);
     data["created"] = json!(plan.created);
     data["source"] = json!(plan.source);
@@ -126,15 +138,23 @@ fn with_plan(mut data: Value, plan: &PlanSummary) -> Value {
     data["skipped"] = json!(plan.skipped);
     data["lost"] = json!(plan.lost);
     data["revived"] = json!(plan.revived);
-    data
+    data["files"] = json!(files);
+    data["warnings"] = json!(warnings);
+
+    warnings.iter().fold(text, |text, warning| text.warn(format!("{warning}."))).with(data)
 }
 
-fn nothing_to_restore(plan: &PlanSummary, warnings: &[String]) -> CliError {
+fn check_not_empty(Restored { plan, files, warnings, .. }: &Restored) -> Result<(), CliError> {
+    if !plan.restored.is_empty() || !files.is_empty() {
+        return Ok(());
+    }
+
     let message = "nothing was restored, because every part of the backup works here, and a restore never overwrites \
-                   data: restore a copy of a cluster with --name, or everything into a new directory with --home";
+                   data: restore a copy of a cluster with --name and --no-slot, from which `strongroom key \
+                   replicate` copies a deleted key back, or everything into a new directory with --home";
     let skipped = plan.skipped.iter().map(|skipped| format!(". It has skipped {skipped}"));
     let more: String = skipped.chain(warnings.iter().map(|warning| format!(". {warning}"))).collect();
-    CliError::new(ErrorCode::ClusterExists, format!("{message}{more}"))
+    Err(CliError::new(ErrorCode::ClusterExists, format!("{message}{more}")))
 }
 
 fn names(parts: &[Part]) -> Vec<String> {

@@ -50,7 +50,8 @@ pub(super) fn created(info: &BackupInfo) -> Text {
     let mut fields = vec![("created", format!("{} UTC", time(info.created)))];
     let text = if info.parts.is_installation {
         fields.push(("clusters", info.clusters().collect::<Vec<_>>().join(", ")));
-        say(format!("Created {} of the whole installation.", info.id))
+        let extent = if info.parts.missing.is_empty() { "the whole" } else { "a part of the" };
+        say(format!("Created {} of {extent} installation.", info.id))
     } else {
         fields.extend([("users", info.users.to_string()), ("objects", info.objects.to_string())]);
         say(format!("Created {} of cluster {}.", info.id, info.cluster))

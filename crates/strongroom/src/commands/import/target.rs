@@ -99,7 +99,7 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
     let mut secrets = Secrets::load(home)?;
     let officer = officer(home, source, left, secrets.of(&source.cluster))?;
     // Saved first, so that a crash can't lose them.
-    let users = ClusterSecrets { officer: Some(officer.clone()), crypto_users: vec![user(source)?] };
+    let users = ClusterSecrets::new(officer.clone(), vec![user(source)?]);
     secrets.set(&source.cluster, users);
     secrets.save(home)?;
     if left.is_none() {

@@ -135,7 +135,7 @@ fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Resu
     let session = sessions.login(access, Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so none was deleted")?;
     session.call_about(key.handle, &Request::Destroy { handle: key.handle })?.into_done()?;
-    Ok(say(format!("Deleted the key {}.", key.handle.reference()))
+    Ok(say(format!("Deleted the key {} {}.", key.handle.reference(), session.as_whom()))
         .with(json!({"message": "Key deleted successfully"})))
 }
 
@@ -166,8 +166,10 @@ fn replicate(
     clusters: &ReplicationClusters,
 ) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
-    let two = sessions.two(access, clusters)?;
-    let session = sessions.login(two.as_ref().map_or(access, |[source, _]| source), Role::CryptoUser)?;
+    let (session, destination) = match sessions.two(access, clusters)? {
+        Some(both) => sessions.login_to_both(&both, Role::CryptoUser).map(|[from, to]| (from, Some(to)))?,
+        None => (sessions.login(access, Role::CryptoUser)?, None),
+    };
     let key = find_one(&session, &filter, "so there is nothing to replicate")?;
     if !key.token {
         return Err(CliError::new(
@@ -179,8 +181,7 @@ fn replicate(
     if !views::is_everywhere(&session, key.handle)? {
         return Err(CliError::verbatim("The selected key is not synchronized throughout the cluster"));
     }
-    if let Some([source, destination]) = two {
-        let to = sessions.login_beyond(&source, &destination, Role::CryptoUser)?;
+    if let Some(to) = destination {
         let (_, serial) = to.token()?;
         let request = Request::ExtractMasked { handle: key.handle, to: serial };
         let masked = session.call_about(key.handle, &request)?.into_bytes()?;

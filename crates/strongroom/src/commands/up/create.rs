@@ -70,7 +70,7 @@ fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<Clust
     }
     let nothing_asked = new.officer_password.is_none() && new.crypto_users.is_empty();
     if let Some(earlier) = earlier.filter(|earlier| nothing_asked && earlier.officer.is_some()) {
-        return Ok(earlier.clone());
+        return Ok(ClusterSecrets { first_crypto_user: None, ..earlier.clone() });
     }
     let secret =
         |username: UserName, given: Option<&password::PasswordArg>| -> Result<UserSecret, CliError> {
@@ -91,5 +91,5 @@ fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<Clust
         .iter()
         .map(|user| secret(user.name.clone(), user.password.as_ref()))
         .collect::<Result<_, _>>()?;
-    Ok(ClusterSecrets { officer: Some(officer), crypto_users })
+    Ok(ClusterSecrets::new(officer, crypto_users))
 }

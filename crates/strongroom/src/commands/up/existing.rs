@@ -102,7 +102,7 @@ pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secre
     }
     for (role, known) in users {
         if matches!(is_right(home, cluster, role, &known), Ok(false)) {
-            secrets.forget(cluster, role, &known.username);
+            secrets.forget_password(cluster, role, &known.username);
         }
     }
     if secrets.of(cluster) == before.as_ref() { Ok(()) } else { secrets.save(home) }

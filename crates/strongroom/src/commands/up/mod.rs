@@ -10,7 +10,9 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use strongroom_daemon_control::{ClusterStatus, ControlError, ControlRequest, FAULT_PORT, Status, call};
+use strongroom_daemon_control::{
+    ClusterStatus, ControlError, ControlRequest, FAULT_PORT, Status, ambiguous_label, call,
+};
 use strongroom_daemon_home::Home;
 use strongroom_daemon_machines::use_etcd;
 use strongroom_model::Role;
@@ -195,6 +197,7 @@ pub(super) fn activate(
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot_index, cluster, secrets, status.pid);
+    described["warnings"] = json!(warnings(&status, cluster, secrets));
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
         described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
     }
@@ -213,6 +216,24 @@ pub(super) fn activate(
         described["aws_ca_bundle"] = json!(file.to_string_lossy());
     }
     Ok(described)
+}
+
+/// Returns what could make an application use another token or user than it means.
+fn warnings(status: &Status, cluster: &ClusterStatus, secrets: Option<&ClusterSecrets>) -> Vec<String> {
+    let mut warnings = Vec::new();
+
+    let same = status.clusters.iter().filter(|other| other.label == cluster.label);
+    let same: Vec<_> = same.map(|other| other.name.as_str()).collect();
+    if let Some((problem, remedy)) = ambiguous_label(&cluster.label, &same) {
+        warnings.push(format!("{problem}. {remedy}"));
+    }
+
+    if let Some(user) = secrets.and_then(|secrets| secrets.first_crypto_user.as_ref()) {
+        warnings.push(format!(
+            "The first crypto user, {user}, has changed the password: add `--crypto-user {user}:-` to save it"
+        ));
+    }
+    warnings
 }
 
 /// Fails if the daemon runs without something that the options ask for.
@@ -262,6 +283,7 @@ fn describe(
         "config": home.client_config(),
         "cluster": cluster.name,
         "slot": client_config::slot_id(cluster, slot_index),
+        "slot_id": client_config::slot_id(cluster, slot_index).to_string(),
         "slot_index": slot_index,
         "token_label": cluster.label,
         "profile": cluster.profile.to_string(),

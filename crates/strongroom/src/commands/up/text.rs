@@ -24,7 +24,7 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     });
     let officer = cluster["officer"]["password_file"]
         .as_str()
-        .map(|file| format!("admin, whose password is in {file}"));
+        .map(|file| format!("admin. All passwords are saved in {file}"));
     let mut fields =
         vec![("module", member("module")), ("token label", member("token_label")), ("slot", &slot)];
     fields.extend(pins.iter().map(|pin| ("PIN", pin.as_str())));
@@ -48,6 +48,9 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     if !overridden.is_empty() {
         let overridden = overridden.join(", ");
         text = text.say(format!("These answers would weaken keys, and need --weak-defaults: {overridden}."));
+    }
+    for warning in list("warnings").iter().filter_map(Value::as_str) {
+        text = text.warn(format!("{warning}."));
     }
     text.gap()
         .fields(fields)

@@ -5,12 +5,12 @@ use std::path::Path;
 use strongroom_model::Role;
 use strongroom_wire::{ChallengeKind, Extras, OwnKey, Request};
 
-use super::{approved, described, is_registered, set_password};
+use super::{approved, described, is_registered, name_and_role, named, set_password, with_saved};
 use crate::args::{ApprovalOption, User};
 use crate::commands::second_factor;
 use crate::error::{CliError, ErrorCode};
 use crate::key_file::KeyFile;
-use crate::output::Output;
+use crate::output::{Output, say};
 use crate::session::{LoggedInUser, SessionManager};
 use crate::{password, prompt};
 
@@ -49,11 +49,13 @@ pub(crate) fn register(
     let key = OwnKey { public_key, proof };
     let request = Request::ChangeMfa { role: user.role, user: user.username.clone(), key: Some(key) };
     session.done(&Extras::default(), &request)?;
+    let mut saved = None;
     if let Some(password) = password {
-        set_password(&session, user, &password, None, &Extras::default(), Request::ChangePassword)
+        saved = set_password(&session, user, &password, None, &Extras::default(), Request::ChangePassword)
             .map_err(|error| error.after("the second factor is set up"))?;
     }
-    Ok(described("Set up the second factor of", user))
+    let text = say(format!("Set up the second factor of {}.", named(user.role, &user.username)));
+    Ok(with_saved(text, name_and_role(&user.username, user.role), saved))
 }
 
 /// Removes a second factor, and with it the key for approvals.

@@ -4,6 +4,8 @@ mod mfa;
 mod register;
 mod reset;
 
+use std::path::PathBuf;
+
 use serde_json::{Value, json};
 use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
@@ -65,11 +67,20 @@ fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> 
     let extras = approved(approval)?;
     let session = sessions.login(&user.access, Role::Admin)?;
     session.done(&extras, &Request::DeleteUser { role: user.role, user: user.username.clone() })?;
-    let forgotten = Secrets::update(session.home(), |secrets| {
-        secrets.forget(session.cluster(), user.role, &user.username)
+
+    let firsts = Secrets::update(session.home(), |secrets| {
+        let before = secrets.first(session.cluster(), user.role);
+        secrets.forget_user(session.cluster(), user.role, &user.username);
+        [before, secrets.first(session.cluster(), user.role)]
     });
-    forgotten.map_err(|error| error.after("the user was deleted"))?;
-    Ok(described("Deleted", user))
+
+    let mut text = say(format!("Deleted {} {}.", named(user.role, &user.username), session.as_whom()));
+    if let Some([Some(before), Some(now)]) = firsts.map_err(|error| error.after("the user was deleted"))?
+        && before != now
+    {
+        text = text.warn(format!("Commands that name no user now log in as {now}."));
+    }
+    Ok(text.with(name_and_role(&user.username, user.role)))
 }
 
 fn change_password(
@@ -89,8 +100,9 @@ fn change_password(
         true => Request::ChangePasswordAndDeregister,
         false => Request::ChangePassword,
     };
-    set_password(&session, user, &password, arguments.password.as_ref(), &extras, request)?;
-    Ok(described("Changed the password of", user))
+    let saved = set_password(&session, user, &password, arguments.password.as_ref(), &extras, request)?;
+    let text = say(format!("Changed the password of {}.", named(user.role, &user.username)));
+    Ok(with_saved(text, name_and_role(&user.username, user.role), saved))
 }
 
 /// Sets a password with the given kind of request. Changing one's own password ends the login, so the function logs in again.
@@ -101,19 +113,19 @@ fn set_password(
     given: Option<&PasswordArg>,
     extras: &Extras,
     request: fn(Login) -> Request,
-) -> Result<(), CliError> {
+) -> Result<Option<PathBuf>, CliError> {
     let logged_in = session.logged_in_user();
     session.done(extras, &request(new_login(user, password)))?;
-    save_password(session.home(), session.cluster(), user.role, &user.username, password, given)?;
+    let saved = save_password(session.home(), session.cluster(), user.role, &user.username, password, given)?;
     if logged_in.is_some_and(|logged_in| (logged_in.role, &logged_in.user) == (user.role, &user.username)) {
         // A user with a second factor can't log in this way. The next command then asks for a login.
         let _ = session.log_in(user.role, user.username.clone(), password, None);
     }
-    Ok(())
+    Ok(saved)
 }
 
 /// Replaces a saved password. `up` prints those of users that it created, so they must be current.
-/// `given` is the option that the password comes from.
+/// `given` is the option that the password comes from. Returns the file if it has the password now.
 fn save_password(
     home: &Home,
     cluster: &str,
@@ -121,7 +133,7 @@ fn save_password(
     name: &UserName,
     password: &str,
     given: Option<&PasswordArg>,
-) -> Result<(), CliError> {
+) -> Result<Option<PathBuf>, CliError> {
     let noted = Secrets::update(home, |secrets| {
         secrets.user_mut(cluster, role, name).is_some_and(|known| {
             known.password = password.to_string();
@@ -129,7 +141,21 @@ fn save_password(
             true
         })
     });
-    noted.map_err(|error| error.after("the password was changed"))
+    let is_saved = noted.map_err(|error| error.after("the password was changed"))? == Some(true);
+    Ok(is_saved.then(|| home.secrets()))
+}
+
+/// Completes the output about a new password with the file in which it was saved.
+fn with_saved(text: Text, mut data: Value, saved: Option<PathBuf>) -> Output {
+    let Some(file) = saved else { return text.with(data) };
+
+    data["password_file"] = json!(file.to_string_lossy());
+    let sentence = format!(
+        "The new password is saved in plaintext in {}, as the former one was. To keep it off the disk and out of \
+         backups, delete the user's entry there.",
+        file.display()
+    );
+    text.say(sentence).with(data)
 }
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {
@@ -167,9 +193,8 @@ fn replicate(
             let session = sessions.login(&user.access, Role::Admin)?;
             session.done(&Extras::default(), &Request::ReplicateUser { role, user: name })?;
         }
-        Some([source, destination]) => {
-            let from = sessions.login(&source, Role::Admin)?;
-            let to = sessions.login_beyond(&source, &destination, Role::Admin)?;
+        Some(both) => {
+            let [from, to] = sessions.login_to_both(&both, Role::Admin)?;
             let (_, serial) = to.token()?;
             let request = Request::ExtractMaskedUser { role, user: name.clone(), to: serial };
             let masked = from.call(&request)?.into_bytes()?;

@@ -2,7 +2,7 @@
 
 use strongroom_daemon_control::{ControlRequest, ResetPassword, call};
 
-use super::{name_and_role, named, save_password};
+use super::{name_and_role, named, save_password, with_saved};
 use crate::args;
 use crate::commands::node::select;
 use crate::daemon::refused;
@@ -23,8 +23,8 @@ pub(super) fn run(arguments: &args::ResetPassword) -> Result<Output, CliError> {
         deregister_mfa: *deregister_mfa,
     };
     call::<()>(&home, ControlRequest::ResetPassword(reset)).map_err(refused(ErrorCode::Cluster))?;
-    save_password(&home, &cluster, *role, username, &password, given.as_ref())?;
+    let saved = save_password(&home, &cluster, *role, username, &password, given.as_ref())?;
     let text =
         say(format!("Reset the password of {}. The audit log has recorded it.", named(*role, username)));
-    Ok(text.with(name_and_role(username, *role)))
+    Ok(with_saved(text, name_and_role(username, *role), saved))
 }

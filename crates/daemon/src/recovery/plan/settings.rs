@@ -106,9 +106,7 @@ fn is_harmless_for_clients(key: &str, value: &Value) -> bool {
 }
 
 fn filter(file: &Blob, change: impl FnOnce(&mut Table, &mut Vec<String>)) -> Filtered {
-    let parsed =
-        strongroom_text::decode(file).ok().and_then(|text| strongroom_text::from_toml::<Table>(&text).ok());
-    let Some(original) = parsed else {
+    let Some(original) = parse(file) else {
         return Filtered {
             content: Blob::new(),
             withheld: vec!["everything, because it isn't TOML".to_owned()],
@@ -129,7 +127,11 @@ fn keep(is_harmless: bool, name: &str, withheld: &mut Vec<String>) -> bool {
     is_harmless
 }
 
-fn name_of(table: &Table) -> &str {
+pub(super) fn parse(file: &Blob) -> Option<Table> {
+    strongroom_text::from_toml(&strongroom_text::decode(file).ok()?).ok()
+}
+
+pub(super) fn name_of(table: &Table) -> &str {
     table.get("name").and_then(Value::as_str).unwrap_or_default()
 }
 

@@ -1,37 +1,46 @@
 //! Chooses the saved passwords that come back with a restore.
 
-use strongroom_cluster::Image;
-use strongroom_crypto::password;
-use strongroom_daemon_home::{SavedPasswords, UserSecret};
+use strongroom_crypto::password::{self, HashCost};
+use strongroom_daemon_home::{ListedFile, SavedPasswords, UserSecret};
 use strongroom_model::{Blob, Role};
 
-use super::Recovery;
-use super::plan::Plan;
+use super::{Plan, Planner};
 
-impl Recovery<'_> {
-    /// Returns the new content of `secrets.json`, unless it stays as it is. The plan's clusters must be
-    /// served.
-    pub(super) fn restored_passwords(&self, image: &Image, plan: &Plan) -> Option<Blob> {
-        let backup = SavedPasswords::parse(image.installation.file(SavedPasswords::FILE)?);
-        let present = SavedPasswords::read(self.manager.home());
+impl Planner<'_> {
+    /// Returns the new content of `secrets.json`, unless it stays as it is.
+    pub(super) fn saved_passwords(self, plan: &Plan) -> Option<Blob> {
+        let backup = SavedPasswords::parse(self.image.files.get(&ListedFile::SavedPasswords)?);
+        let file = self.present_file(plan, ListedFile::SavedPasswords);
+        let present = file.map(|file| SavedPasswords::parse(file)).unwrap_or_default();
+
         let mut wanted = if plan.has_files { backup.clone() } else { SavedPasswords::default() };
         for step in &plan.clusters {
             let name = &step.options.name;
             // A clone gets none, unless those of an earlier cluster with its name would stay.
-            let is_needed = step.options.is_in_place || present.of(name).is_some();
-            if let Some(secrets) = backup.of(&image.clusters[step.index].layout.name).filter(|_| is_needed) {
+            if (step.options.is_in_place || present.of(name).is_some())
+                && let Some(secrets) = backup.of(&self.image.clusters[step.index].name)
+            {
                 wanted.set(name, secrets.clone());
             }
         }
-        let is_right = |cluster: &str, role, user: &UserSecret| {
-            let hash = self
-                .manager
-                .served(cluster)
-                .and_then(|service| service.cluster().password_hash(role, &user.username));
-            hash.is_some_and(|hash| password::verify(user.password.as_bytes(), &hash, self.manager.hash_cost))
-        };
-        let merged = merge(present.clone(), &wanted, is_right);
+
+        let merged =
+            merge(present.clone(), &wanted, |cluster, role, user| self.is_right(plan, cluster, role, user));
         (merged != present).then(|| merged.to_file())
+    }
+
+    /// Returns whether a cluster accepts a password after the restore.
+    fn is_right(self, plan: &Plan, cluster: &str, role: Role, user: &UserSecret) -> bool {
+        let hashes = match plan.step(cluster) {
+            Some(step) => Some(&self.image.clusters[step.index].password_hashes),
+            None => self.home.password_hashes.get(cluster),
+        };
+        let Some(hash) = hashes.and_then(|hashes| hashes.get(&(role, user.username.clone()))) else {
+            return false;
+        };
+
+        // The cost only pads the time of a failed check, which no client sees here.
+        password::verify(user.password.as_bytes(), hash, HashCost::Fast)
     }
 }
 

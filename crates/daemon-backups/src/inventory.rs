@@ -1,0 +1,129 @@
+//! Reads from backups what an installation must have.
+
+use std::sync::Arc;
+
+use strongroom_cluster::RestoreOptions;
+use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
+use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster};
+use strongroom_formats::v2::Installation;
+use strongroom_model::is_managed_cluster;
+
+use super::Backups;
+use super::lineage::has_api;
+
+impl Backups {
+    /// Reads the inventory at the daemon's start. The backups replace a missing or damaged one.
+    pub fn load_inventory(&self) {
+        self.inventory.load(|| self.backed_up_inventory());
+    }
+
+    fn backed_up_inventory(&self) -> Inventory {
+        // The list then has the backups of other machines, which have other parts.
+        if self.home.store_settings().exists() {
+            return Inventory::default();
+        }
+
+        let mut all = self.list(None);
+        all.retain(|info| info.source.is_none());
+        let mut inventory =
+            all.last().and_then(|newest| self.inventory_in(newest)).unwrap_or_else(|| of_list(&all));
+
+        // No backup shows that the CloudHSM API has closed a cluster. `status` compares its records instead.
+        inventory.clusters.retain(|name, _| !is_managed_cluster(name) && !was_deleted(&all, name));
+        inventory
+    }
+
+    /// Reads the inventory in an image, unless that needs a download or is too old to have one.
+    fn inventory_in(&self, info: &BackupInfo) -> Option<Inventory> {
+        if is_before_format_5(info) || self.image_here(&info.id).is_none() {
+            return None;
+        }
+
+        let mut inventory = Inventory::parse(self.read(&info.id).ok()?.installation.file(Inventory::FILE)?)?;
+        inventory.clusters.retain(|name, _| is_valid_name(name));
+        Some(inventory)
+    }
+}
+
+/// Returns the parts that an image lacks, although its installation had them.
+pub fn lacking_parts(installation: &Installation) -> Inventory {
+    let listed =
+        installation.file(Inventory::FILE).and_then(|file| Inventory::parse(file)).unwrap_or_default();
+
+    let mut lacking = named_in(&installation.missing);
+    for (name, cluster) in &mut lacking.clusters {
+        // A stranger may have made the image, and the number appears in messages.
+        if let Some(serial) = listed.serial(name)
+            && serial.bytes().all(|digit| digit.is_ascii_hexdigit())
+        {
+            cluster.serial = Some(serial.to_owned());
+        }
+    }
+
+    for file in listed.files {
+        let is_authority = installation.authorities.iter().any(|ca| file.authority() == Some(&ca.name));
+        if installation.is_whole && !is_authority && installation.file(file.name()).is_none() {
+            lacking.files.insert(file);
+        }
+    }
+    lacking
+}
+
+/// Returns the clusters and APIs that the list names since the newest backup of the installation.
+pub(super) fn of_list(all: &[Arc<BackupInfo>]) -> Inventory {
+    let mut inventory = Inventory::default();
+    for info in all.iter().rev() {
+        // Such an entry doesn't say whether its cluster was given up.
+        if is_before_format_5(info) && !info.parts.is_installation {
+            continue;
+        }
+
+        for name in info.clusters().filter(|name| is_valid_name(name)) {
+            let serial = info.serial_of(name).map(str::to_owned);
+            inventory
+                .clusters
+                .entry(name.to_owned())
+                .or_insert(ListedCluster { serial, ..Default::default() });
+        }
+        inventory.apis.extend(AwsApi::ALL.into_iter().filter(|api| has_api(info, *api)));
+        inventory.extend(named_in(&info.parts.missing));
+
+        if info.parts.is_installation {
+            break;
+        }
+    }
+    inventory
+}
+
+/// Returns the clusters and APIs among the phrases that say what a backup lacks.
+fn named_in(missing: &[String]) -> Inventory {
+    let mut inventory = Inventory::default();
+    for phrase in missing {
+        if let Some(name) = phrase.strip_prefix("cluster ")
+            && is_valid_name(name)
+        {
+            inventory.clusters.insert(name.to_owned(), ListedCluster::default());
+        }
+        inventory.apis.extend(AwsApi::ALL.into_iter().filter(|api| Part::Api(*api).to_string() == *phrase));
+    }
+    inventory
+}
+
+/// Returns whether the newest backup with a cluster is that of its deletion.
+fn was_deleted(all: &[Arc<BackupInfo>], name: &str) -> bool {
+    let Some(newest) = all.iter().rfind(|info| info.clusters().any(|cluster| cluster == name)) else {
+        return false;
+    };
+
+    let may_be_final = is_before_format_5(newest) && newest.reason == BackupReason::NodeRemoved;
+    newest.cluster == name && (newest.parts.is_final || may_be_final)
+}
+
+fn is_before_format_5(info: &BackupInfo) -> bool {
+    info.parts.serials.is_empty() && !info.cluster.is_empty()
+}
+
+/// Checks the name of a cluster, which becomes a path.
+fn is_valid_name(name: &str) -> bool {
+    RestoreOptions::new(name, [0]).check().is_ok()
+}

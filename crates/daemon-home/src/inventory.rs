@@ -1,0 +1,194 @@
+//! The inventory: what an installation must have. The disk only shows what is left, so without this list a
+//! lost part would pass for one that never existed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use strongroom_crypto::mac;
+use strongroom_model::{Hash, hex};
+
+use crate::{AwsApi, Home, SavedPasswords};
+
+/// Everything that was created and not deleted. The names of its members are part of the stored format.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Inventory {
+    /// The clusters, by name.
+    pub clusters: BTreeMap<String, ListedCluster>,
+    /// The APIs whose records are in the home directory.
+    pub apis: BTreeSet<AwsApi>,
+    /// The CAs, and the files that clients need.
+    pub files: BTreeSet<ListedFile>,
+    /// Whether it has replaced a lost inventory, and no backup or restore has confirmed it since.
+    pub is_rebuilt: bool,
+}
+
+/// A cluster as it was last served. A damaged store can't tell this any more.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ListedCluster {
+    /// The token's serial number, which tells its backups from those of a deleted cluster with its name.
+    pub serial: Option<String>,
+    /// The numbers of its nodes on this machine.
+    pub nodes: Vec<u16>,
+    /// Whether it's in etcd, where another machine can delete it.
+    pub is_shared: bool,
+}
+
+/// A file that the daemon can't recreate with the same content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum ListedFile {
+    /// The key of the CA that certifies clusters.
+    CustomerCa,
+    /// The key of the root that stands for AWS's.
+    AwsRoot,
+    /// The key of the root that stands for the manufacturer's.
+    ManufacturerRoot,
+    /// The root for HTTPS, and its certificate for the customer's CA.
+    ApiChain,
+    /// The slots and the settings of clients.
+    ClientConfig,
+    /// The saved passwords.
+    SavedPasswords,
+}
+
+impl Inventory {
+    /// The name of the file, also in images.
+    pub const FILE: &str = "inventory.json";
+
+    /// Parses a file. Returns `None` if it's damaged.
+    pub fn parse(content: &[u8]) -> Option<Self> {
+        let file: Value = serde_json::from_str(&strongroom_text::decode(content).ok()?).ok()?;
+
+        // Without the checksum, a damaged name would pass for a lost cluster.
+        let inventory = file.get("inventory")?;
+        if file["checksum"] != checksum(inventory) {
+            return None;
+        }
+        Self::deserialize(inventory).ok()
+    }
+
+    /// Returns the content of the file.
+    pub fn to_file(&self) -> Vec<u8> {
+        let inventory = json!(self);
+        format!("{:#}\n", json!({ "checksum": checksum(&inventory), "inventory": inventory })).into_bytes()
+    }
+
+    /// Parses the intact entries of `clusters.json`, which earlier builds of 0.5 wrote.
+    pub(crate) fn parse_legacy(content: &[u8], is_shared: bool) -> Self {
+        let entries: BTreeMap<String, Value> = serde_json::from_slice(content).unwrap_or_default();
+
+        let mut inventory = Self::default();
+        for (name, entry) in entries {
+            let predecessor = entry.get("predecessor").map(|lost| [&lost["backup"], &lost["nodes"]]);
+            let expected = checksum(&json!([name, entry["serial"], entry["nodes"], predecessor]));
+            if entry.get("checksum").is_none_or(|found| *found == expected)
+                && let Ok(cluster) = ListedCluster::deserialize(entry)
+            {
+                inventory.clusters.insert(name, ListedCluster { is_shared, ..cluster });
+            }
+        }
+        inventory
+    }
+
+    /// Adds the parts of another inventory that this one doesn't list.
+    pub fn extend(&mut self, other: Self) {
+        for (name, cluster) in other.clusters {
+            self.clusters.entry(name).or_insert(cluster);
+        }
+        self.apis.extend(other.apis);
+        self.files.extend(other.files);
+    }
+
+    /// Returns the serial number of a listed cluster, if it's known.
+    pub fn serial(&self, cluster: &str) -> Option<&str> {
+        self.clusters.get(cluster)?.serial.as_deref()
+    }
+}
+
+impl ListedFile {
+    /// The files of the CAs.
+    pub const OF_AUTHORITIES: [Self; 4] =
+        [Self::CustomerCa, Self::AwsRoot, Self::ManufacturerRoot, Self::ApiChain];
+    /// The files that commands write.
+    pub const OF_COMMANDS: [Self; 2] = [Self::ClientConfig, Self::SavedPasswords];
+
+    /// Returns the path from the home directory, with slashes.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::CustomerCa => "authorities/customerCA.key",
+            Self::AwsRoot => "authorities/AWS_CloudHSM_EMULATOR_Root-G1.key",
+            Self::ManufacturerRoot => "authorities/manufacturer_EMULATOR_root.key",
+            Self::ApiChain => "authorities/aws-apis-chain.crt",
+            Self::ClientConfig => "client.toml",
+            Self::SavedPasswords => SavedPasswords::FILE,
+        }
+    }
+
+    /// Returns the name that a CA has in images, or `None` for other files.
+    pub fn authority(self) -> Option<&'static str> {
+        self.name().strip_prefix("authorities/")?.strip_suffix(".key")
+    }
+
+    /// Returns the file's path in a home directory.
+    pub fn path(self, home: &Home) -> PathBuf {
+        let mut path = home.path().to_owned();
+        path.extend(self.name().split('/'));
+        path
+    }
+}
+
+fn checksum(value: &Value) -> String {
+    let mut sorted = value.clone();
+    sorted.sort_all_objects();
+    hex(&mac::hmac(Hash::Sha256, b"strongroom cluster identity", &[sorted.to_string().as_bytes()])[..8])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The first format. Every later version must read it.
+    const RELEASED: &str = r#"{"checksum": "9d00f935fd402ec0", "inventory": {
+        "clusters": {"pay": {"serial": "0a1b", "nodes": [0, 2], "is_shared": true}},
+        "apis": ["CloudHsm", "Kms", "PrivateCa"], "is_rebuilt": true,
+        "files": ["CustomerCa", "AwsRoot", "ManufacturerRoot", "ApiChain", "ClientConfig", "SavedPasswords"]}}"#;
+
+    fn pay() -> BTreeMap<String, ListedCluster> {
+        let cluster = ListedCluster { serial: Some("0a1b".to_owned()), nodes: vec![0, 2], is_shared: true };
+        [("pay".to_owned(), cluster)].into()
+    }
+
+    #[test]
+    fn released_file_is_read_also_with_bom_and_crlf() {
+        let saved = format!("\u{feff}{}", RELEASED.replace('\n', "\r\n"));
+        let Inventory { clusters, apis, files, is_rebuilt } = Inventory::parse(saved.as_bytes()).unwrap();
+        assert_eq!((clusters, apis.len(), files.len(), is_rebuilt), (pay(), 3, 6, true));
+    }
+
+    #[test]
+    fn flipped_bit_neither_adds_nor_drops_a_part() {
+        let inventory = Inventory { clusters: pay(), ..Inventory::default() };
+        let content = inventory.to_file();
+        assert_eq!(Inventory::parse(&content).unwrap(), inventory);
+
+        for bit in 0..content.len() * 8 {
+            let mut damaged = content.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert!(Inventory::parse(&damaged).is_none_or(|read| read == inventory), "bit {bit}");
+        }
+    }
+
+    #[test]
+    fn legacy_entry_is_read_unless_its_checksum_is_wrong() {
+        let fields = r#""serial": "0a1b", "nodes": [0, 2], "predecessor": {"backup": "b", "nodes": 3}"#;
+        let summed = format!(r#"{{{fields}, "checksum": "6a614a7bd8bab174"}}"#);
+        for file in
+            [format!(r#"{{"pay": {{{fields}}}}}"#), format!(r#"{{"pay": {summed}, "pax": {summed}}}"#)]
+        {
+            assert_eq!(Inventory::parse_legacy(file.as_bytes(), true).clusters, pay());
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Decides what a restored cluster replaces, and which serial number, nodes and label it gets.
+
+use strongroom_cluster::RestoreOptions;
+use strongroom_daemon_control::ClusterSelection;
+use strongroom_model::{is_managed_cluster, is_service_cluster};
+
+use super::{Former, Planner, Refusal};
+use crate::recovery::facts::{BackedUpCluster, HomeFacts, PresentCluster, Problem};
+
+impl Planner<'_> {
+    /// Returns what a cluster replaces under its own name, or `None` if it works here.
+    pub(super) fn own_place(self, cluster: &BackedUpCluster) -> Result<Option<Former>, Refusal> {
+        let name = &cluster.name;
+        let Some(PresentCluster::Served(served)) = self.home.clusters.get(name) else {
+            return self.named_place(name, cluster, false).map(Some);
+        };
+
+        let gains_objects = served.objects == 0 && cluster.objects > 0;
+        if served.lineage.is_related(&cluster.lineage) && !(gains_objects && self.request.replace) {
+            return Ok(None);
+        }
+
+        if served.objects > 0 {
+            return Err(Refusal::OtherData(format!("a cluster {name} with objects")));
+        }
+
+        // A service creates its cluster by itself, so nobody misses an empty one.
+        if !self.request.replace && !is_service_cluster(name) {
+            return Err(Refusal::NeedsReplace(name.clone()));
+        }
+
+        if served.is_shared {
+            return Err(Refusal::InEtcd(name.clone()));
+        }
+        Ok(Some(Former::Empty))
+    }
+
+    /// Fails if a working cluster has the name, unless it's empty and the user wants it replaced.
+    pub(super) fn check_replaceable(self, name: &str) -> Result<(), Refusal> {
+        let Some(PresentCluster::Served(served)) = self.home.clusters.get(name) else { return Ok(()) };
+
+        if !self.request.replace {
+            return Err(Refusal::Exists);
+        }
+        if served.is_shared {
+            return Err(Refusal::InEtcd(name.to_owned()));
+        }
+        if served.objects > 0 {
+            return Err(Refusal::HasObjects { name: name.to_owned(), objects: served.objects });
+        }
+        Ok(())
+    }
+
+    /// Returns what a cluster replaces under a replaceable name. `is_chosen` says that the user has named
+    /// another cluster as the source.
+    pub(super) fn named_place(
+        self,
+        name: &str,
+        cluster: &BackedUpCluster,
+        is_chosen: bool,
+    ) -> Result<Former, Refusal> {
+        match self.home.clusters.get(name) {
+            None => return Ok(Former::Nothing),
+            Some(PresentCluster::Served(_)) => return Ok(Former::Empty),
+            Some(PresentCluster::Unserved(problem)) => self.check_not_intact(problem)?,
+        }
+
+        if is_chosen {
+            return Ok(Former::Namesake);
+        }
+
+        let Some(here) = namesake_serial(self.home, name, cluster) else { return Ok(Former::Damaged) };
+        if self.insists() {
+            return Ok(Former::Namesake);
+        }
+
+        let in_backup = cluster.lineage.serial.clone();
+        Err(Refusal::Namesake { name: name.to_owned(), here: here.to_owned(), in_backup })
+    }
+
+    /// Fails if a part can come back without a loss, unless the user insists.
+    pub(super) fn check_not_intact(self, problem: &Problem) -> Result<(), Refusal> {
+        match problem {
+            Problem::Intact(advice) if !self.insists() => Err(Refusal::Intact(advice.clone())),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the options of a cluster with its former nodes. In its own place it also keeps its serial
+    /// number, which applications know.
+    pub(super) fn own_options(self, cluster: &BackedUpCluster, name: &str) -> RestoreOptions {
+        let inventory = &self.home.inventory;
+        let mut others = inventory.clusters.keys().filter(|other| *other != name);
+        let is_serial_taken = others.any(|other| inventory.serial(other) == Some(&cluster.lineage.serial));
+        let has_own_name = cluster.name == name || cluster.name.is_empty();
+
+        RestoreOptions {
+            is_in_place: has_own_name && !is_serial_taken,
+            next_node: cluster.next_node,
+            ..RestoreOptions::new(name, former_nodes(self.home, name, cluster).to_vec())
+        }
+    }
+
+    /// Returns the options of the cluster that the user has named.
+    pub(super) fn named_options(
+        self,
+        cluster: &BackedUpCluster,
+        wanted: &ClusterSelection,
+    ) -> RestoreOptions {
+        let own = self.own_options(cluster, &wanted.name);
+        let label = self.new_label(cluster, wanted, own.is_in_place);
+        if keeps_nodes(&own, wanted.nodes) {
+            return RestoreOptions { label, ..own };
+        }
+
+        RestoreOptions { label, nodes: (0..wanted.nodes).collect(), next_node: 0, ..own }
+    }
+
+    /// Returns the token's label, unless it keeps that of the backup.
+    fn new_label(
+        self,
+        cluster: &BackedUpCluster,
+        wanted: &ClusterSelection,
+        is_in_place: bool,
+    ) -> Option<String> {
+        if wanted.label.is_some() || is_in_place {
+            return wanted.label.clone();
+        }
+
+        // Applications that select the working token by its label would find two.
+        let is_taken =
+            self.home.served().any(|(name, served)| name != wanted.name && served.label == cluster.label);
+        is_taken.then(|| wanted.name.clone())
+    }
+
+    /// Returns whether the user has agreed to replace unserved parts, now or for an interrupted restore.
+    fn insists(self) -> bool {
+        self.request.replace || self.home.interrupted.is_some()
+    }
+}
+
+/// Returns the nodes that a cluster had last. The inventory can be newer than the image.
+pub(super) fn former_nodes<'a>(home: &'a HomeFacts, name: &str, cluster: &'a BackedUpCluster) -> &'a [u16] {
+    if let Some(listed) = home.inventory.clusters.get(name)
+        && !listed.nodes.is_empty()
+        && namesake_serial(home, name, cluster).is_none()
+    {
+        return &listed.nodes;
+    }
+    &cluster.nodes
+}
+
+/// Returns the serial number of the listed cluster with a name, if that is another cluster than the image's.
+fn namesake_serial<'a>(home: &'a HomeFacts, name: &str, cluster: &BackedUpCluster) -> Option<&'a str> {
+    let serial = home.inventory.serial(name)?;
+
+    // The ID of a cluster of the CloudHSM API is never used twice.
+    if is_managed_cluster(name) || serial == cluster.lineage.serial {
+        return None;
+    }
+    Some(serial)
+}
+
+fn keeps_nodes(own: &RestoreOptions, count: u16) -> bool {
+    if !own.is_in_place || own.nodes.is_empty() {
+        return false;
+    }
+
+    // The CloudHSM API decides on the nodes of its clusters.
+    is_managed_cluster(&own.name) || usize::from(count) == own.nodes.len()
+}

@@ -1,0 +1,87 @@
+//! Decides which root keys the home directory has after a restore.
+
+use strongroom_daemon_control::Part;
+use strongroom_daemon_home::OtherKeysError;
+use strongroom_model::is_service_cluster;
+
+use super::{KeyStep, Plan, Planner, Refusal};
+use crate::recovery::facts::PresentCluster;
+
+impl Planner<'_> {
+    /// Sets the plan's root keys, and the empty clusters that go with the present ones.
+    pub(super) fn choose_root_keys(self, plan: &mut Plan) -> Result<(), Refusal> {
+        if self.image.has_own_keys {
+            plan.keys = self.merge(plan)?;
+            return Ok(());
+        }
+
+        // One cluster can also be sealed under the present keys, so it displaces nothing.
+        let displaced = self.displaced_by_adoption(plan);
+        if plan.is_single && displaced != Ok(Vec::new()) {
+            return Ok(());
+        }
+
+        plan.displaced = displaced?;
+        plan.keys = KeyStep::Adopt;
+        Ok(())
+    }
+
+    /// Decides whether the installation learns former keys from one of its own backups.
+    fn merge(self, plan: &Plan) -> Result<KeyStep, Refusal> {
+        let home = self.home;
+        if !home.keys.lacks_former {
+            return Ok(KeyStep::Keep);
+        }
+
+        // The restore of one cluster must not make others need a restart.
+        if plan.is_single && (home.uses_etcd || home.served().next().is_some()) {
+            return Ok(KeyStep::Keep);
+        }
+
+        // The names of all records in etcd depend on the first key.
+        if home.keys.lacks_first && home.uses_etcd {
+            return Err(Refusal::OtherKeysInEtcd);
+        }
+        Ok(KeyStep::Merge { changes_first: home.keys.lacks_first })
+    }
+
+    /// Checks that nothing of value needs the present root keys. Returns the empty clusters that go with
+    /// them.
+    fn displaced_by_adoption(self, plan: &Plan) -> Result<Vec<String>, Refusal> {
+        let home = self.home;
+        if home.uses_etcd {
+            return Err(Refusal::OtherKeysInEtcd);
+        }
+
+        if let Some(source) = &home.keys.fixed_source {
+            return Err(Refusal::FixedKeys(OtherKeysError::External(source.clone()).to_string()));
+        }
+
+        if let Some(api) = home.apis.keys().find(|api| !plan.apis.contains(api)) {
+            return Err(Refusal::OtherData(format!("data in {}", api.title())));
+        }
+
+        let mut displaced = Vec::new();
+        for (name, cluster) in home.clusters.iter().filter(|(name, _)| plan.step(name).is_none()) {
+            let part = Part::Cluster(name.clone());
+            let PresentCluster::Served(served) = cluster else {
+                return Err(Refusal::OtherData(part.to_string()));
+            };
+            if served.objects > 0 || plan.kept.contains(&part) {
+                return Err(Refusal::OtherData(format!("a cluster {name} under another root key")));
+            }
+            displaced.push(name.clone());
+        }
+
+        if !self.request.replace
+            && let Some(name) = displaced.iter().find(|name| !is_service_cluster(name))
+        {
+            return Err(Refusal::NeedsReplace(name.clone()));
+        }
+
+        if let Some(backup) = home.backups.iter().find(|info| info.has_data()) {
+            return Err(Refusal::OtherData(backup.id.clone()));
+        }
+        Ok(displaced)
+    }
+}

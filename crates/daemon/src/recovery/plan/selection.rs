@@ -1,0 +1,206 @@
+//! Chooses the clusters and records that a restore brings back.
+
+use strongroom_daemon_control::{ClusterSelection, Part, Selection};
+use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster};
+use strongroom_model::{is_managed_cluster, is_service_cluster};
+
+use super::{ClusterStep, Plan, Planner, Refusal, Skip};
+use crate::recovery::facts::{PresentCluster, PresentRecords};
+
+impl Planner<'_> {
+    /// Returns a plan that still lacks its root keys and files.
+    pub(super) fn select(self) -> Result<Plan, Refusal> {
+        match &self.request.selection {
+            Selection::Everything => self.parts(None),
+            Selection::Only(part) => self.parts(Some(part)),
+            Selection::Cluster(wanted) if is_service_cluster(&wanted.name) => self.service(wanted),
+            Selection::Cluster(wanted) => self.single(wanted),
+        }
+    }
+
+    /// Selects all parts that need a restore, or only one.
+    fn parts(self, only: Option<&Part>) -> Result<Plan, Refusal> {
+        if self.image.unnamed_cluster().is_some() {
+            return Err(Refusal::NoName);
+        }
+        let has_files = self.image.is_whole && is_selected(&Part::Files, only);
+        let mut plan = Plan { has_files, ..Plan::default() };
+
+        let mut kept_apis = Vec::new();
+        for &api in self.image.apis.keys().filter(|api| is_selected(&Part::Api(**api), only)) {
+            if self.needs_records(api)? {
+                plan.apis.push(api);
+            } else {
+                kept_apis.push(Part::Api(api));
+            }
+        }
+
+        let is_repair = only.is_some() || plan.apis.contains(&AwsApi::CloudHsm);
+        for (index, cluster) in self.image.clusters.iter().enumerate() {
+            let part = Part::Cluster(cluster.name.clone());
+            if !is_selected(&part, only) {
+                continue;
+            }
+
+            if let Some(skip) = self.skip(&cluster.name, is_repair) {
+                plan.skipped.push((cluster.name.clone(), skip));
+            } else if let Some(former) = self.own_place(cluster)? {
+                plan.clusters.push(ClusterStep {
+                    index,
+                    options: self.own_options(cluster, &cluster.name),
+                    former,
+                });
+            } else {
+                plan.kept.push(part);
+            }
+        }
+        plan.kept.extend(kept_apis);
+
+        if let Some(part) = only
+            && plan == Plan::default()
+        {
+            return Err(Refusal::NotInImage(part.to_string()));
+        }
+        Ok(Plan { expected: self.expected(only), ..plan })
+    }
+
+    /// Selects the cluster of KMS or Private CA, which needs the service's records with it.
+    fn service(self, wanted: &ClusterSelection) -> Result<Plan, Refusal> {
+        let name = &wanted.name;
+        if self.image.unnamed_cluster().is_some() {
+            return self.single(wanted);
+        }
+        if self.image.position(name).is_none() || has_other_source(wanted) {
+            return Err(not_in_image(name));
+        }
+
+        let api = AwsApi::of_cluster(name).expect("the cluster is that of a service");
+        let plan = self.parts(Some(&Part::Api(api)))?;
+        if plan.restored().is_empty() && self.home.interrupted.is_none() {
+            return Err(Refusal::Exists);
+        }
+        Ok(plan)
+    }
+
+    /// Selects one cluster, under the name that the user has given.
+    fn single(self, wanted: &ClusterSelection) -> Result<Plan, Refusal> {
+        self.check_replaceable(&wanted.name)?;
+
+        let index = self.source(wanted)?;
+        let cluster = &self.image.clusters[index];
+        let former = self.named_place(&wanted.name, cluster, has_other_source(wanted))?;
+
+        let step = ClusterStep { index, options: self.named_options(cluster, wanted), former };
+        Ok(Plan { is_single: true, clusters: vec![step], ..Plan::default() })
+    }
+
+    /// Returns the place in the image of the cluster that gets a name. It never chooses among several.
+    fn source(self, ClusterSelection { name, source, .. }: &ClusterSelection) -> Result<usize, Refusal> {
+        if let Some(index) = self.image.unnamed_cluster() {
+            return Ok(index);
+        }
+
+        if let Some(source) = source {
+            return self.image.position(source).ok_or_else(|| not_in_image(source));
+        }
+
+        if let Some(index) = self.image.position(name) {
+            return Ok(index);
+        }
+
+        let mut choices: Vec<_> = self.image.clusters.iter().map(|cluster| cluster.name.clone()).collect();
+        if choices.len() > 1 {
+            choices.retain(|choice| !is_service_cluster(choice));
+        }
+        let Some(first) = choices.first().and_then(|choice| self.image.position(choice)) else {
+            return Err(not_in_image(name));
+        };
+
+        // Whoever names a cluster that has had keys wants those back, and no others.
+        let has_had_keys = matches!(self.home.clusters.get(name), Some(PresentCluster::Unserved(_)))
+            || self.image.lacking.clusters.contains_key(name);
+        if has_had_keys || choices.len() > 1 {
+            return Err(Refusal::NoSource { name: name.clone(), choices });
+        }
+        Ok(first)
+    }
+
+    /// Returns whether the image's records of an API replace the present ones.
+    fn needs_records(self, api: AwsApi) -> Result<bool, Refusal> {
+        match self.home.apis.get(&api) {
+            Some(PresentRecords::Unserved(problem)) => self.check_not_intact(problem).map(|()| true),
+            Some(PresentRecords::WithData) => Ok(false),
+            None => Ok(self.image.apis[&api]),
+        }
+    }
+
+    /// Returns why a cluster of the CloudHSM API must not come back from this image. Without HSMs it lives in
+    /// its newest backup. `is_repair` says that the user hasn't asked for this point in time.
+    fn skip(self, name: &str, is_repair: bool) -> Option<Skip> {
+        let present = self.home.clusters.get(name);
+        if !is_managed_cluster(name) || matches!(present, Some(PresentCluster::Served(_))) {
+            return None;
+        }
+
+        if present.is_none() && self.home.api_clusters.get(name) == Some(&false) {
+            return Some(Skip::Deleted);
+        }
+
+        if is_repair && let Some(newer) = self.home.newer_backup(self.image, |info| info.cluster == name) {
+            return Some(Skip::NewerBackup(newer.id.clone()));
+        }
+        None
+    }
+
+    /// Returns the parts that the inventory must list, also if they don't come back.
+    fn expected(self, only: Option<&Part>) -> Inventory {
+        // The installation that made the backup knows better: it may have given them up since.
+        if self.home.entry_of(self.image).is_some() {
+            return Inventory::default();
+        }
+
+        if self.home.inventory.is_rebuilt && self.image.is_whole && is_selected(&Part::Files, only) {
+            return self.whole_inventory();
+        }
+
+        let mut lacking = self.image.lacking.clone();
+        lacking.clusters.retain(|name, _| is_selected(&Part::Cluster(name.clone()), only));
+        lacking.apis.retain(|api| is_selected(&Part::Api(*api), only) && !self.home.uses_etcd);
+        if !is_selected(&Part::Files, only) {
+            lacking.files.clear();
+        }
+        lacking
+    }
+
+    /// Returns all that the image's installation had, to repair an inventory that was lost.
+    fn whole_inventory(self) -> Inventory {
+        let mut inventory = self.image.lacking.clone();
+        for cluster in self.image.clusters.iter().filter(|cluster| !is_managed_cluster(&cluster.name)) {
+            let serial = Some(cluster.lineage.serial.clone());
+            let listed = ListedCluster { serial, nodes: cluster.nodes.clone(), is_shared: false };
+            inventory.clusters.insert(cluster.name.clone(), listed);
+        }
+
+        inventory.apis.extend(self.image.apis.iter().filter(|(_, has_data)| **has_data).map(|(api, _)| *api));
+        if self.home.uses_etcd {
+            inventory.apis.clear();
+        }
+        inventory
+    }
+}
+
+/// Returns whether a restore includes a part. An API comes with its clusters.
+fn is_selected(part: &Part, only: Option<&Part>) -> bool {
+    match (part, only) {
+        (Part::Cluster(name), Some(Part::Api(api))) => AwsApi::of_cluster(name) == Some(*api),
+        _ => only.is_none_or(|only| only == part),
+    }
+}
+
+fn has_other_source(wanted: &ClusterSelection) -> bool {
+    wanted.source.as_ref().is_some_and(|source| *source != wanted.name)
+}
+
+fn not_in_image(cluster: &str) -> Refusal {
+    Refusal::NotInImage(Part::Cluster(cluster.to_owned()).to_string())
+}

@@ -1,0 +1,207 @@
+//! Collects the facts for a restore's plan from an image and from the installation.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::sync::Arc;
+
+use strongroom_cluster::{ApiChain, ClusterError, ImageCluster, RestoreOptions, SystemClock};
+use strongroom_daemon_backups::{OpenedImage, lacking_parts};
+use strongroom_daemon_control::Part;
+use strongroom_daemon_home::{AwsApi, Home, KeyRing, ListedFile, SavedPasswords, files};
+use strongroom_formats::v2::Installation;
+use strongroom_model::Blob;
+use strongroom_node::Clock;
+
+use super::Recovery;
+use super::facts::{
+    BackedUpCluster, HomeFacts, ImageFacts, KeyFacts, PasswordHashes, PresentCluster, PresentRecords,
+    Problem, ServedCluster,
+};
+use super::whole_backup::CONFIG;
+use crate::manager::restore_marker::RestoreMarker;
+use crate::manager::set_aside::are_linked;
+use crate::manager::unserved::Unserved;
+
+impl ImageFacts {
+    /// Describes an image. Fails if a cluster in it can't have its name or its nodes.
+    pub(super) fn of(opened: &OpenedImage, has_own_keys: bool) -> Result<Self, ClusterError> {
+        let image = &opened.image;
+        let installation = &image.installation;
+        let apis =
+            AwsApi::ALL.into_iter().filter_map(|api| Some((api, installation.api(api.name())?.has_data())));
+        let twins = installation.files.iter().filter(|file| Home::parse_twin_path(&file.name).is_some());
+
+        Ok(Self {
+            id: image.header.id.clone(),
+            created: image.header.created,
+            bytes: opened.bytes,
+            is_whole: installation.is_whole,
+            has_own_keys,
+            clusters: image.clusters.iter().map(backed_up_cluster).collect::<Result<_, _>>()?,
+            apis: apis.collect(),
+            missing: installation.missing.clone(),
+            lacking: lacking_parts(installation),
+            files: backed_up_files(installation),
+            config: installation.file(CONFIG).cloned(),
+            twins: twins.map(|file| (file.name.clone(), file.content.clone())).collect(),
+            aws: installation.aws_address.as_ref().and_then(|address| address.parse().ok()),
+        })
+    }
+}
+
+impl HomeFacts {
+    /// Describes a home directory that no daemon has used yet.
+    pub(super) fn of_new(home: &Home) -> Self {
+        let now = SystemClock.now();
+        Self {
+            path: home.path().to_owned(),
+            config_file: home.config(),
+            free_bytes: home.path().ancestors().find_map(|path| files::free_space(path).ok()),
+            now,
+            confirmed_time: now,
+            ..Self::default()
+        }
+    }
+}
+
+impl Recovery<'_> {
+    /// Describes the installation, for an image under `keys`. Reading the records of an API that doesn't run
+    /// takes time, so that needs `with_apis`.
+    pub(super) fn survey(&self, image: &ImageFacts, keys: &KeyRing, with_apis: bool) -> HomeFacts {
+        let manager = self.manager;
+        let home = manager.home();
+        let twins = image.twins.keys().map(|name| home.path().join(name));
+
+        HomeFacts {
+            clusters: self.present_clusters(),
+            apis: if with_apis { self.present_records() } else { BTreeMap::new() },
+            inventory: manager.inventory().get(),
+            api_clusters: manager.api_clusters().unwrap_or_default(),
+            backups: manager.backups().list(None).into_iter().map(Arc::unwrap_or_clone).collect(),
+            uses_etcd: manager.stores().is_some(),
+            keys: self.compare_keys(keys),
+            interrupted: RestoreMarker::read(home).map(|marker| marker.parts),
+            files: self.present_files(),
+            config_file: manager.config_file.clone(),
+            config: fs::read(&manager.config_file).ok().map(Blob::from),
+            existing: twins.chain([home.config(), home.root_key()]).filter(|path| path.exists()).collect(),
+            password_hashes: self.password_hashes(image),
+            has_fast_hashes: manager.has_fast_password_hashes(),
+            confirmed_time: manager.confirmed_time().now(),
+            ..HomeFacts::of_new(home)
+        }
+    }
+
+    fn present_clusters(&self) -> BTreeMap<String, PresentCluster> {
+        let mut clusters = BTreeMap::new();
+        for service in self.manager.services() {
+            let cluster = service.cluster();
+            let info = cluster.info();
+            let served = ServedCluster {
+                lineage: cluster.lineage(),
+                label: info.label,
+                objects: info.objects as u64,
+                is_shared: cluster.is_shared(),
+            };
+            clusters.insert(info.name, PresentCluster::Served(served));
+        }
+
+        for (name, unserved) in self.manager.clusters.problems() {
+            clusters.insert(name, PresentCluster::Unserved(problem(&unserved)));
+        }
+        clusters
+    }
+
+    fn present_records(&self) -> BTreeMap<AwsApi, PresentRecords> {
+        let mut records = BTreeMap::new();
+        for api in AwsApi::ALL {
+            // An API that doesn't run learns of its damage by this look.
+            let has_data = self.manager.has_api_data(api);
+            if let Some(unserved) = self.manager.problem_of(&Part::Api(api)) {
+                records.insert(api, PresentRecords::Unserved(problem(&unserved)));
+            } else if has_data {
+                records.insert(api, PresentRecords::WithData);
+            }
+        }
+        records
+    }
+
+    fn present_files(&self) -> BTreeMap<ListedFile, Blob> {
+        let authorities = BTreeMap::from_iter(self.manager.authorities.export());
+        listed_files(|file| match file.authority() {
+            Some(name) => authorities.get(name)?.as_ref().ok().cloned(),
+            None => fs::read(file.path(self.manager.home())).ok().map(Blob::from),
+        })
+    }
+
+    fn compare_keys(&self, of_image: &KeyRing) -> KeyFacts {
+        let own = self.manager.keys();
+        let merged = own.merged(of_image);
+        let is_fixed = own.source().is_external() && !own.is_same(of_image);
+
+        KeyFacts {
+            fixed_source: is_fixed.then(|| own.source().to_string()),
+            are_linked: are_linked(self.manager.home(), &own),
+            lacks_former: own.changed().is_none() && merged.pairs().count() != own.pairs().count(),
+            lacks_first: merged.first_root().to_bytes() != own.first_root().to_bytes(),
+        }
+    }
+
+    fn password_hashes(&self, image: &ImageFacts) -> BTreeMap<String, PasswordHashes> {
+        let mut all = BTreeMap::<_, PasswordHashes>::new();
+        let Some(file) = image.files.get(&ListedFile::SavedPasswords) else { return all };
+
+        for (cluster, secrets) in SavedPasswords::parse(file).clusters() {
+            let Some(service) = self.manager.served(cluster) else { continue };
+            for (role, user) in secrets.users() {
+                if let Some(hash) = service.cluster().password_hash(role, &user.username) {
+                    all.entry(cluster.to_owned()).or_default().insert((role, user.username.clone()), hash);
+                }
+            }
+        }
+        all
+    }
+}
+
+fn backed_up_cluster(cluster: &ImageCluster) -> Result<BackedUpCluster, ClusterError> {
+    let name = cluster.layout.name.clone();
+    let nodes: Vec<_> = cluster.layout.nodes.iter().map(|(node, _)| *node).collect();
+    if !name.is_empty() {
+        RestoreOptions::new(&name, nodes.clone()).check()?;
+    }
+
+    Ok(BackedUpCluster {
+        name,
+        lineage: cluster.lineage(),
+        nodes,
+        next_node: cluster.layout.next_node,
+        objects: cluster.summary.objects,
+        label: cluster.label.clone(),
+        bytes: cluster.bytes,
+        password_hashes: cluster.password_hashes.clone(),
+    })
+}
+
+fn backed_up_files(installation: &Installation) -> BTreeMap<ListedFile, Blob> {
+    listed_files(|file| match file.authority() {
+        Some(name) => Some(installation.authorities.iter().find(|ca| ca.name == name)?.content.clone()),
+        None => installation.file(file.name()).cloned(),
+    })
+}
+
+/// Returns the files for which `read` has a content, without a damaged chain.
+fn listed_files(read: impl Fn(ListedFile) -> Option<Blob>) -> BTreeMap<ListedFile, Blob> {
+    let mut files = BTreeMap::new();
+    for file in ListedFile::OF_AUTHORITIES.into_iter().chain(ListedFile::OF_COMMANDS) {
+        if let Some(content) = read(file)
+            && (file != ListedFile::ApiChain || ApiChain::from_pem(&content).is_some())
+        {
+            files.insert(file, content);
+        }
+    }
+    files
+}
+
+fn problem(unserved: &Unserved) -> Problem {
+    if unserved.is_intact() { Problem::Intact(unserved.to_string()) } else { Problem::Damaged }
+}

@@ -14,15 +14,16 @@ class Handler(web_identity.Handler):
         self.answer(200)
 
     def answer(self, status, body=b""):
-        self.server.asked.append(f"{self.command} {self.path}")
-        self.server.answers.wait(2 * LIMIT)
+        if not self.server.answers.is_set():
+            self.server.hanging.append(f"{self.command} {self.path}")
+            self.server.answers.wait(2 * LIMIT)
         super().answer(status, body)
 
 
 class SlowBucket(Case):
     def test_backups_are_complete_while_transfers_hang(self):
         bucket = self.enterContext(web_identity.Service())
-        bucket.RequestHandlerClass, bucket.asked, bucket.answers = Handler, [], threading.Event()
+        bucket.RequestHandlerClass, bucket.hanging, bucket.answers = Handler, [], threading.Event()
         bucket.answers.set()
         threading.Thread(target=bucket.serve_forever, daemon=True).start()
         self.addCleanup(bucket.shutdown)
@@ -41,12 +42,11 @@ class SlowBucket(Case):
         pool = self.enterContext(ThreadPoolExecutor())
         self.addCleanup(bucket.answers.set)
         bucket.answers.clear()
-        bucket.asked.clear()
         restore = pool.submit(home.run, f"backup restore --id {old} --name copy")
-        wait_until(lambda: f"GET /b/{old}" in str(bucket.asked), home.troubles)
+        wait_until(lambda: f"GET /b/{old}" in str(bucket.hanging), home.troubles)
         self.assertEqual(home.run("backup create")["missing"], [])
 
-        wait_until(lambda: len(bucket.asked) > 1, home.troubles)
+        wait_until(lambda: len(bucket.hanging) > 1, home.troubles)
         home.run("cluster activate --cluster late --password officers-secret")
         wait_until(lambda: home.run("backup list --cluster late")["backups"], home.troubles)
 

@@ -121,6 +121,14 @@ class Crashes(Case):
 
         self.check_restore_continues(f"backup restore {self.image}", 23, damage, (self.create_key,))
 
+    def test_restore_of_a_named_cluster_is_complete_or_missed_after_a_crash(self):
+        home, line = self.killed, f"backup restore {self.image} --name another --nodes 1"
+        for step in self.crashes(line, 20, lambda: (home.path / "clusters/another/db").write_bytes(b"")):
+            with self.subTest(step=step):
+                if home.troubles():
+                    home.run(line)
+                self.assertEqual((home.describe("another"), home.troubles()), (self.before["another"], ""))
+
 
 if __name__ == "__main__":
     main()

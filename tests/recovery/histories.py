@@ -212,7 +212,7 @@ class History:
 
     def kill_in_restore(self, line):
         plan = self.home.run(f"{line} --dry-run")
-        self.restart(**self.home.kill_at(self.random.randint(1, 24)))
+        self.restart(**self.home.kill_at(self.random.randint(1, 30)))
         (self.home.folder / "armed").touch()
         self.home.attempt(line)
         (self.home.folder / "armed").unlink()

@@ -39,7 +39,7 @@ use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::{ChainKey, Logs, OwnerAction};
 use strongroom_daemon_backups::{Backups, wiping_stack};
 use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Status, UnfiredFaults};
-use strongroom_daemon_home::{AwsApi, Home, KeyRing, check_socket_path};
+use strongroom_daemon_home::{AwsApi, Home, HomeError, KeyRing, check_socket_path, files};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::SharedStores;
 use strongroom_model::{Blob, NodeId, UserName};
@@ -203,11 +203,19 @@ impl ClusterManager {
         options: &RestoreOptions,
     ) -> Result<ClusterStatus, ManagerError> {
         let clock = self.clocks.of(&options.name);
-        self.create_and_serve(reservation, options.last_node(), true, |store| {
+        let marker = opening::restoring_marker(&self.home, &options.name);
+        files::replace(&marker, b"", files::PRIVATE)
+            .map_err(|error| HomeError::io("write", &marker, error))?;
+
+        let served = self.create_and_serve(reservation, options.last_node(), true, |store| {
             wiping_stack(|| {
                 Cluster::restore(store, image, index, options, &self.keys().root, clock, self.hash_cost)
             })
-        })
+        });
+
+        // Otherwise the next start removes it.
+        let _ = files::remove(&marker);
+        served
     }
 
     /// Returns the name of the cluster that commands use without `--cluster`.

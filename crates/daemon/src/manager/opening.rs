@@ -135,6 +135,12 @@ pub(crate) fn accepted_marker(home: &Home, name: &str) -> PathBuf {
     home.clusters().join(format!("{name}.accepted"))
 }
 
+/// Returns the file that exists while a restore creates a cluster, until its nodes have begun their audit
+/// logs. Without it, the start after a crash would take the missing logs for deleted.
+pub(super) fn restoring_marker(home: &Home, name: &str) -> PathBuf {
+    home.clusters().join(format!("{name}.restoring"))
+}
+
 /// Returns the names of all clusters in the home directory.
 pub(crate) fn cluster_names(home: &Home) -> Result<Names, HomeError> {
     let dir = home.clusters();

@@ -9,8 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::{BackupPolicy, Backups};
-use strongroom_daemon_control::Part;
-use strongroom_daemon_home::{Home, KeySource, ListedFile};
+use strongroom_daemon_home::{Home, KeySource, ListedFile, files};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::{SharedStores, leave, own_address};
 
@@ -20,9 +19,8 @@ use super::confirmed_time::ConfirmedTime;
 use super::early_stores::EarlyStores;
 use super::expiry::ServiceCertificates;
 use super::machines::{finish_moves, open_shared, share_backups};
-use super::opening::{OpenError, Opened, cluster_names, open};
+use super::opening::{OpenError, Opened, cluster_names, open, restoring_marker};
 use super::registry::Registry;
-use super::restore_marker::RestoreMarker;
 use super::unserved::Unserved;
 use super::{ClusterManager, StartError, ending, root_keys};
 use crate::cluster::ClusterService;
@@ -122,10 +120,13 @@ impl ClusterManager {
         for (name, cluster) in opened {
             let problem = match cluster {
                 Opened::Cluster(cluster) => {
-                    let is_restored = RestoreMarker::read(home)
-                        .is_some_and(|marker| marker.parts.contains(&Part::Cluster(name.clone())));
+                    let marker = restoring_marker(home, &name);
+                    let is_restored = marker.exists();
                     match ClusterService::start(home, *cluster, is_restored, &common, &logs, &addresses) {
                         Ok(service) => {
+                            if is_restored {
+                                let _ = files::remove(&marker);
+                            }
                             served.insert(name, service);
                             continue;
                         }

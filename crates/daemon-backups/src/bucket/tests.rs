@@ -210,13 +210,47 @@ fn denied_download_warns_that_the_image_may_be_lost() {
     serving.join().unwrap();
 }
 
-#[test]
-fn silent_request_is_retried_and_slow_download_completes() {
-    const IDLE: Duration = Duration::from_secs(1);
+const IDLE: Duration = Duration::from_secs(1);
+
+/// Returns a bucket with a short idle timeout, and the socket of its service.
+fn with_idle_timeout() -> (Bucket, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let agent = agent::with_idle_timeout(None, IDLE).unwrap();
-    let bucket = Bucket { agent, ..bucket_at(listener.local_addr().unwrap()) };
+    (Bucket { agent, ..bucket_at(listener.local_addr().unwrap()) }, listener)
+}
 
+#[test]
+fn stalled_upload_is_retried_and_slow_one_completes() {
+    // Half of the image is more than the buffers of both sockets hold.
+    const CHUNK: usize = 512 * 1024;
+    const CHUNKS: usize = 64;
+
+    let (bucket, listener) = with_idle_timeout();
+    let serving = thread::spawn(move || {
+        let [_stalled, mut client] = [(); 2].map(|()| {
+            let (mut client, _) = listener.accept().unwrap();
+            read(&client, "100 Continue");
+            client.write_all(b"HTTP/1.1 100 Continue\r\n\r\n").unwrap();
+            client
+        });
+
+        let mut chunk = vec![0; CHUNK];
+        for index in 0..CHUNKS {
+            client.read_exact(&mut chunk).unwrap();
+            if index < CHUNKS / 2 {
+                thread::sleep(IDLE / 20);
+            }
+        }
+        client.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
+    });
+
+    bucket.put("backup-a", &ImageFile::with(&vec![0; CHUNKS * CHUNK])).unwrap();
+    serving.join().unwrap();
+}
+
+#[test]
+fn silent_request_is_retried_and_slow_download_completes() {
+    let (bucket, listener) = with_idle_timeout();
     let serving = thread::spawn(move || {
         let _silent = listener.accept().unwrap();
         let (mut client, _) = listener.accept().unwrap();

@@ -156,6 +156,8 @@ class History:
         is_planned, plan = self.home.attempt(f"{line} --dry-run")
         if is_planned and plan["restored"]:
             self.case.assertEqual((plan["restored"], "cluster pay" in self.parts), (["cluster pay"], False))
+            # An old backup must not expire between the dry run and the restore, which are compared.
+            self.home.attempt(f"backup keep --id {backup}")
             self.follow(line)
             # It may be an earlier cluster of that name.
             self.take(self.back_up_whole)

@@ -15,6 +15,7 @@ from api_clusters import (
     delete_hsms,
     described,
 )
+from clocks import later
 from installation import NO_SCHEDULE, PIN, ROOT, SUBNETS, ApiError, Case, advised, cut, encode, flip, main, wait_until
 
 COMMANDS = (
@@ -118,6 +119,19 @@ class Clusters(Filled):
         self.follow(home.refusal(f"backup restore --id {self.backup} --name another"))
         self.follow(self.cause("can't serve KMS"))
         self.assert_whole(before)
+
+    def test_cluster_that_is_accepted_after_a_killed_restore_has_valid_audit_logs(self):
+        home = self.filled
+        home.down()
+        # This is the state before the restored nodes have begun their logs.
+        shutil.rmtree(home.path / "audit/another")
+        marker = home.path / "clusters/another.restoring"
+        marker.touch()
+
+        home.damage("clusters/another", harm="marker")
+        self.follow(self.cause("can't serve"))
+        home.run("audit verify --cluster another")
+        self.assertEqual((home.causes(), marker.exists()), ({}, False))
 
     def test_lost_cluster_is_restored_or_given_up(self):
         home = self.filled
@@ -260,6 +274,23 @@ class Services(Filled):
             self.follow(self.cause(trouble), 1)
         home.create_kms_key()
         self.assertEqual(home.causes(), {})
+
+    def test_advice_is_not_repeated_by_background_work_that_had_failed(self):
+        home = self.filled
+        root = {"CertificateAuthorityArn": home.certificates[0]["CertificateAuthorityArn"]}
+        home.api("acm-pca", "UpdateCertificateAuthority", **root, Status="DISABLED")
+        home.api("acm-pca", "DeleteCertificateAuthority", **root, PermanentDeletionTimeInDays=7)
+        home.down()
+        home.shell(f"cp -a {home.path} intact")
+        home.env |= later(10)
+
+        for harm, command in (("marker", 0), ("all", 0), ("all", 1)):
+            with self.subTest(harm=harm, command=command):
+                home.reset_to("intact")
+                home.damage("clusters/aws-private-ca", harm=harm)
+                home.run("clock confirm")
+                self.follow(self.cause("background work"), command)
+                self.assertEqual(home.causes(), {})
 
     def test_key_without_its_newest_material_is_rotated_and_not_deleted(self):
         home = self.filled

@@ -53,15 +53,12 @@ impl ClusterManager {
         AwsApi::ALL.into_iter().filter_map(|api| self.apis()?.service(api)).collect()
     }
 
-    /// Waits until KMS and Private CA have done what a change of their clock has made due.
+    /// Waits until KMS and Private CA have done the background work that is due, or it has failed.
     pub(crate) fn finish_due_work(&self) {
         let apis = AwsApi::ALL.into_iter().filter(|api| api.own_cluster().is_some());
         for service in apis.filter_map(|api| self.apis()?.service(api)) {
             if !service.worker().flush(DUE_WORK_TIMEOUT) {
-                tracing::warn!(
-                    "{} hasn't finished the work that the new time has made due",
-                    service.api().name
-                );
+                tracing::warn!("{} hasn't finished the background work that is due", service.api().name);
             }
         }
     }

@@ -8,12 +8,15 @@ use std::time::Instant;
 
 use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::password::HashCost;
+use strongroom_daemon_audit::Logs;
 use strongroom_daemon_home::{Home, HomeError, KeyRing, files};
+use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::MachinesError;
 use strongroom_store::{SledStore, Store, StoreError};
 
 use super::StartError;
-use crate::cluster::{NotServedError, ServiceError};
+use crate::cluster::addresses::Addresses;
+use crate::cluster::{ClusterService, NotServedError, ServiceError};
 use crate::manager::clock::{HsmClock, HsmClocks};
 use crate::manager::disk_space::{DiskSpace, open_store};
 
@@ -139,6 +142,27 @@ pub(crate) fn accepted_marker(home: &Home, name: &str) -> PathBuf {
 /// logs. Without it, the start after a crash would take the missing logs for deleted.
 pub(super) fn restoring_marker(home: &Home, name: &str) -> PathBuf {
     home.clusters().join(format!("{name}.restoring"))
+}
+
+/// Serves a cluster that was opened from its store, also if a crash has cut its restore short.
+pub(super) fn start_service(
+    home: &Home,
+    cluster: Cluster,
+    common: &Arc<SharedState>,
+    logs: &Arc<Logs>,
+    addresses: &Arc<Addresses>,
+) -> Result<ClusterService, ServiceError> {
+    let name = cluster.name().to_owned();
+    let marker = restoring_marker(home, &name);
+    let is_restored = marker.exists();
+
+    let service = ClusterService::start(home, cluster, is_restored, common, logs, addresses)
+        .inspect_err(|_| logs.forget(&name, false))?;
+    if is_restored {
+        // Otherwise the next start removes it.
+        let _ = files::remove(&marker);
+    }
+    Ok(service)
 }
 
 /// Returns the names of all clusters in the home directory.

@@ -9,7 +9,7 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_node::Clock;
 use strongroom_store::Store;
 
-use super::opening::{OpenError, Opened, open};
+use super::opening::{OpenError, Opened, open, start_service};
 use super::registry::NameReservation;
 use super::unserved::{Remedy, Unserved};
 use super::{ClusterManager, ManagerError};
@@ -82,9 +82,7 @@ impl ClusterManager {
             Opened::Unserved(problem) => return Err(problem),
         };
         self.protect_new_cluster(reservation.name());
-        let service =
-            ClusterService::start(&self.home, cluster, false, &self.common, &self.logs, &self.addresses);
-        let service = service.inspect_err(|_| self.logs.forget(reservation.name(), false))?;
+        let service = start_service(&self.home, cluster, &self.common, &self.logs, &self.addresses)?;
         self.list_cluster(&service);
         reservation.fill(service);
         Ok(())

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::Logs;
 use strongroom_daemon_backups::{BackupPolicy, Backups};
-use strongroom_daemon_home::{Home, KeySource, ListedFile, files};
+use strongroom_daemon_home::{Home, KeySource, ListedFile};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::{SharedStores, leave, own_address};
 
@@ -19,11 +19,10 @@ use super::confirmed_time::ConfirmedTime;
 use super::early_stores::EarlyStores;
 use super::expiry::ServiceCertificates;
 use super::machines::{finish_moves, open_shared, share_backups};
-use super::opening::{OpenError, Opened, cluster_names, open, restoring_marker};
+use super::opening::{OpenError, Opened, cluster_names, open, start_service};
 use super::registry::Registry;
 use super::unserved::Unserved;
 use super::{ClusterManager, StartError, ending, root_keys};
-use crate::cluster::ClusterService;
 use crate::cluster::addresses::{Addresses, Network};
 
 impl ClusterManager {
@@ -119,23 +118,13 @@ impl ClusterManager {
         let (mut served, mut not_served) = (BTreeMap::new(), BTreeMap::new());
         for (name, cluster) in opened {
             let problem = match cluster {
-                Opened::Cluster(cluster) => {
-                    let marker = restoring_marker(home, &name);
-                    let is_restored = marker.exists();
-                    match ClusterService::start(home, *cluster, is_restored, &common, &logs, &addresses) {
-                        Ok(service) => {
-                            if is_restored {
-                                let _ = files::remove(&marker);
-                            }
-                            served.insert(name, service);
-                            continue;
-                        }
-                        Err(error) => {
-                            logs.forget(&name, false);
-                            OpenError::Service(error)
-                        }
+                Opened::Cluster(cluster) => match start_service(home, *cluster, &common, &logs, &addresses) {
+                    Ok(service) => {
+                        served.insert(name, service);
+                        continue;
                     }
-                }
+                    Err(error) => OpenError::Service(error),
+                },
                 Opened::Incomplete => continue,
                 Opened::Unserved(problem) => problem,
             };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::{AwsApi, HomeError, files};
+use strongroom_model::is_service_cluster;
 use strongroom_store::SledStore;
 
 use super::api_records::is_of_cloudhsm_api;
@@ -34,42 +35,67 @@ pub(crate) fn retry_unserved(manager: &ClusterManager) {
 }
 
 impl Recovery<'_> {
-    /// Serves a store in the home directory as it is, although it doesn't match its commit marker.
+    /// Serves a store in the home directory as it is, although it doesn't match its commit marker. Gives up
+    /// records or files that are lost.
     pub(crate) fn accept_store(&self, part: &Part) -> Result<(), RecoveryError> {
         let manager = self.manager;
-        let home = manager.home();
-        if *part == Part::Files {
-            return self.give_up_files();
+        let problem = || manager.problem_of(part).ok_or_else(|| RecoveryError::NothingToAccept(part.clone()));
+        match part {
+            Part::Cluster(name) => self.accept_cluster(name, problem()?)?,
+            Part::Api(api) => self.accept_records(*api, problem()?)?,
+            Part::Files => return self.give_up_files(),
         }
 
-        let unserved = |problem| Err(ManagerError::Unserved(problem).into());
-        let problem = manager.problem_of(part).ok_or_else(|| RecoveryError::NothingToAccept(part.clone()))?;
-        match (part, problem.remedy()) {
-            (_, Remedy::Retry | Remedy::InCause) | (Part::Cluster(_), Remedy::RestoreOrGiveUp) => {
-                return unserved(problem);
-            }
-            (Part::Cluster(name), _) => {
-                let marker = accepted_marker(home, name);
-                files::replace(&marker, b"", files::PRIVATE)
-                    .map_err(|error| HomeError::io("write", &marker, error))?;
-                SledStore::accept(&home.cluster(name))?;
-                manager.reopen(name)?;
-            }
-            (Part::Api(api), _) if manager.may_recover(*api) => return unserved(problem),
-            (Part::Api(api), Remedy::RestoreOrGiveUp) => {
-                self.without_apis(|| Ok(manager.inventory().change(|inventory| inventory.apis.remove(api))))?;
-            }
-            (Part::Api(api), _) => {
-                SledStore::accept(&home.records_of(*api))?;
-                self.without_apis(|| Ok(()))?;
-            }
-            (Part::Files, _) => {}
-        }
         tracing::warn!("somebody has accepted the store of {part} as it is");
-        if let Some(warning) = is_of_cloudhsm_api(part).then(|| self.match_hsms(Vec::new())).flatten() {
+        if is_of_cloudhsm_api(part)
+            && let Some(warning) = self.match_hsms(Vec::new())
+        {
             tracing::warn!("{warning}");
         }
-        manager.problem_of(part).map_or(Ok(()), unserved)
+
+        match manager.problem_of(part) {
+            Some(problem) => Err(ManagerError::Unserved(problem).into()),
+            None => Ok(()),
+        }
+    }
+
+    fn accept_cluster(&self, name: &str, problem: Arc<Unserved>) -> Result<(), RecoveryError> {
+        if problem.is_lost() || matches!(problem.remedy(), Remedy::Retry | Remedy::InCause) {
+            return Err(ManagerError::Unserved(problem).into());
+        }
+
+        let home = self.manager.home();
+        let marker = accepted_marker(home, name);
+        files::replace(&marker, b"", files::PRIVATE)
+            .map_err(|error| HomeError::io("write", &marker, error))?;
+        SledStore::accept(&home.cluster(name))?;
+        self.manager.reopen(name)?;
+
+        self.retry_background_work(name);
+        Ok(())
+    }
+
+    fn accept_records(&self, api: AwsApi, problem: Arc<Unserved>) -> Result<(), RecoveryError> {
+        let manager = self.manager;
+        if problem.remedy() == Remedy::InCause || manager.may_recover(api) {
+            return Err(ManagerError::Unserved(problem).into());
+        }
+
+        if problem.is_lost() {
+            self.without_apis(|| Ok(manager.inventory().change(|inventory| inventory.apis.remove(&api))))?;
+            return Ok(());
+        }
+
+        SledStore::accept(&manager.home().records_of(api))?;
+        self.without_apis(|| Ok(()))
+    }
+
+    /// Retries the work that has failed without a service's cluster. Until its next attempt, `status` shows
+    /// the last error, whose advice the user has just followed.
+    fn retry_background_work(&self, cluster: &str) {
+        if is_service_cluster(cluster) {
+            self.manager.finish_due_work();
+        }
     }
 
     /// Takes the lost CAs and files out of the inventory, and moves what is left of them away.
@@ -111,22 +137,27 @@ impl Recovery<'_> {
         if !problem.is_lost() && (may_be_in_etcd || AwsApi::of_cluster(name).is_some()) {
             return Err(ManagerError::Unserved(problem).into());
         }
+
         let mut reservation = manager.clusters.reserve_again(name)?;
         let mut aside = self.begin_set_aside()?;
         if let Err(error) = self.move_cluster(name, &mut aside) {
             aside.undo();
             return Err(error);
         }
+
         manager.addresses.free_all(name);
         manager.backups().note_deletion(name, manager.inventory().get().serial(name));
         manager.unlist_cluster(name);
         reservation.forget_unserved();
         drop(reservation);
+        self.retry_background_work(name);
+
         let folder = aside.path().to_owned();
         tracing::warn!(
             "deleted cluster {name}, which couldn't be served: its files are in {}",
             folder.display()
         );
+
         // The newest backup must not list the cluster, because it replaces a lost inventory.
         if let Err(error) = self.back_up_whole() {
             tracing::warn!("the backup after that has failed: {error}");

@@ -99,6 +99,8 @@ fn delete_unserved(home: &Home, name: &str, is_confirmed: bool) -> Result<Output
     confirm_deletion(name, "without a last backup, since it can't be served", is_confirmed)?;
     let request = ControlRequest::DeleteUnserved { cluster: name.to_owned() };
     let folder: PathBuf = call(home, request).map_err(refused(ErrorCode::Cluster))?;
+    slotless::unmark(home, name);
+
     let folder = folder.display().to_string();
     Ok(say(format!("Deleted cluster {name}. It couldn't be served, so it has no last backup."))
         .say(format!("Its files and audit logs are in {folder}. Its backups expire as others do."))

@@ -31,7 +31,7 @@ pub struct ApiExport {
     /// The records.
     pub export: Export,
     /// The kinds of records that users create.
-    pub inventory: RecordKinds,
+    pub kinds: RecordKinds,
 }
 
 /// What goes into an image. Clusters and records are references to what the daemon has in memory.
@@ -46,7 +46,7 @@ struct Content {
 impl ApiExport {
     /// Returns whether users have created anything in the API.
     pub fn has_data(mut self) -> bool {
-        self.export.records.any(|(key, _)| self.inventory.iter().any(|(_, kind)| key.first() == Some(kind)))
+        self.export.records.any(|(key, _)| self.kinds.iter().any(|(_, kind)| key.first() == Some(kind)))
     }
 }
 
@@ -265,7 +265,7 @@ impl Backups {
         let mut draft = self.catalogue.images().draft()?;
         let mut writer = ImageWriter::new(&mut draft, &backup_roots(keys), header)?;
         clusters.into_iter().try_for_each(|cluster| writer.add_cluster(&cluster))?;
-        for (api, ApiExport { export, inventory }) in apis {
+        for (api, ApiExport { export, kinds }) in apis {
             let mut counts = [0; 256];
             let records = export.records.inspect(|(key, _)| counts[usize::from(key[0])] += 1);
             writer.add_api(api.name(), records)?;
@@ -273,7 +273,7 @@ impl Backups {
             installation.apis.push(ApiRecords {
                 name: api.name().to_owned(),
                 revision: export.revision,
-                inventory: inventory.iter().map(counted).collect(),
+                inventory: kinds.iter().map(counted).collect(),
                 records: Vec::new(),
             });
         }

@@ -114,7 +114,7 @@ impl Backups {
                 let inventory = self.inventory.get();
                 self.first_usable(lineage::backups_of(&all, name, inventory.serial(name)))
             }
-            Part::Api(api) => self.first_usable(all.iter().rev().filter(|info| lineage::has_api(info, *api))),
+            Part::Api(api) => self.first_usable(all.iter().rev().filter(|info| info.has_api(api.name()))),
             Part::Files => self.first_usable(
                 all.iter().rev().filter(|info| info.parts.is_installation && info.parts.missing.is_empty()),
             ),

@@ -9,7 +9,6 @@ use strongroom_formats::v2::Installation;
 use strongroom_model::is_managed_cluster;
 
 use super::Backups;
-use super::lineage::has_api;
 
 impl Backups {
     /// Reads the inventory at the daemon's start. The backups replace a missing or damaged one.
@@ -85,7 +84,7 @@ pub(super) fn of_list(all: &[Arc<BackupInfo>]) -> Inventory {
                 .entry(name.to_owned())
                 .or_insert(ListedCluster { serial, ..Default::default() });
         }
-        inventory.apis.extend(AwsApi::ALL.into_iter().filter(|api| has_api(info, *api)));
+        inventory.apis.extend(AwsApi::ALL.into_iter().filter(|api| info.has_api(api.name())));
         inventory.extend(named_in(&info.parts.missing));
 
         if info.parts.is_installation {

@@ -92,7 +92,11 @@ impl Backups {
 
     /// Returns the IDs of the backups that must not expire, because each is the newest with some part.
     pub fn needed(&self) -> BTreeSet<String> {
-        lineage::needed(&self.list(None), &self.inventory.get(), self.catalogue.images().others().is_some())
+        self.needed_among(&self.list(None))
+    }
+
+    fn needed_among(&self, all: &[Arc<BackupInfo>]) -> BTreeSet<String> {
+        lineage::needed(all, &self.inventory.get(), self.catalogue.images().others().is_some())
     }
 
     /// Notes that a cluster was deleted. Its last backup then expires as others do.
@@ -317,9 +321,11 @@ impl Backups {
     /// repeats failed deletions. `now` must not follow jumps of the clock.
     pub fn sweep(&self, now: u64) -> Result<(), BackupError> {
         let mut all = self.list(None);
+        let needed = self.needed_among(&all);
         let left = self.left.lock().clone();
         all.retain(|info| info.state == BackupState::PendingDeletion || !left.contains(&info.cluster));
-        let expired = BTreeSet::from_iter(self.policy.expired(&all, now, &self.needed()));
+
+        let expired = BTreeSet::from_iter(self.policy.expired(&all, now, &needed));
         for info in all.iter().filter(|info| expired.contains(&info.id)) {
             if info.state != BackupState::PendingDeletion {
                 self.catalogue.expire(&info.id, now + policy::DELETION_WINDOW)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use strongroom_daemon_control::{BackupInfo, BackupState};
+use strongroom_daemon_control::BackupInfo;
 use strongroom_daemon_home::{AwsApi, Inventory};
 use strongroom_model::is_managed_cluster;
 
@@ -53,20 +53,10 @@ pub(super) fn needed(all: &[Arc<BackupInfo>], inventory: &Inventory, is_shared: 
 
     let mut needed = Vec::new();
     for (name, serial) in clusters {
-        needed.extend(backups_of(all, name, serial).find(|info| is_good_original(info)));
+        needed.extend(backups_of(all, name, serial).find(|info| info.is_ready_original()));
     }
     for api in AwsApi::ALL {
-        needed.extend(all.iter().rfind(|info| is_good_original(info) && has_api(info, api)));
+        needed.extend(all.iter().rfind(|info| info.is_ready_original() && info.has_api(api.name())));
     }
     needed.into_iter().map(|info| info.id.clone()).collect()
-}
-
-/// Returns whether a backup can be restored, and isn't a copy.
-pub(super) fn is_good_original(info: &BackupInfo) -> bool {
-    info.state == BackupState::Ready && info.source.is_none()
-}
-
-/// Returns whether a backup has the records of an API.
-pub(super) fn has_api(info: &BackupInfo, api: AwsApi) -> bool {
-    info.parts.apis.iter().any(|name| name == api.name())
 }

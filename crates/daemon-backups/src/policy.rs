@@ -8,7 +8,6 @@ use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState};
 use strongroom_model::SECONDS_PER_DAY;
 
 use super::BucketConfig;
-use super::lineage::is_good_original;
 
 /// How long the deletion of a backup can be cancelled, in seconds.
 pub(super) const DELETION_WINDOW: u64 = 7 * SECONDS_PER_DAY;
@@ -91,7 +90,7 @@ impl BackupPolicy {
     ) -> Vec<String> {
         let mut last_complete = None;
         let mut last_of_cluster = BTreeMap::new();
-        for info in all.iter().filter(|info| is_good_original(info)) {
+        for info in all.iter().filter(|info| info.is_ready_original()) {
             last_of_cluster.insert(&info.serial, info);
             if info.parts.is_installation && info.parts.missing.is_empty() {
                 last_complete = Some(info);

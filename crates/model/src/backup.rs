@@ -81,6 +81,16 @@ impl BackupInfo {
         self.objects > 0 || self.parts.has_data
     }
 
+    /// Returns whether it has the records of the AWS API with this name.
+    pub fn has_api(&self, name: &str) -> bool {
+        self.parts.apis.iter().any(|api| api == name)
+    }
+
+    /// Returns whether it's ready for a restore, and isn't a copy.
+    pub fn is_ready_original(&self) -> bool {
+        self.state == BackupState::Ready && self.source.is_none()
+    }
+
     /// Returns the serial number of a cluster in the backup. Entries before format 5 know only the first's.
     pub fn serial_of(&self, cluster: &str) -> Option<&str> {
         let serial =

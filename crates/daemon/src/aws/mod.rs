@@ -113,7 +113,7 @@ impl Aws {
 
 impl RecordSource for Aws {
     fn records(&self, api: AwsApi) -> Result<Option<ApiExport>, String> {
-        Ok(self.export(api)?.map(|export| ApiExport { export, inventory: record_kinds(api) }))
+        Ok(self.export(api)?.map(|export| ApiExport { export, kinds: record_kinds(api) }))
     }
 
     fn has_stopped(&self) -> bool {

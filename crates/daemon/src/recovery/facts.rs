@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use strongroom_cluster::Lineage;
-use strongroom_daemon_control::{BackupInfo, BackupState, Part};
+use strongroom_daemon_control::{BackupInfo, Part};
 use strongroom_daemon_home::{AwsApi, Home, Inventory, ListedFile};
 use strongroom_model::{Blob, Role, UserName};
 
@@ -167,7 +167,6 @@ impl HomeFacts {
         let own = self.entry_of(image);
         let is_newer =
             |info: &BackupInfo| own.map_or(info.created > image.created, |own| info.number > own.number);
-        let is_usable = |info: &BackupInfo| info.state == BackupState::Ready && info.source.is_none();
-        self.backups.iter().rfind(|info| is_usable(info) && is_newer(info) && has_part(info))
+        self.backups.iter().rfind(|info| info.is_ready_original() && is_newer(info) && has_part(info))
     }
 }

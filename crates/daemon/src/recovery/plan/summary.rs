@@ -131,8 +131,7 @@ impl Plan {
         }
 
         for api in &self.apis {
-            if let Some(newer) = home.newer_backup(image, |info| info.parts.apis.contains(&api.name().into()))
-            {
+            if let Some(newer) = home.newer_backup(image, |info| info.has_api(api.name())) {
                 lost.push(format!("what the newer {} has of {}", newer.id, api.title()));
             }
         }

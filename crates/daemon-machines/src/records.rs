@@ -9,14 +9,12 @@ use std::sync::Arc;
 use strongroom_cluster::SealedStore;
 use strongroom_daemon_home::{AwsApi, Home, HomeError};
 use strongroom_store::etcd::{AcknowledgedFile, EtcdRecord, EtcdStore};
-use strongroom_store::{BatchLimit, MAX_COMMIT, SharedStore, SledStore, Snapshot, Store, StoreError, Write};
+use strongroom_store::{SharedStore, SledStore, Snapshot, Store, StoreError, Write};
 
 use super::{SetupError, SharedStores};
 
 /// The extension of the files that say what this daemon has acknowledged.
 const MEMO: &str = "records";
-/// The size of a copy's commits. All certificates of Private CA may not fit into one.
-const COPIED_AT_ONCE: BatchLimit = BatchLimit { records: usize::MAX, bytes: MAX_COMMIT / 4 };
 
 /// Records in etcd that fail their checks.
 pub struct DamagedRecords {
@@ -89,7 +87,7 @@ pub(super) fn copy_missing(from: &dyn Store, to: &dyn Store) -> Result<usize, St
     let is_missing = |key: &Vec<u8>| present.records.binary_search_by(|(known, _)| known.cmp(key)).is_err();
     let missing = from.records.into_iter().filter(|(key, _)| is_missing(key));
     let (mut revision, mut count) = (present.revision, 0);
-    for writes in COPIED_AT_ONCE.split(missing.map(|(key, value)| Write { key, value: Some(value) })) {
+    for writes in to.batch_limit().split(missing.map(|(key, value)| Write { key, value: Some(value) })) {
         count += writes.len();
         revision = to.commit(revision, &[writes])?;
     }
@@ -125,7 +123,7 @@ pub(crate) fn forget_acknowledged(home: &Home) -> Result<(), HomeError> {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_store::{MAX_VALUE, MemoryStore};
+    use strongroom_store::{MAX_COMMIT, MAX_VALUE, MemoryStore};
 
     use super::*;
 

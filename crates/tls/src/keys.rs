@@ -1,8 +1,6 @@
 //! Reads certificates and keys from files in PEM or DER.
 
 use std::fmt;
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,10 +12,10 @@ use strongroom_text::objects;
 use crate::certificate::Certificate;
 use crate::{TlsError, provider};
 
-/// The most bytes in a file with a chain or a key.
-const MAX_FILE: u64 = 1024 * 1024;
-/// The most bytes in a trust store. Some systems print each certificate as text, too.
-const MAX_TRUST_STORE: u64 = 16 * 1024 * 1024;
+/// The largest file with a chain or a key.
+const MAX_FILE_MIB: u64 = 1;
+/// The largest trust store. Some systems print each certificate as text, too.
+const MAX_TRUST_STORE_MIB: u64 = 16;
 /// The most certificates in a chain.
 const MAX_CHAIN: usize = 64;
 
@@ -27,7 +25,7 @@ const MAX_CHAIN: usize = 64;
 ///
 /// [`TlsError`], which names the file.
 pub fn certificates(file: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
-    let chain = read_certificates(file, MAX_FILE)?;
+    let chain = read_certificates(file, MAX_FILE_MIB)?;
     if chain.len() > MAX_CHAIN {
         let why = format!("it has more than {MAX_CHAIN} certificates");
         return Err(TlsError::Invalid { file: file.to_owned(), why });
@@ -41,7 +39,7 @@ pub fn certificates(file: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
 ///
 /// [`TlsError`], which names the file.
 pub fn trust_store(file: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
-    read_certificates(file, MAX_TRUST_STORE)
+    read_certificates(file, MAX_TRUST_STORE_MIB)
 }
 
 /// A certificate with its chain and its private key.
@@ -59,8 +57,9 @@ impl Pair {
         let chain = certificates(certificate)?;
         let invalid = |why: String| TlsError::Invalid { file: key.to_owned(), why };
         let is_key = |label: &str| ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"].contains(&label);
-        let found = objects(&read(key, MAX_FILE)?, |block| is_key(block.label()) && !block.is_encrypted())
-            .map_err(|why| invalid(format!("it {why}")))?;
+        let found =
+            objects(&read(key, MAX_FILE_MIB)?, |block| is_key(block.label()) && !block.is_encrypted())
+                .map_err(|why| invalid(format!("it {why}")))?;
         let parsed = found.first().and_then(|der| PrivateKeyDer::try_from(der.as_slice()).ok());
         let parsed = parsed.ok_or_else(|| {
             invalid(format!(
@@ -106,12 +105,13 @@ impl fmt::Debug for Pair {
     }
 }
 
-fn read_certificates(file: &Path, limit: u64) -> Result<Vec<Vec<u8>>, TlsError> {
+fn read_certificates(file: &Path, limit_mib: u64) -> Result<Vec<Vec<u8>>, TlsError> {
     let invalid = |why: String| TlsError::Invalid { file: file.to_owned(), why };
     // OpenSSL's `TRUSTED CERTIFICATE` is left out, because such a block can also say that a CA is distrusted.
-    let found =
-        objects(&read(file, limit)?, |block| ["CERTIFICATE", "X509 CERTIFICATE"].contains(&block.label()))
-            .map_err(|why| invalid(format!("it {why}")))?;
+    let found = objects(&read(file, limit_mib)?, |block| {
+        ["CERTIFICATE", "X509 CERTIFICATE"].contains(&block.label())
+    })
+    .map_err(|why| invalid(format!("it {why}")))?;
     if found.is_empty() {
         return Err(invalid("it has no certificate in PEM (-----BEGIN CERTIFICATE-----)".to_owned()));
     }
@@ -119,17 +119,11 @@ fn read_certificates(file: &Path, limit: u64) -> Result<Vec<Vec<u8>>, TlsError> 
 }
 
 /// Reads a small file into memory that is wiped.
-fn read(file: &Path, limit: u64) -> Result<Blob, TlsError> {
-    let unreadable = |why: String| TlsError::Unreadable { file: file.to_owned(), why };
-    let opened = File::open(file).map_err(|error| unreadable(error.to_string()))?;
-    // A device or a pipe may never end.
-    if !opened.metadata().is_ok_and(|about| about.is_file() && about.len() <= limit) {
-        return Err(unreadable(format!("it isn't a file of at most {limit} bytes")));
-    }
-    let mut content = Vec::with_capacity(usize::try_from(MAX_FILE / 16).unwrap_or_default());
-    let done = opened.take(limit).read_to_end(&mut content);
-    let content = Blob::from(content);
-    done.map_err(|error| unreadable(error.to_string())).map(|_| content)
+fn read(file: &Path, limit_mib: u64) -> Result<Blob, TlsError> {
+    let content = strongroom_os::files::read_regular(file, limit_mib);
+    content
+        .map(Blob::from)
+        .map_err(|error| TlsError::Unreadable { file: file.to_owned(), why: error.to_string() })
 }
 
 #[cfg(test)]

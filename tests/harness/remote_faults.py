@@ -33,9 +33,11 @@ class RemoteFaults(unittest.TestCase):
         for plan in (FULL_DISK, '[[fault]]\nfull = "audit-log"\n', OF_MODULE):
             self.assertIn("--daemon-wide-faults", self.load_remotely(plan, ok=False))
         self.assertIn("C_Sign", str(self.lab.strongroom("fault", "list")))
+        self.assertNotIn("--daemon-wide-faults", str(self.lab.strongroom("status")["troubles"]))
         self.lab.stop()
         self.lab.options.append("--daemon-wide-faults")
         self.lab.start()
+        self.assertIn("--daemon-wide-faults", str(self.lab.strongroom("status")["troubles"]))
         self.load_remotely(FULL_DISK)
 
     def test_new_cluster_ends_a_plan_that_would_hit_it(self):

@@ -24,14 +24,21 @@ pub(crate) type Handler = dyn Fn(FaultRequest) -> Result<ControlResponse, Reques
 /// The listeners of one cluster. Dropping this closes them.
 pub(super) struct FaultServer {
     listeners: Vec<Listening>,
+    is_daemon_wide: bool,
 }
 
 impl ClusterService {
+    /// Reports whether its clients may cause faults that reach beyond it.
+    pub(crate) fn allows_daemon_wide_faults(&self) -> bool {
+        self.fault_server.lock().as_ref().is_some_and(|server| server.is_daemon_wide)
+    }
+
     /// Starts the listeners, in place of earlier ones. Returns the port, if the nodes have addresses.
     pub(crate) fn allow_remote_faults(
         &self,
         socket: &Path,
         mut port: u16,
+        is_daemon_wide: bool,
         handler: &Arc<Handler>,
     ) -> io::Result<Option<u16>> {
         let name = self.cluster.name();
@@ -41,7 +48,7 @@ impl ClusterService {
         running.take();
         let local = Listener::local(socket, Access::Everybody)
             .map_err(|error| io::Error::other(HomeError::io("listen on", socket, error)))?;
-        let mut server = FaultServer { listeners: Vec::new() };
+        let mut server = FaultServer { listeners: Vec::new(), is_daemon_wide };
         for host in &hosts {
             let listener;
             (listener, port) = Listener::tcp(SocketAddrV4::new(*host, port)).map_err(|error| {

@@ -105,7 +105,12 @@ impl ClusterManager {
             })
         });
         Ok(service
-            .allow_remote_faults(&self.home.fault_socket(cluster), port, &handler)
+            .allow_remote_faults(
+                &self.home.fault_socket(cluster),
+                port,
+                matches!(reach, Reach::Daemon),
+                &handler,
+            )
             .map_err(PlanError::Remote)?)
     }
 

@@ -34,7 +34,7 @@ pub(super) fn lost_trail_records(manager: &ClusterManager) -> Option<Trouble> {
     let trail = Trail::at(&manager.home().trail());
     let loss = trail.recent_loss()?;
     let text = format!("The trail of AWS calls has lost {}", counted(trail.lost(), "record"));
-    let trouble = Trouble::new(Severity::Warning, text, About::Daemon).because(loss.cause);
+    let trouble = Trouble::of_daemon(Severity::Warning, text, loss.cause);
     Some(begun(manager, trouble, Some(Moment::of(loss.since))))
 }
 

@@ -1,7 +1,7 @@
 //! Reports audit logs that are damaged or can't be written.
 
 use strongroom_daemon_audit::LogProblem;
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_daemon_control::{Severity, Trouble};
 
 use super::MAX_OF_KIND;
 use crate::manager::ClusterManager;
@@ -16,7 +16,6 @@ pub(super) fn troubles(manager: &ClusterManager) -> impl Iterator<Item = Trouble
             (Severity::Warning, "is damaged")
         };
         let text = format!("The audit log of node {} of cluster {cluster} {state}", node.0);
-        Trouble::new(severity, text, About::Daemon)
-            .because(format!("{what}. {}", advice.trim_end_matches('.')))
+        Trouble::of_daemon(severity, text, format!("{what}. {}", advice.trim_end_matches('.')))
     })
 }

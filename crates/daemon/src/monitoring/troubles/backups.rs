@@ -1,6 +1,6 @@
 //! Decides what is wrong with backups and restores.
 
-use strongroom_daemon_control::{About, BackupState, Severity, Trouble};
+use strongroom_daemon_control::{BackupState, Severity, Trouble};
 
 use super::begun;
 use crate::manager::restore_marker::RestoreMarker;
@@ -16,8 +16,8 @@ pub(super) fn failing_schedule(manager: &ClusterManager) -> Option<Trouble> {
     let problems = [&manager.backup_problem, &manager.image_problem];
     let ScheduleError { since, message, .. } =
         problems.into_iter().find_map(|problem| problem.lock().clone())?;
-    let trouble = Trouble::new(Severity::Warning, "Backups fail".to_owned(), About::Daemon);
-    Some(begun(manager, trouble.because(message), Some(since)))
+    let trouble = Trouble::of_daemon(Severity::Warning, "Backups fail", message);
+    Some(begun(manager, trouble, Some(since)))
 }
 
 pub(super) fn damaged_images(manager: &ClusterManager) -> Option<Trouble> {

@@ -18,7 +18,7 @@ pub(super) fn of_daemon(manager: &ClusterManager) -> Vec<Trouble> {
     let mut troubles: Vec<_> = all.by_ref().take(MAX_OF_KIND).collect();
     if let more @ 1.. = all.count() as u64 {
         let text = format!("Renewal is due for {}", counted(more, "more certificate"));
-        troubles.push(Trouble::new(Severity::Warning, text, About::Daemon).because("The metrics list all"));
+        troubles.push(Trouble::of_daemon(Severity::Warning, text, "The metrics list all"));
     }
     troubles
 }

@@ -90,6 +90,11 @@ pub(super) fn troubles(
         let cause = Some(format!("It comes from {}", plan.origin()));
         troubles.push(since(Trouble { cause, ..trouble }, Some(plan.loaded())));
     }
+    if service.allows_daemon_wide_faults() {
+        let text = "Its clients can cause faults in the whole daemon".to_owned();
+        let cause = "`up` had --daemon-wide-faults. The permission ends with the daemon";
+        troubles.push(Trouble::new(Severity::Warning, text, About::Cluster).because(cause));
+    }
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
     troubles
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_daemon_control::{Severity, Trouble};
 
 use crate::monitoring::disk::Space;
 
@@ -18,12 +18,16 @@ pub(super) fn trouble(space: Space, path: &Path) -> Option<Trouble> {
         }
         _ => return None,
     };
-    Some(Trouble::new(severity, text.to_owned(), About::Daemon).because(format!(
-        "The file system of {} has {} MiB free, and changes need {}. Free some space",
-        path.display(),
-        space.free / MIB,
-        FULL / MIB
-    )))
+    Some(Trouble::of_daemon(
+        severity,
+        text,
+        format!(
+            "The file system of {} has {} MiB free, and changes need {}. Free some space",
+            path.display(),
+            space.free / MIB,
+            FULL / MIB
+        ),
+    ))
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ class Run(Project):
         self.assertEqual(self.sh("strongroom run -- ./tests"), "")
         self.assertIn("no program has used the cluster", self.sh("LIB=$SOFTHSM strongroom run -- ./tests"))
         self.assertIn("had no effect", self.sh("strongroom run --profile cloudhsm -- ./tests"))
+        self.assertIn("--metrics didn't include", self.sh("strongroom run --metrics 127.0.0.1:0 -- ./tests"))
         self.assertEqual(self.sh("strongroom run -- strongroom key list >/dev/null"), "")
 
     def test_run_prints_the_console_of_each_token(self):

@@ -208,6 +208,13 @@ impl TemporaryCluster {
         for line in summary::lines(&home, cluster, &self.tokens, expects_use).unwrap_or_default() {
             let _ = writeln!(io::stderr(), "strongroom run: {line}");
         }
+
+        if self.described["metrics"].is_string() && !self.tokens.reports().is_empty() {
+            let _ = writeln!(
+                io::stderr(),
+                "strongroom run: --metrics didn't include the command's SoftHSM tokens."
+            );
+        }
     }
 }
 

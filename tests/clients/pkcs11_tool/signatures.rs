@@ -111,10 +111,16 @@ fn keys_do_only_what_their_kind_and_use_allow() {
     bench.write("data", "data");
     bench.tool("--keypairgen --key-type EC:prime256v1 --id 01 --label ec --usage-derive");
     bench.tool("--keypairgen --key-type rsa:2048 --id 02 --label rsa --usage-decrypt");
+    bench.tool("--keypairgen --key-type EC:prime256v1 --id 03 --label idle");
+    let words = "key set-attribute --filter attr.label=idle attr.class=private-key --name sign --value false";
+    let changed = cluster.strongroom(&words.split(' ').collect::<Vec<_>>()).output().unwrap();
+    assert!(changed.status.success(), "{changed:?}");
+
     for (mechanism, id, code) in [
         ("SHA256-RSA-PKCS", "01", "CKR_KEY_TYPE_INCONSISTENT"),
         ("RSA-PKCS", "01", "CKR_KEY_TYPE_INCONSISTENT"),
         ("ECDSA-SHA256", "02", "CKR_KEY_TYPE_INCONSISTENT"),
+        ("ECDSA-SHA256", "03", "CKR_KEY_FUNCTION_NOT_PERMITTED"),
     ] {
         let said = bench.tool_fails(&format!("--sign -m {mechanism} --id {id} -i data -o signature"));
         assert!(said.contains("C_SignInit") && said.contains(code), "{said}");

@@ -4,10 +4,11 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cryptoki_sys::CK_SLOT_ID;
+use cryptoki_sys::{CK_SLOT_ID, CKF_DONT_BLOCK};
 use strongroom_model::{Error, Result, ReturnCode};
 
-use crate::abi::{Dest, narrow};
+use crate::abi::{Call, Dest, narrow};
+use crate::device::Target;
 use crate::module::Module;
 use crate::slot::Slot;
 use crate::state;
@@ -25,9 +26,9 @@ pub(crate) struct ReportedPresence(Mutex<Option<Presence>>);
 /// The serial number of the slot's cluster; `None` if no node can be reached.
 type Presence = Option<Arc<str>>;
 
-/// `C_WaitForSlotEvent` (PKCS#11 3.2, section 5.5). If it `blocks`, it returns at the next event or after
+/// `C_WaitForSlotEvent` (PKCS#11 3.2, section 5.5). If it blocks, it returns at the next event or after
 /// `C_Finalize`. The module has no threads, so the calling thread polls the clusters.
-pub(crate) fn wait(module: &Module, blocks: bool, output: Dest<CK_SLOT_ID>, reserved: bool) -> Result<()> {
+pub(crate) fn wait(module: &Module, call: &Call<'_>, output: Dest<CK_SLOT_ID>, reserved: bool) -> Result<()> {
     if reserved {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pReserved must be NULL"));
     }
@@ -38,12 +39,12 @@ pub(crate) fn wait(module: &Module, blocks: bool, output: Dest<CK_SLOT_ID>, rese
         {
             return output.put(narrow(slot.id())?);
         }
-        // AWS CloudHSM's library doesn't have the function. A slot without a cluster may still get one of another profile.
-        let lacking = |slot: &Arc<Slot>| slot.reject_if_missing_in_cloudhsm("C_WaitForSlotEvent").err();
+        // A device may lack the function. A slot without a cluster may still get one of another profile.
+        let lacking = |slot: &Arc<Slot>| slot.device().check(call, Target { slot, session: None }).err();
         if let Some(error) = all_err(module.slots(), lacking) {
             return Err(error);
         }
-        if !blocks {
+        if call.flags() & CKF_DONT_BLOCK != 0 {
             return Err(ReturnCode::NO_EVENT.into());
         }
         let asked = Instant::now();

@@ -1,14 +1,17 @@
 //! The PKCS#11 module: C ABI, sessions and operations.
 //!
-//! `abi` defines the `C_*` functions, catches panics and converts errors. All other code is safe Rust that returns
-//! `Result`. `state` has the state after `C_Initialize`, and describes what happens in a fork.
+//! `abi` defines the `C_*` functions, catches panics and converts errors. Only it follows the application's
+//! pointers: all other code gets them in types that are safe to use. A call then passes `watched` (fault
+//! plans and recordings) and its slot's `device` (CloudHSM, SoftHSM or a twin), before its body runs in
+//! `slots`, `login`, `objects` or `operations`. `state` has the state after `C_Initialize`, and describes
+//! what happens in a fork.
 //!
 //! The module runs inside applications. So it starts no threads, changes no signal handlers, prints nothing unless
 //! the log is on, has no exit handlers, and works also after `main` has returned.
 
 mod abi;
 mod bound_copy;
-mod cloudhsm;
+mod device;
 mod events;
 // Its layouts assume that numbers and pointers have the same size.
 #[cfg(all(any(test, fuzzing), not(windows)))]
@@ -21,14 +24,11 @@ mod module;
 mod object_cache;
 mod objects;
 mod operations;
-mod params;
 mod session;
 mod slot;
 mod slot_list;
 mod slots;
-mod softhsm;
 mod state;
 mod sync;
-mod template;
-mod twin;
+mod token_directory;
 mod watched;

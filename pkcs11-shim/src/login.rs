@@ -1,18 +1,19 @@
 //! Logging in and out, and changing passwords. A PIN is `user:password`, split at the first colon. Without a colon
-//! it's the password of the role's default user. In SoftHSM's place a PIN is always that.
+//! it's the password of the role's default user. In a token directory a PIN is always that.
 
-use cryptoki_sys::{CK_SESSION_HANDLE, CK_SLOT_ID, CK_USER_TYPE, CKU_CONTEXT_SPECIFIC, CKU_SO, CKU_USER};
+use cryptoki_sys::{CK_SLOT_ID, CK_USER_TYPE, CKU_CONTEXT_SPECIFIC, CKU_SO, CKU_USER};
 use strongroom_client::pin::{exact, split_pin, without_mark};
 use strongroom_client::{Route, SendOptions};
-use strongroom_model::{Blob, Error, Profile, Result, ReturnCode, Role, UserName, limits};
+use strongroom_model::{Blob, Error, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Login, Request};
 
 use crate::abi::In;
+use crate::device::notes;
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
-use crate::softhsm::{self, token};
 use crate::sync::lock;
+use crate::token_directory::{self, token};
 
 /// The most bytes in a PIN: a user's name, a colon and a password.
 pub(crate) const MAX_PIN: usize = UserName::MAX_LEN + 1 + limits::MAX_PASSWORD;
@@ -20,26 +21,15 @@ pub(crate) const MAX_PIN: usize = UserName::MAX_LEN + 1 + limits::MAX_PASSWORD;
 const OFFICER: &str = "admin";
 
 /// `C_Login`.
-pub(crate) fn login(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    user: CK_USER_TYPE,
-    pin: In<'_>,
-) -> Result<()> {
-    log_in(module, session, user, || {
+pub(crate) fn login(session: &Session, user: CK_USER_TYPE, pin: In<'_>) -> Result<()> {
+    log_in(session, user, || {
         Pin::read(&pin, ReturnCode::PIN_INCORRECT)?.into_parts(ReturnCode::PIN_INCORRECT)
     })
 }
 
 /// `C_LoginUser`. With a name, the PIN is the password alone. Without one, it has the same format as in `C_Login`.
-pub(crate) fn login_user(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    user: CK_USER_TYPE,
-    pin: In<'_>,
-    name: In<'_>,
-) -> Result<()> {
-    log_in(module, session, user, || {
+pub(crate) fn login_user(session: &Session, user: CK_USER_TYPE, pin: In<'_>, name: In<'_>) -> Result<()> {
+    log_in(session, user, || {
         let pin = Pin::read(&pin, ReturnCode::PIN_INCORRECT)?;
         let name = name.bytes()?;
         if name.is_empty() {
@@ -55,18 +45,16 @@ pub(crate) fn login_user(
 
 /// Logs in with a name and a password. Without a name, logs in the role's default user.
 fn log_in(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
+    session: &Session,
     user: CK_USER_TYPE,
     credentials: impl FnOnce() -> Result<(Option<UserName>, Blob)>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let role = match user {
         CKU_USER => Role::CryptoUser,
         CKU_SO => Role::Admin,
         CKU_CONTEXT_SPECIFIC => {
             let (name, password) = credentials()?;
-            return authenticate(&session, name, password);
+            return authenticate(session, name, password);
         }
         _ => return Err(Error::new(ReturnCode::USER_TYPE_INVALID, format!("there is no user type {user}"))),
     };
@@ -77,18 +65,19 @@ fn log_in(
     session.client().renew_if_due();
     check_no_login(slot, role, name.as_ref())?;
     if role == Role::Admin {
-        check_officers_allowed(slot)?;
         slot.login_state.begin_officer_login()?;
     }
-    if name.is_none() {
-        // There the PIN must have the user's name.
-        session.note_cloudhsm(|| Some(ReturnCode::PIN_INCORRECT));
-    }
+
     let result = token::with_pin(slot, role, &password, || {
         session
             .client()
             .login(session.handle(), Login { role, user: name.clone(), password: password.clone() })
     });
+    if result.is_ok() {
+        let login = Login { role, user: name.clone(), password: Blob::new() };
+        notes::request(session, &Request::Login(login), &[], None);
+    }
+
     slot.set_user(result.is_ok().then_some((role, name)));
     // Another thread may have closed the last session before the login existed, so the login didn't end with it.
     if result.is_ok() && log_out_without_sessions(slot) {
@@ -117,25 +106,13 @@ fn authenticate(session: &Session, name: Option<UserName>, password: Blob) -> Re
     session.authenticate_for(key, password)
 }
 
-/// Rejects officers under the profile `cloudhsm`. AWS CloudHSM's PKCS#11 library logs in crypto users only; officers
-/// use its command.
-fn check_officers_allowed(slot: &Slot) -> Result<()> {
-    if slot.profile()? != Profile::CloudHsm {
-        return Ok(());
-    }
-    let message = "the profile cloudhsm has no CKU_SO: log in with `strongroom login --role admin`";
-    Err(Error::new(ReturnCode::USER_TYPE_INVALID, message))
-}
-
 /// `C_Logout`.
-pub(crate) fn logout(module: &Module, session: CK_SESSION_HANDLE) -> Result<()> {
-    let session = module.session(session)?;
+pub(crate) fn logout(session: &Session) -> Result<()> {
     let slot = session.slot();
     let _login = lock(&slot.login_lock);
     let result = session.client().logout();
     slot.set_user(None);
-    // The only error is that nobody is logged in, which SoftHSM accepts.
-    if slot.has_softhsm_habits() { Ok(()) } else { result }
+    result
 }
 
 /// Ends the login after the last session of a slot was closed.
@@ -161,7 +138,6 @@ fn log_out_without_sessions(slot: &Slot) -> bool {
 /// `C_InitToken`. The label is 32 bytes, padded with spaces.
 pub(crate) fn init_token(module: &Module, slot: CK_SLOT_ID, pin: In<'_>, label: In<'_>) -> Result<()> {
     let slot = module.slot(slot)?;
-    slot.reject_if_missing_in_cloudhsm("C_InitToken")?;
     let password = Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.of_officer()?;
     if label.is_null() {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pLabel must not be NULL"));
@@ -173,8 +149,8 @@ pub(crate) fn init_token(module: &Module, slot: CK_SLOT_ID, pin: In<'_>, label: 
         let message = "close all sessions before you initialize the token";
         return Err(Error::new(ReturnCode::SESSION_EXISTS, message));
     }
-    if let Some(softhsm) = &slot.softhsm {
-        return token::initialize(slot, softhsm, &password, label);
+    if let Some(directory) = &slot.directory {
+        return token::initialize(slot, directory, &password, label);
     }
     let label = String::from_utf8_lossy(label).trim_end_matches(' ').to_owned();
     let client = slot.client()?;
@@ -186,8 +162,7 @@ pub(crate) fn init_token(module: &Module, slot: CK_SLOT_ID, pin: In<'_>, label: 
 }
 
 /// `C_InitPIN`.
-pub(crate) fn init_pin(module: &Module, session: CK_SESSION_HANDLE, pin: In<'_>) -> Result<()> {
-    let session = module.session(session)?;
+pub(crate) fn init_pin(session: &Session, pin: In<'_>) -> Result<()> {
     let (user, password) = Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.into_parts(ReturnCode::PIN_INVALID)?;
     if session.slot().role() != Some(Role::Admin) {
         return Err(Error::new(
@@ -196,13 +171,12 @@ pub(crate) fn init_pin(module: &Module, session: CK_SESSION_HANDLE, pin: In<'_>)
         ));
     }
     session.call(Route::Any, &Request::InitPin { user, password })?;
-    refresh(&session);
+    refresh(session);
     token::note_user_pin(session.slot())
 }
 
 /// `C_SetPIN`. The new PIN may contain the user's name, too.
-pub(crate) fn set_pin(module: &Module, session: CK_SESSION_HANDLE, old: In<'_>, new: In<'_>) -> Result<()> {
-    let session = module.session(session)?;
+pub(crate) fn set_pin(session: &Session, old: In<'_>, new: In<'_>) -> Result<()> {
     let old = Pin::read(&old, ReturnCode::PIN_INCORRECT)?;
     let new = Pin::read(&new, ReturnCode::PIN_LEN_RANGE)?;
     if !session.is_read_write() {
@@ -217,7 +191,7 @@ pub(crate) fn set_pin(module: &Module, session: CK_SESSION_HANDLE, old: In<'_>, 
         let login = Login { role, user: user.clone(), password: password.clone() };
         session.client().set_pin(session.handle(), login, new.clone())
     })?;
-    refresh(&session);
+    refresh(session);
     Ok(())
 }
 
@@ -271,7 +245,7 @@ impl<'a> Pin<'a> {
     ///
     /// `invalid` for an invalid name.
     fn into_parts(self, invalid: ReturnCode) -> Result<(Option<UserName>, Blob)> {
-        if softhsm::is_on() { Ok((None, exact(self.0))) } else { split_pin(self.0, invalid) }
+        if token_directory::is_on() { Ok((None, exact(self.0))) } else { split_pin(self.0, invalid) }
     }
 
     /// Returns the password for the officer that `C_InitToken` creates.
@@ -294,7 +268,7 @@ impl<'a> Pin<'a> {
 
     /// Returns a new password without `name` and the colon before it.
     fn of(self, name: Option<&UserName>) -> Blob {
-        if softhsm::is_on() {
+        if token_directory::is_on() {
             return exact(self.0);
         }
         let new = without_mark(self.0);

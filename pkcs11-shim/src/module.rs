@@ -6,15 +6,15 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
 
-use cryptoki_sys::{CK_FLAGS, CK_SESSION_HANDLE, CK_SLOT_ID};
-use strongroom_model::{Error, Quirk, Result, ReturnCode, slot_alias};
+use cryptoki_sys::{CK_SESSION_HANDLE, CK_SLOT_ID};
+use strongroom_model::{Error, Result, ReturnCode, slot_alias};
 
-use crate::abi::{Dest, IS_NARROW, narrow, widen};
+use crate::abi::{Call, Dest, IS_NARROW, narrow, widen};
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::slot_list::SlotList;
 use crate::sync::{HandleHasher, read, write};
-use crate::{bound_copy, login, softhsm, state};
+use crate::{bound_copy, device, login, state, token_directory};
 
 const SHARDS: usize = 64;
 
@@ -36,10 +36,10 @@ impl Module {
     ///
     /// # Errors
     ///
-    /// `GENERAL_ERROR` if a twin's file can't be used, or if no cluster can be reached although all must.
+    /// `GENERAL_ERROR` if a device's file can't be used, or if no cluster can be reached although all must.
     pub(crate) fn new(config: Option<Arc<Path>>) -> Result<Self> {
-        let slots = match softhsm::command() {
-            Some(command) => softhsm::slots(command)?,
+        let slots = match token_directory::command() {
+            Some(command) => token_directory::slots(command)?,
             None => Slot::from_config(config.or_else(|| bound_copy::config_path().map(Arc::from)))?,
         };
         Ok(Self::with(slots.into_iter().map(Arc::new).collect(), false))
@@ -58,14 +58,9 @@ impl Module {
         self.slots.get()
     }
 
-    /// Adds a spare slot, if the module is in SoftHSM's place and the last one has got a token.
+    /// Adds a spare slot, if there is a token directory and the last one has got a token.
     pub(crate) fn add_spare_slot(&self) {
-        self.slots.push_with(softhsm::next_spare);
-    }
-
-    /// Reports whether any slot imitates another device.
-    pub(crate) fn has_twin(&self) -> bool {
-        self.slots().iter().any(|slot| slot.twin().is_some())
+        self.slots.push_with(token_directory::next_spare);
     }
 
     /// Returns a slot.
@@ -74,25 +69,8 @@ impl Module {
     ///
     /// `SLOT_ID_INVALID`.
     pub(crate) fn slot(&self, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
-        self.slots().iter().find(|slot| [slot.id(), slot_alias(slot.id())].contains(&widen(id))).ok_or_else(|| {
-            let code = ReturnCode::SLOT_ID_INVALID;
-            match self.slots().iter().find(|slot| slot.id() != slot.index() as u64) {
-                _ if softhsm::is_on() => Error::new(
-                    code,
-                    format!("there is no slot {id}; `softhsm2-util --show-slots` lists them"),
-                ),
-                Some(slot) => Quirk::VendorSlotIds.refusal(
-                    code,
-                    format!("there is no slot {id}: CloudHSM's IDs have 64 bits, such as {:#x}", slot.id()),
-                ),
-                None => Error::new(
-                    code,
-                    format!(
-                        "there is no slot {id}; slots are numbered from 0 in the order of the configuration"
-                    ),
-                ),
-            }
-        })
+        let found = self.slots().iter().find(|slot| [slot.id(), slot_alias(slot.id())].contains(&widen(id)));
+        found.ok_or_else(|| device::unknown_slot(self, id))
     }
 
     /// Returns a session.
@@ -105,18 +83,16 @@ impl Module {
         read(&self.shard(handle).0).get(&handle).cloned().ok_or_else(|| no_session(handle))
     }
 
-    /// `C_OpenSession`. `has_callback`: whether the application passed a callback or an argument for it. The module
-    /// never calls it.
+    /// `C_OpenSession`. The module never calls the callback.
     pub(crate) fn open_session(
         &self,
         slot: CK_SLOT_ID,
-        flags: CK_FLAGS,
-        has_callback: bool,
+        call: &Call<'_>,
         output: Dest<CK_SESSION_HANDLE>,
     ) -> Result<()> {
         output.check()?;
         let handle = self.unused_handle(next_number);
-        let session = Arc::new(Session::open(self.slot(slot)?, flags, has_callback, handle)?);
+        let session = Arc::new(Session::open(self.slot(slot)?, call, handle)?);
         {
             let _changing = state::changing();
             session.slot().count_session(session.is_read_write())?;

@@ -4,32 +4,27 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use cryptoki_sys::{
-    CK_FLAGS, CK_SESSION_HANDLE, CK_SESSION_INFO, CK_SESSION_VALIDATION_FLAGS_TYPE, CKF_ASYNC_SESSION,
-    CKF_RW_SESSION, CKF_SERIAL_SESSION, CKS_LAST_VALIDATION_OK, CKS_RO_PUBLIC_SESSION, CKS_RO_USER_FUNCTIONS,
+    CK_FLAGS, CK_SESSION_INFO, CK_SESSION_VALIDATION_FLAGS_TYPE, CKF_ASYNC_SESSION, CKF_RW_SESSION,
+    CKF_SERIAL_SESSION, CKS_LAST_VALIDATION_OK, CKS_RO_PUBLIC_SESSION, CKS_RO_USER_FUNCTIONS,
     CKS_RW_PUBLIC_SESSION, CKS_RW_SO_FUNCTIONS, CKS_RW_USER_FUNCTIONS,
 };
 use strongroom_client::{Client, NodeResponse, Route, SendOptions};
-use strongroom_model::{
-    AttributeType, Attributes, Blob, Error, Handle, NodeId, Profile, Quirk, Result, ReturnCode, Role,
-};
+use strongroom_model::{AttributeType, Attributes, Blob, Error, Handle, NodeId, Result, ReturnCode, Role};
 use strongroom_wire::{Destination, Request, Response};
 
-use crate::abi::{Dest, narrow};
-use crate::cloudhsm::plain_ecdh;
-use crate::module::Module;
+use crate::abi::{Call, Dest, narrow};
+use crate::device::{Deferred, Device, Target, notes};
 use crate::objects::{Answered, Search};
 use crate::operations::{Operations, RandomBlock};
 use crate::slot::Slot;
-use crate::softhsm::requests;
 use crate::sync::lock;
-use crate::twin::Deferred;
-use crate::watched::Notes;
 
 /// A session. Several threads may use it; its locks make them take turns.
 pub(crate) struct Session {
     handle: u64,
     slot: Arc<Slot>,
     client: Arc<Client>,
+    device: Arc<dyn Device>,
     read_write: bool,
     /// The active operations. Boxed, since they are large and applications have threads with small stacks.
     pub(crate) ops: Mutex<Box<Operations>>,
@@ -39,7 +34,7 @@ pub(crate) struct Session {
     authenticated: Mutex<Option<(Handle, NodeId)>>,
     /// The attributes whose lengths the application has asked for. It will ask for their values next.
     pub(crate) answered: Mutex<Option<Answered>>,
-    /// What a twin will refuse in the active operations.
+    /// What the device will refuse in the active operations.
     pub(crate) deferred: Mutex<Deferred>,
     /// Random bytes for the next calls.
     pub(crate) random: Mutex<RandomBlock>,
@@ -47,8 +42,6 @@ pub(crate) struct Session {
     has_node_state: AtomicBool,
     /// True if the session was removed from the table.
     closed: AtomicBool,
-    /// Notes about the call that is being recorded, if one is.
-    notes: Notes,
 }
 
 impl Session {
@@ -56,9 +49,10 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `SESSION_PARALLEL_NOT_SUPPORTED`, `SESSION_ASYNC_NOT_SUPPORTED` and `TOKEN_NOT_PRESENT`; under
-    /// `cloudhsm`, `ARGUMENTS_BAD` for a callback, and by a quirk `FUNCTION_FAILED` for a read-only session.
-    pub(crate) fn open(slot: &Arc<Slot>, flags: CK_FLAGS, has_callback: bool, handle: u64) -> Result<Self> {
+    /// `SESSION_PARALLEL_NOT_SUPPORTED`, `SESSION_ASYNC_NOT_SUPPORTED`, `TOKEN_NOT_PRESENT`, and the
+    /// device's.
+    pub(crate) fn open(slot: &Arc<Slot>, call: &Call<'_>, handle: u64) -> Result<Self> {
+        let flags = call.flags();
         if flags & CKF_ASYNC_SESSION != 0 {
             let message = "asynchronous sessions aren't supported: remove CKF_ASYNC_SESSION";
             return Err(Error::new(ReturnCode::SESSION_ASYNC_NOT_SUPPORTED, message));
@@ -67,24 +61,15 @@ impl Session {
             let message = "CKF_SERIAL_SESSION must be set";
             return Err(Error::new(ReturnCode::SESSION_PARALLEL_NOT_SUPPORTED, message));
         }
+
+        // The device of a remote cluster is known only after this.
         let client = slot.client()?;
         if client.cluster().is_none() {
             client.probe()?;
         }
-        let profile_settings = slot.profile_settings();
-        if has_callback
-            && profile_settings.profile == Profile::CloudHsm
-            && !profile_settings.has(Quirk::SessionCallbacks)
-        {
-            let why = "CloudHSM has no callbacks: pApplication and Notify must be NULL";
-            return Err(Quirk::SessionCallbacks.refusal(ReturnCode::ARGUMENTS_BAD, why));
-        }
+        slot.device().check(call, Target { slot, session: None })?;
+
         let read_write = flags & CKF_RW_SESSION != 0;
-        if !read_write && profile_settings.has(Quirk::NoReadOnlySessions) {
-            let why = "this cluster has read-write sessions only: set CKF_RW_SESSION";
-            return Err(Quirk::NoReadOnlySessions.refusal(ReturnCode::FUNCTION_FAILED, why));
-        }
-        slot.rotation.set(profile_settings.has(Quirk::PerProcessHandles));
         Ok(Self::with(handle, slot.clone(), client.clone(), read_write, Box::default()))
     }
 
@@ -97,6 +82,7 @@ impl Session {
     ) -> Self {
         Self {
             handle,
+            device: slot.device(),
             slot,
             client,
             read_write,
@@ -108,7 +94,6 @@ impl Session {
             random: Mutex::default(),
             has_node_state: AtomicBool::new(false),
             closed: AtomicBool::new(false),
-            notes: Notes::default(),
         }
     }
 
@@ -125,6 +110,11 @@ impl Session {
     /// Returns the cluster's client.
     pub(crate) fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Returns the device that the session imitates.
+    pub(crate) fn device(&self) -> &dyn Device {
+        &*self.device
     }
 
     /// Reports whether it's a read-write session.
@@ -145,46 +135,31 @@ impl Session {
         long_data: &[u8],
         destination: Option<&Destination<'_>>,
     ) -> Result<NodeResponse> {
-        if self.slot.has_softhsm_habits()
-            && let Some(request) = requests::adapt(request)
-        {
-            let answer = self.send_unchanged(route, &request, long_data, destination);
-            return answer.map_err(|error| requests::recode(&request, error));
+        let route = self.authenticated_route(request).unwrap_or(route);
+        let options =
+            SendOptions { route, session: self.handle, long_data, destination, ..SendOptions::default() };
+
+        let answer = self.device.send(self, request, options)?;
+        if strongroom_client::is_watched() {
+            notes::request(self, request, long_data, Some(&answer));
         }
-        let adapted = self.slot.twin().and_then(|twin| twin.send(self, route, request));
-        adapted.unwrap_or_else(|| self.send_unchanged(route, request, long_data, destination))
+        Ok(answer)
     }
 
-    /// Sends a request as [`Self::send`] does, past a twin.
-    pub(crate) fn send_unchanged(
-        &self,
-        route: Route,
-        request: &Request,
-        long_data: &[u8],
-        destination: Option<&Destination<'_>>,
-    ) -> Result<NodeResponse> {
+    /// Sends a request that the device has adapted.
+    pub(crate) fn send_unchanged(&self, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
         if request.leaves_session_state() {
             self.has_node_state.store(true, Ordering::SeqCst);
         }
-        let extras = plain_ecdh::extras(&self.slot, request)?;
-        let options = SendOptions {
-            extras: extras.as_ref(),
-            route: self.authenticated_route(request).unwrap_or(route),
-            session: self.handle,
-            long_data,
-            destination,
-            ..SendOptions::default()
-        };
         let request = &*self.slot.for_cluster(request)?;
         let mut result = self.client.send(request, options);
-        if self.notes.are_taken() {
-            self.note_request(request, options, &result);
-        }
+
         // This comes before the clean-up, so that a session that was closed meanwhile leaves no handles behind.
         for object in result.iter_mut().flat_map(|answer| answer.response.objects_mut()) {
             self.slot.for_application(object, request.leaves_session_state().then_some(self.handle));
         }
         self.clean_up_if_closed(request, result.as_ref().ok().map(|answer| &answer.response))?;
+
         let mut answer = result?;
         for object in answer.response.objects_mut() {
             self.slot.remember(object.clone());
@@ -199,11 +174,6 @@ impl Session {
     /// Those of [`Client::send`].
     pub(crate) fn call(&self, route: Route, request: &Request) -> Result<Response> {
         self.send(route, request, &[], None).map(|answer| answer.response)
-    }
-
-    /// Returns the notes about the call that is being recorded.
-    pub(crate) fn notes(&self) -> &Notes {
-        &self.notes
     }
 
     /// Authenticates the user for one use of a key (`CKU_CONTEXT_SPECIFIC`).
@@ -252,18 +222,9 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// `SESSION_READ_ONLY` for a token object in a read-only session, and under `cloudhsm` for any object.
+    /// `SESSION_READ_ONLY` for a token object in a read-only session.
     pub(crate) fn check_can_create(&self, template: &Attributes) -> Result<()> {
-        self.check_can_change(template.bool(AttributeType::TOKEN) == Some(true))?;
-        if self.read_write {
-            return Ok(());
-        }
-        if self.slot.profile_settings().has(Quirk::ReadOnlyCreatesNothing) {
-            let why = "on CloudHSM, even a session object needs a session with CKF_RW_SESSION";
-            return Err(Quirk::ReadOnlyCreatesNothing.refusal(ReturnCode::SESSION_READ_ONLY, why));
-        }
-        self.note_cloudhsm(|| Some(ReturnCode::SESSION_READ_ONLY));
-        Ok(())
+        self.check_can_change(template.bool(AttributeType::TOKEN) == Some(true))
     }
 
     /// Checks that the session can create or change a token object, or a session object.
@@ -318,13 +279,7 @@ impl Session {
 }
 
 /// `C_GetSessionValidationFlags` (PKCS#11 3.2, section 5.6). Strongroom has no validated operations, so the flags are 0.
-pub(crate) fn validation_flags(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    kind: CK_SESSION_VALIDATION_FLAGS_TYPE,
-    flags: Dest<CK_FLAGS>,
-) -> Result<()> {
-    module.session(session)?;
+pub(crate) fn validation_flags(kind: CK_SESSION_VALIDATION_FLAGS_TYPE, flags: Dest<CK_FLAGS>) -> Result<()> {
     flags.check()?;
     if kind != CKS_LAST_VALIDATION_OK {
         let message = format!("there are no validation flags of type {kind}");

@@ -7,19 +7,18 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 use strongroom_client::{Client, ClusterConfig, Config, ConfigError, SendOptions};
-use strongroom_model::{Error, Limits, Profile, ProfileSettings, Quirk, Result, ReturnCode, Role};
+use strongroom_model::{Error, Limits, Profile, ProfileSettings, Result, ReturnCode, Role};
 use strongroom_wire::{ClusterInfo, MechanismEntry, Request};
 
-use crate::cloudhsm::startup::Startup;
+use crate::device::{DeviceChoice, Startup};
 use crate::events::ReportedPresence;
 use crate::handles::{HandleTable, Logouts, Rotation};
 use crate::log::{self, Level};
 use crate::login_state::{LoginState, User};
 use crate::object_cache::ObjectCache;
-use crate::softhsm::SoftHsmSlot;
 use crate::state;
 use crate::sync::{read, write};
-use crate::twin::SlotTwin;
+use crate::token_directory::{self, DirectorySlot};
 
 /// A slot.
 pub(crate) struct Slot {
@@ -29,12 +28,11 @@ pub(crate) struct Slot {
     initial_profile: ProfileSettings,
     /// The file that the application has named.
     config: Option<Arc<Path>>,
-    /// Present if the module is in SoftHSM's place.
-    pub(crate) softhsm: Option<SoftHsmSlot>,
+    /// Present if the slots come from a token directory.
+    pub(crate) directory: Option<DirectorySlot>,
     /// Empty as long as there is no configuration, and in a spare slot.
     client: OnceLock<Arc<Client>>,
-    /// Set before `client`, if at all.
-    twin: OnceLock<SlotTwin>,
+    pub(crate) device_choice: DeviceChoice,
     object_cache: ObjectCache,
     logouts: Logouts,
     /// Present if the application gets handles of 32 bits.
@@ -75,21 +73,22 @@ impl Slot {
         let mut slots = Vec::new();
         let mut startups = Vec::new();
         for (index, cluster) in clusters.into_iter().enumerate() {
-            let twin = SlotTwin::load(&cluster)?.map(OnceLock::from).unwrap_or_default();
+            let device_choice = DeviceChoice::default();
+            device_choice.configure(&cluster)?;
             let client = client_for(cluster);
             let startup = Startup::of(&client);
             let slot = Self::new(index, named.cloned(), OnceLock::from(client));
-            slots.push(Self { twin, initial_profile: startup.profile_settings, ..slot });
+            slots.push(Self { device_choice, initial_profile: startup.profile_settings, ..slot });
             startups.push(startup);
         }
         Startup::check_any(&startups).map(|()| slots)
     }
 
-    /// Creates a slot of SoftHSM. It's a spare one until [`Self::connect`].
-    pub(crate) fn of_softhsm(index: usize, softhsm: SoftHsmSlot) -> Self {
+    /// Creates a slot of a token directory. It's a spare one until [`Self::connect`].
+    pub(crate) fn of_directory(index: usize, directory: DirectorySlot) -> Self {
         // SoftHSM's handles are small, so programs get away with storing them in 32 bits.
         Self {
-            softhsm: Some(softhsm),
+            directory: Some(directory),
             handles: Some(HandleTable::default()),
             ..Self::new(index, None, OnceLock::new())
         }
@@ -101,9 +100,9 @@ impl Slot {
             initial_profile: ProfileSettings::default(),
             rotation: Rotation::default(),
             config,
-            softhsm: None,
+            directory: None,
             client,
-            twin: OnceLock::new(),
+            device_choice: DeviceChoice::default(),
             object_cache: ObjectCache::default(),
             logouts: Logouts::default(),
             handles: HandleTable::if_needed(),
@@ -117,7 +116,9 @@ impl Slot {
 
     /// Returns the slot's id.
     pub(crate) fn id(&self) -> u64 {
-        self.softhsm.as_ref().map_or_else(|| self.initial_profile.slot_id(self.index), |softhsm| softhsm.id)
+        self.directory
+            .as_ref()
+            .map_or_else(|| self.initial_profile.slot_id(self.index), |directory| directory.id)
     }
 
     /// Returns the cluster's position in the configuration.
@@ -148,34 +149,26 @@ impl Slot {
         self.connect(config.clusters.swap_remove(self.index))
     }
 
-    /// Reports whether this is SoftHSM's slot for the next token.
+    /// Reports whether this is a token directory's slot for the next token.
     pub(crate) fn is_spare(&self) -> bool {
-        self.softhsm.is_some() && self.connected().is_none()
+        self.directory.is_some() && self.connected().is_none()
     }
 
-    /// Reports whether calls follow SoftHSM where it differs from the profile. A twin comes first.
-    pub(crate) fn has_softhsm_habits(&self) -> bool {
-        self.softhsm.is_some() && self.twin().is_none()
-    }
-
-    /// Reports whether the token counts as present without a request. In SoftHSM's place only a fault plan
-    /// can remove it, and a request would start a daemon.
+    /// Reports whether the token counts as present without a request. In a token directory only a fault
+    /// plan can remove it, and a request would start a daemon.
     pub(crate) fn is_always_present(&self) -> bool {
-        self.softhsm.is_some() && !self.connected().is_some_and(|client| client.has_plan())
+        self.directory.is_some() && !self.connected().is_some_and(|client| client.has_plan())
     }
 
     /// Gives the slot a client for this cluster, unless it has one.
     ///
     /// # Errors
     ///
-    /// Those of [`SlotTwin::load`].
+    /// Those of [`DeviceChoice::configure`].
     pub(crate) fn connect(&self, cluster: ClusterConfig) -> Result<&Arc<Client>> {
-        let twin = SlotTwin::load(&cluster)?;
+        self.device_choice.configure(&cluster)?;
         let client = client_for(cluster);
         let _changing = state::changing();
-        if let Some(twin) = twin {
-            self.twin.get_or_init(|| twin);
-        }
         Ok(self.client.get_or_init(|| client))
     }
 
@@ -190,11 +183,6 @@ impl Slot {
             "Strongroom: {}",
             error.map_or_else(|| "no configuration".to_owned(), |error| error.summary())
         )
-    }
-
-    /// Returns the twin, if the slot imitates another device.
-    pub(crate) fn twin(&self) -> Option<&SlotTwin> {
-        self.twin.get()
     }
 
     /// Returns the cluster's client if there is one already.
@@ -241,6 +229,10 @@ impl Slot {
     ///
     /// Those of the client, such as `TOKEN_NOT_PRESENT`.
     pub(crate) fn mechanisms(&self) -> Result<Arc<[MechanismEntry]>> {
+        if self.is_spare() {
+            return Ok(token_directory::spare_mechanisms());
+        }
+
         let client = self.client()?;
         let serial = match client.cluster() {
             Some(cluster) => cluster.serial.clone(),
@@ -252,9 +244,7 @@ impl Slot {
             return Ok(known.entries.clone());
         }
         let answer = client.send(&Request::Mechanisms, SendOptions::default())?;
-        let entries = answer.response.into_mechanisms()?;
-        let listed = |entry| self.twin().map_or(Some(entry), |twin| twin.listed(entry));
-        let entries: Arc<[MechanismEntry]> = entries.into_iter().filter_map(listed).collect();
+        let entries: Arc<[MechanismEntry]> = answer.response.into_mechanisms()?.into();
         *write(&self.mechanisms) = Some(Mechanisms { serial, entries: entries.clone() });
         Ok(entries)
     }
@@ -268,40 +258,11 @@ impl Slot {
         self.login_state.add_session(read_write, self.role() == Some(Role::Admin), self.limits().sessions)
     }
 
-    /// Returns the cluster's profile. Asks a node only the first time.
-    ///
-    /// # Errors
-    ///
-    /// Those of the client.
-    pub(crate) fn profile(&self) -> Result<Profile> {
-        let client = self.client()?;
-        Ok(match client.cluster() {
-            Some(cluster) => cluster.profile,
-            None => client.probe()?.profile,
-        })
-    }
-
     /// Returns the cluster's profile with its options; those that `C_Initialize` knew before the client has
     /// reached the cluster.
     pub(crate) fn profile_settings(&self) -> ProfileSettings {
         let cluster = self.client.get().and_then(|client| client.cluster());
         cluster.map_or(self.initial_profile, |cluster| cluster.profile_settings())
-    }
-
-    /// Rejects a function that AWS CloudHSM's library doesn't have, if the profile emulates that (AWS CloudHSM User
-    /// Guide, "Supported PKCS #11 API operations": <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
-    ///
-    /// # Errors
-    ///
-    /// `FUNCTION_NOT_SUPPORTED`.
-    pub(crate) fn reject_if_missing_in_cloudhsm(&self, function: &str) -> Result<()> {
-        if !self.profile_settings().has(Quirk::MissingFunctions) {
-            return Ok(());
-        }
-        Err(Quirk::MissingFunctions.refusal(
-            ReturnCode::FUNCTION_NOT_SUPPORTED,
-            format!("the profile cloudhsm doesn't support {function}"),
-        ))
     }
 
     /// Returns the limits of the cluster's profile; those of `standard` before the client has reached the cluster.
@@ -359,9 +320,9 @@ impl Slot {
             reported,
             logouts: self.logouts.in_child(),
             handles: self.handles.as_ref().map(HandleTable::in_child),
-            twin: self.twin().map(|twin| twin.in_child().into()).unwrap_or_default(),
+            device_choice: self.device_choice.in_child(),
             initial_profile: self.initial_profile,
-            softhsm: self.softhsm.clone(),
+            directory: self.directory.clone(),
             rotation: self.rotation.in_child(),
             ..Self::new(self.index, self.config.clone(), client)
         }

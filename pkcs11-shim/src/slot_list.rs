@@ -1,4 +1,4 @@
-//! The module's slots. Only in SoftHSM's place their number grows.
+//! The module's slots. Only in a token directory their number grows.
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,21 +1,20 @@
 //! The functions behind the entry points for slots, tokens and mechanisms.
 
 use cryptoki_sys::{
-    CK_FLAGS, CK_INFO, CK_MECHANISM_INFO, CK_MECHANISM_TYPE, CK_SLOT_ID, CK_SLOT_INFO, CK_TOKEN_INFO,
-    CK_UNAVAILABLE_INFORMATION, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT, CKF_LOGIN_REQUIRED,
-    CKF_REMOVABLE_DEVICE, CKF_RESTORE_KEY_NOT_NEEDED, CKF_RNG, CKF_TOKEN_INITIALIZED, CKF_TOKEN_PRESENT,
-    CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY, CKF_USER_PIN_INITIALIZED, CKF_USER_PIN_LOCKED,
+    CK_EFFECTIVELY_INFINITE, CK_FLAGS, CK_INFO, CK_MECHANISM_INFO, CK_MECHANISM_TYPE, CK_SLOT_ID,
+    CK_SLOT_INFO, CK_TOKEN_INFO, CK_UNAVAILABLE_INFORMATION, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS,
+    CKF_HW_SLOT, CKF_LOGIN_REQUIRED, CKF_REMOVABLE_DEVICE, CKF_RESTORE_KEY_NOT_NEEDED, CKF_RNG,
+    CKF_TOKEN_INITIALIZED, CKF_TOKEN_PRESENT, CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY,
+    CKF_USER_PIN_INITIALIZED, CKF_USER_PIN_LOCKED,
 };
-use strongroom_model::{Error, Limits, MechanismType, Profile, Quirk, Result, ReturnCode};
-use strongroom_twin::Word;
-use strongroom_wire::{ClusterInfo, MechanismEntry};
+use strongroom_model::{Limits, MechanismType, Profile, Result};
+use strongroom_wire::ClusterInfo;
 
 use crate::abi::{Dest, List, narrow, narrow_limit, widen};
-use crate::cloudhsm::{identity, mechanism_list, parameters};
 use crate::login::MAX_PIN;
 use crate::module::Module;
 use crate::slot::Slot;
-use crate::{softhsm, twin};
+use crate::token_directory::token;
 
 const MANUFACTURER: &str = "Strongroom";
 /// The version of the module and of the nodes, which are released together.
@@ -24,17 +23,10 @@ const VERSION: CK_VERSION = CK_VERSION {
     minor: decimal(env!("CARGO_PKG_VERSION_MINOR")),
 };
 
-/// Returns the result of `C_GetInfo`.
-pub(crate) fn module_info() -> CK_INFO {
-    if identity::is_for_module() {
-        return identity::library();
-    }
-    let (major, minor) = twin::cryptoki_version().unwrap_or((3, 2));
-    if softhsm::is_on() {
-        return softhsm::identity::library(CK_VERSION { major, minor });
-    }
+/// Returns Strongroom's own result of `C_GetInfo`.
+pub(crate) fn library(cryptoki: CK_VERSION) -> CK_INFO {
     CK_INFO {
-        cryptokiVersion: CK_VERSION { major, minor },
+        cryptokiVersion: cryptoki,
         manufacturerID: padded(MANUFACTURER),
         flags: 0,
         libraryDescription: padded("Strongroom software HSM cluster"),
@@ -57,15 +49,12 @@ pub(crate) fn list(module: &Module, present: bool, list: List<CK_SLOT_ID>) -> Re
 pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_INFO>) -> Result<()> {
     info.check()?;
     let slot = module.slot(slot)?;
+
     // By the standard, a slot without CKF_REMOVABLE_DEVICE always has its token. Some applications poll slots with
     // that flag, so it's set only while the token is absent.
     let presence = if slot.is_present() { CKF_TOKEN_PRESENT } else { CKF_REMOVABLE_DEVICE };
-    // Software isn't a hardware slot. The other profiles claim to be one, like AWS CloudHSM.
+    // Software isn't a hardware slot. The other profiles claim to be one.
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };
-    let hardware = slot.twin().map_or(hardware, |twin| twin.with_flag(hardware, Word::Hardware, CKF_HW_SLOT));
-    if let Some(softhsm) = &slot.softhsm {
-        return info.put(softhsm::identity::slot(softhsm, hardware | presence));
-    }
     let mut described = CK_SLOT_INFO {
         slotDescription: padded(&slot.description()),
         manufacturerID: padded(MANUFACTURER),
@@ -73,9 +62,8 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
         hardwareVersion: VERSION,
         firmwareVersion: VERSION,
     };
-    if slot.profile_settings().has(Quirk::VendorIdentity) {
-        identity::describe_slot(module, slot, &mut described);
-    }
+
+    slot.device().describe_slot(module, slot, &mut described);
     info.put(described)
 }
 
@@ -83,16 +71,19 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
 pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_INFO>) -> Result<()> {
     info.check()?;
     let slot = module.slot(slot)?;
-    if slot.softhsm.is_some() {
-        return info.put(softhsm::identity::token(slot)?);
-    }
+
+    let mut described = if slot.directory.is_some() { token::info(slot)? } else { cluster_token(slot)? };
+    slot.device().describe_token(module, slot, &mut described);
+    info.put(described)
+}
+
+fn cluster_token(slot: &Slot) -> Result<CK_TOKEN_INFO> {
     let cluster = slot.find()?;
     let (read_only, read_write) = slot.login_state.sessions();
     let limits = Limits::of(cluster.profile);
-    let mut token = CK_TOKEN_INFO {
+
+    Ok(CK_TOKEN_INFO {
         label: padded(&cluster.label),
-        manufacturerID: padded(MANUFACTURER),
-        model: padded("HSM cluster"),
         serialNumber: padded(&cluster.serial),
         flags: token_flags(&cluster),
         ulMaxSessionCount: narrow(limits.sessions)?,
@@ -101,6 +92,19 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
         ulRwSessionCount: narrow(read_write)?,
         ulMaxPinLen: narrow(MAX_PIN)?,
         ulMinPinLen: narrow(cluster.min_password)?,
+        ..blank_token()
+    })
+}
+
+/// Returns what all tokens have in common.
+pub(crate) fn blank_token() -> CK_TOKEN_INFO {
+    CK_TOKEN_INFO {
+        manufacturerID: padded(MANUFACTURER),
+        model: padded("HSM cluster"),
+        ulMaxSessionCount: CK_EFFECTIVELY_INFINITE,
+        ulSessionCount: CK_UNAVAILABLE_INFORMATION,
+        ulMaxRwSessionCount: CK_EFFECTIVELY_INFINITE,
+        ulRwSessionCount: CK_UNAVAILABLE_INFORMATION,
         ulTotalPublicMemory: CK_UNAVAILABLE_INFORMATION,
         ulFreePublicMemory: CK_UNAVAILABLE_INFORMATION,
         ulTotalPrivateMemory: CK_UNAVAILABLE_INFORMATION,
@@ -109,22 +113,17 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
         firmwareVersion: VERSION,
         // There is no CKF_CLOCK_ON_TOKEN.
         utcTime: padded(""),
-    };
-    if cluster.profile_settings().has(Quirk::VendorIdentity) {
-        identity::describe_token(module, slot, &cluster, &mut token);
+        ..CK_TOKEN_INFO::default()
     }
-    if let Some(twin) = slot.twin() {
-        twin.describe_token(&mut token);
-    }
-    info.put(token)
 }
 
 /// `C_GetMechanismList`.
 pub(crate) fn mechanisms(module: &Module, slot: CK_SLOT_ID, list: List<CK_MECHANISM_TYPE>) -> Result<()> {
     list.check()?;
     let slot = module.slot(slot)?;
-    let mut entries = listed(slot)?;
-    entries.retain(|entry| softhsm::mechanisms::is_listed(slot, MechanismType(entry.kind)));
+
+    let of_nodes = slot.mechanisms()?;
+    let entries = slot.device().mechanisms(&of_nodes);
     let kinds = entries.iter().map(|entry| narrow(entry.kind)).collect::<Result<Vec<_>>>()?;
     list.fill(&kinds)
 }
@@ -137,17 +136,10 @@ pub(crate) fn mechanism_info(
     info: Dest<CK_MECHANISM_INFO>,
 ) -> Result<()> {
     info.check()?;
-    let entries = listed(module.slot(slot)?)?;
-    let kind = widen(kind);
-    let Some(entry) = entries.iter().find(|entry| entry.kind == kind) else {
-        module.slot(slot)?.twin().map_or(Ok(()), |twin| twin.check_listed(MechanismType(kind)))?;
-        if module.slot(slot)?.profile_settings().has(Quirk::VendorMechanismList) {
-            let why = format!("CloudHSM doesn't list {}", MechanismType(kind));
-            return Err(Quirk::VendorMechanismList.refusal(ReturnCode::MECHANISM_INVALID, why));
-        }
-        let message = format!("the cluster's profile doesn't have mechanism {kind:#x}");
-        return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
-    };
+    let slot = module.slot(slot)?;
+
+    let of_nodes = slot.mechanisms()?;
+    let entry = slot.device().mechanism(&of_nodes, MechanismType(widen(kind)))?;
     info.put(CK_MECHANISM_INFO {
         ulMinKeySize: narrow_limit(entry.min_key),
         ulMaxKeySize: narrow_limit(entry.max_key),
@@ -155,29 +147,13 @@ pub(crate) fn mechanism_info(
     })
 }
 
-/// Returns the mechanisms that a slot lists.
-fn listed(slot: &Slot) -> Result<Vec<MechanismEntry>> {
-    let of_nodes = if slot.is_spare() { softhsm::mechanisms::of_spare() } else { slot.mechanisms()? };
-    let profile_settings = slot.profile_settings();
-    if profile_settings.has(Quirk::VendorMechanismList) {
-        return Ok(mechanism_list::entries());
-    }
-    let is_offered = |entry: &MechanismEntry| {
-        parameters::check_number(profile_settings, MechanismType(entry.kind)).is_ok()
-    };
-    Ok(of_nodes.iter().copied().filter(is_offered).collect())
-}
-
 /// Returns the token's flags. Some applications decide by them which functions to call.
 fn token_flags(cluster: &ClusterInfo) -> CK_FLAGS {
-    let has_users = cluster.default_user.is_some() || cluster.profile == Profile::CloudHsm;
-    // Only the state of a digest can be saved, and restoring it needs no key.
-    let of_functions = CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED;
     let flags = [
-        (true, CKF_RNG | CKF_LOGIN_REQUIRED),
-        (!cluster.profile_settings().has(Quirk::MissingFunctions), of_functions),
+        // Only the state of a digest can be saved, and restoring it needs no key.
+        (true, CKF_RNG | CKF_LOGIN_REQUIRED | CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED),
         (cluster.initialized, CKF_TOKEN_INITIALIZED),
-        (cluster.initialized && has_users, CKF_USER_PIN_INITIALIZED),
+        (cluster.initialized && cluster.default_user.is_some(), CKF_USER_PIN_INITIALIZED),
         (cluster.default_user_failing, CKF_USER_PIN_COUNT_LOW),
         (cluster.default_user_final_try, CKF_USER_PIN_FINAL_TRY),
         (cluster.default_user_locked, CKF_USER_PIN_LOCKED),
@@ -217,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn the_flags_depend_on_users_and_profile() {
+    fn the_flags_depend_on_users() {
         let mut cluster = ClusterInfo {
             name: "default".to_owned(),
             label: "default".to_owned(),
@@ -235,15 +211,13 @@ mod tests {
             epoch: 0,
             is_limited: false,
         };
-        let always = CKF_RNG | CKF_LOGIN_REQUIRED;
-        assert_eq!(token_flags(&cluster), always | CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED);
+        let always = CKF_RNG | CKF_LOGIN_REQUIRED | CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED;
+        assert_eq!(token_flags(&cluster), always);
         cluster.initialized = true;
         assert_eq!(token_flags(&cluster) & CKF_USER_PIN_INITIALIZED, 0);
-        cluster.profile = Profile::CloudHsm;
-        // AWS CloudHSM's library doesn't have the functions that the other two flags announce.
+        cluster.default_user = "app".parse().ok();
         let ready = always | CKF_TOKEN_INITIALIZED | CKF_USER_PIN_INITIALIZED;
         assert_eq!(token_flags(&cluster), ready);
-        cluster.default_user = "app".parse().ok();
         cluster.default_user_locked = true;
         assert_eq!(token_flags(&cluster), ready | CKF_USER_PIN_LOCKED);
         cluster.default_user_locked = false;

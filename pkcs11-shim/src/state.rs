@@ -30,13 +30,12 @@ use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Once, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
-use cryptoki_sys::CK_C_INITIALIZE_ARGS;
 use strongroom_client::trace_file;
 use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_os::application::path_from_bytes;
 use strongroom_os::fork::{self, ForkDetector};
 
-use crate::abi::{Src, string_after};
+use crate::abi::InitializeArguments;
 use crate::log;
 use crate::module::Module;
 use crate::sync::{lock, read, write};
@@ -94,16 +93,12 @@ pub(crate) fn changing() -> RwLockReadGuard<'static, ()> {
 /// `C_Initialize` (PKCS#11 2.40, section 5.4). The module creates no threads, and always uses the operating system's
 /// locks instead of the application's. `announce` gets the module before the call takes effect, and its error ends the call.
 pub(crate) fn initialize(
-    arguments: Src<CK_C_INITIALIZE_ARGS>,
+    arguments: InitializeArguments,
     announce: impl FnOnce(&Module) -> Result<()>,
 ) -> Result<()> {
-    let config = match arguments.get() {
-        Some(arguments) => {
-            check(&arguments)?;
-            named_config(&arguments)?
-        }
-        None => None,
-    };
+    check_mutex_functions(arguments.mutex_functions)?;
+    let config = named_config(&arguments)?;
+
     register_fork_handlers();
     let state = process_state();
     if let Some(module) = state.module() {
@@ -146,11 +141,12 @@ pub(crate) fn finalize(reserved: bool) -> Result<()> {
 
 /// Returns the path of the configuration that the application names in `pReserved`: `config=/path`. The standard has no use for that
 /// member, and many clients let their users set it, such as Java by `nssArgs`. A Java program can't set environment variables.
-fn named_config(arguments: &CK_C_INITIALIZE_ARGS) -> Result<Option<Arc<Path>>> {
-    // SAFETY: what an application passes there is a string, since nothing else has been in use.
-    let text = unsafe { string_after(c"config=", arguments.pReserved.cast()) };
-    match text.as_deref().and_then(path_from_bytes) {
-        _ if arguments.pReserved.is_null() => Ok(None),
+fn named_config(arguments: &InitializeArguments) -> Result<Option<Arc<Path>>> {
+    if !arguments.has_reserved {
+        return Ok(None);
+    }
+
+    match arguments.config.as_deref().and_then(path_from_bytes) {
         Some(path) if path.is_absolute() => Ok(Some(path.into())),
         _ => Err(Error::new(
             ReturnCode::ARGUMENTS_BAD,
@@ -159,14 +155,7 @@ fn named_config(arguments: &CK_C_INITIALIZE_ARGS) -> Result<Option<Arc<Path>>> {
     }
 }
 
-fn check(arguments: &CK_C_INITIALIZE_ARGS) -> Result<()> {
-    // The braces copy the fields, since the structure is packed on Windows.
-    let callbacks = [
-        { arguments.CreateMutex }.is_some(),
-        { arguments.DestroyMutex }.is_some(),
-        { arguments.LockMutex }.is_some(),
-        { arguments.UnlockMutex }.is_some(),
-    ];
+fn check_mutex_functions(callbacks: [bool; 4]) -> Result<()> {
     if callbacks.contains(&true) && callbacks.contains(&false) {
         return Err(Error::new(
             ReturnCode::ARGUMENTS_BAD,

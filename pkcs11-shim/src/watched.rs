@@ -1,39 +1,24 @@
 //! Announces calls for a fault plan or a recording, and reports them to whoever records them. Only `C_Initialize` and failed calls come here
 //! otherwise.
 
-mod arguments;
+use std::sync::Arc;
 
-use std::cell::Cell;
-use std::mem::ManuallyDrop;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use strongroom_client::{CallStart, Client, Route, Scope, SendOptions, take_request_failure, trace_file};
+use strongroom_model::function::{self, Stage};
+use strongroom_model::{Error, Function, Handle, MechanismType, Result, ReturnCode};
+use strongroom_wire::{AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord};
 
-use cryptoki_sys::CKF_RW_SESSION;
-use strongroom_client::{
-    CallStart, Client, NodeResponse, Route, Scope, SendOptions, take_request_failure, trace_file,
-};
-use strongroom_model::{Error, Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
-use strongroom_wire::{AnnouncedCall, CallFacts, CallQuery, CallRecord, Request};
-
-pub(crate) use self::arguments::{Arguments, Described, RawArgument, mechanism, number};
-use self::arguments::{described, returned_length};
-use crate::abi::{narrow, widen};
+use crate::abi::{Call, RawMechanism, narrow, widen};
+use crate::device::{Target, notes};
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
-use crate::sync::lock;
 use crate::{login, objects, operations, state};
 
-thread_local! {
-    /// What a twin has refused in this thread's call, while that is recorded. It has no destructor, since a thread may
-    /// outlive the module.
-    static TWIN_REFUSALS: ManuallyDrop<Cell<Option<Vec<String>>>> = const { ManuallyDrop::new(Cell::new(None)) };
-}
-
 /// A call that a daemon or the user wants to know about.
-pub(crate) struct WatchedCall {
-    function: &'static str,
-    arguments: Arguments,
+pub(crate) struct WatchedCall<'a> {
+    call: &'a Call<'a>,
+    slot: Option<Arc<Slot>>,
     session: Option<Arc<Session>>,
     mechanism: Option<MechanismType>,
     /// The clusters that the call concerns, each with what its daemon said about it.
@@ -44,11 +29,11 @@ pub(crate) struct WatchedCall {
     start: CallStart,
 }
 
-impl WatchedCall {
-    pub(crate) fn new(function: &'static str, arguments: Arguments) -> Self {
+impl<'a> WatchedCall<'a> {
+    pub(crate) fn new(call: &'a Call<'a>) -> Self {
         Self {
-            function,
-            arguments,
+            call,
+            slot: None,
             session: None,
             mechanism: None,
             clusters: Vec::new(),
@@ -65,53 +50,62 @@ impl WatchedCall {
     /// The error that the function must return.
     pub(crate) fn announce(&mut self) -> Result<()> {
         let Ok(module) = state::module() else { return Ok(()) };
-        let slot = self.find_session_and_slot(&module);
-        let can_fail = slot.is_some() || matches!(self.function, "C_GetInfo" | "C_GetSlotList");
+        self.find_session_and_slot(&module);
+
+        // A query for a length is no call of its own for a fault plan.
+        let function = self.call.function();
+        let can_fail =
+            self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
         let question =
-            if can_fail && !self.asks_for_length() { CallQuery::Verdict } else { CallQuery::Facts };
-        let result = match &slot {
-            Some(slot) => self.announce_to(std::slice::from_ref(slot), Scope::Cluster, question),
+            if can_fail && !self.call.asks_for_length() { CallQuery::Verdict } else { CallQuery::Facts };
+        let result = match self.slot.clone() {
+            Some(slot) => self.announce_to(&[slot], Scope::Cluster, question),
             None => self.announce_to(module.slots(), Scope::Module, question),
         };
-        if let Some(slot) = slot.filter(|_| self.has_restarted) {
+
+        // Sessions also end when the token is removed from its slot (PKCS#11 3.2, section 5.6).
+        let code = result.as_ref().err().map(|error| error.code);
+        let has_lost_sessions =
+            self.has_restarted || (self.session.is_some() && code == Some(ReturnCode::DEVICE_REMOVED));
+        if has_lost_sessions && let Some(slot) = &self.slot {
             module.close_all_sessions(narrow(slot.id())?)?;
         }
-        result.inspect_err(|error| {
-            self.leave_removed_token(error.code);
-            if error.code != ReturnCode::BUFFER_TOO_SMALL {
-                // There may be nothing to end.
-                let _ = self.end_after_failure(&module);
-            }
-        })
+
+        if code.is_some_and(|code| code != ReturnCode::BUFFER_TOO_SMALL) {
+            // There may be nothing to end.
+            let _ = self.end_after_failure(&module);
+        }
+        result
     }
 
     /// Ends what the call would end if no node answered. A search or a session that outlived its closing call
     /// would fail applications that survive a real outage.
     fn end_after_failure(&self, module: &Module) -> Result<()> {
-        let number = |name| number(&self.arguments, name).unwrap_or_default();
-        match self.function {
-            "C_FindObjectsFinal" => objects::find_final(module, number("session")),
-            "C_SessionCancel" => operations::cancel(module, number("session"), number("flags")),
-            "C_Logout" => login::logout(module, number("session")),
-            "C_CloseSession" => module.close_session(number("session")),
-            "C_CloseAllSessions" => module.close_all_sessions(number("slot")),
-            function => {
-                // Without a mechanism, an `Init` function cancels its operation.
-                let canceled = function.strip_suffix("Init").filter(|_| mechanism(&self.arguments).is_none());
-                if let Some(session) = &self.session {
-                    operations::end_after_failure(session, canceled.unwrap_or(function));
-                }
+        let call = self.call;
+        if let (Function::C_CloseAllSessions, Some(slot)) = (call.function(), call.slot()) {
+            return module.close_all_sessions(slot);
+        }
+
+        let Some(handle) = call.session() else { return Ok(()) };
+        let session = module.session(handle)?;
+        match call.function() {
+            Function::C_FindObjectsFinal => objects::find_final(&session),
+            Function::C_SessionCancel => operations::cancel(&session, call.flags()),
+            Function::C_Logout => login::logout(&session),
+            Function::C_CloseSession => module.close_session(handle),
+            _ => {
+                operations::end_after_failure(&session, call);
                 Ok(())
             }
         }
     }
 
-    /// Finds the session of the call, and returns its slot.
-    fn find_session_and_slot(&mut self, module: &Module) -> Option<Arc<Slot>> {
-        let number = |wanted| number(&self.arguments, wanted);
-        let slot = number("slot").and_then(|id| module.slot(id).ok().cloned());
-        self.session = number("session").and_then(|handle| module.session(handle).ok());
-        self.session.as_ref().map(|session| session.slot().clone()).or(slot)
+    fn find_session_and_slot(&mut self, module: &Module) {
+        self.session = self.call.session().and_then(|handle| module.session(handle).ok());
+        self.slot = match &self.session {
+            Some(session) => Some(session.slot().clone()),
+            None => self.call.slot().and_then(|id| module.slot(id).ok().cloned()),
+        };
     }
 
     /// Announces `C_Initialize` to the daemons of the module that it's about to put into use.
@@ -137,13 +131,11 @@ impl WatchedCall {
         self.clusters = clients.map(|client| (client.clone(), CallFacts::default())).collect();
         self.is_recorded =
             trace_file::is_on() || self.clusters.iter().any(|(client, _)| client.wants_records());
-        if self.is_recorded
-            && let Some(session) = &self.session
-        {
-            session.notes().begin();
-        }
         let is_recorded = self.is_recorded;
-        TWIN_REFUSALS.with(|refusals| refusals.set(is_recorded.then(Vec::new)));
+        if is_recorded {
+            notes::begin();
+        }
+
         let is_asked = |client: &Client| match question {
             // A daemon that the process hasn't reached has no numbers for it.
             CallQuery::Facts => is_recorded && client.cluster().is_some(),
@@ -152,6 +144,7 @@ impl WatchedCall {
         if !is_recorded && !self.clusters.iter().any(|(client, _)| is_asked(client)) {
             return Ok(());
         }
+
         let (mechanism, key) = self.uses();
         self.mechanism = mechanism;
         let session = self.session.as_ref().map_or(0, |session| session.handle());
@@ -167,7 +160,9 @@ impl WatchedCall {
             },
             _ => (question, None),
         };
-        let call = AnnouncedCall { function: self.function.to_owned(), mechanism, key, question };
+
+        let call =
+            AnnouncedCall { function: self.call.function().name().to_owned(), mechanism, key, question };
         for (client, facts) in self.clusters.iter_mut().filter(|(client, _)| is_asked(client)) {
             let announced = client.announce(&call, scope, options);
             *facts = announced.facts;
@@ -177,36 +172,30 @@ impl WatchedCall {
         Ok(())
     }
 
-    /// Closes the sessions if the token was removed from the slot (PKCS#11 3.2, section 5.6).
-    fn leave_removed_token(&self, code: ReturnCode) {
-        if code == ReturnCode::DEVICE_REMOVED
-            && let (Some(session), Ok(module)) = (&self.session, state::module())
-        {
-            let _ = narrow(session.slot().id()).and_then(|id| module.close_all_sessions(id));
-        }
-    }
-
     /// Reports the call.
     pub(crate) fn end(self, result: ReturnCode) {
         if !self.is_recorded {
             return;
         }
-        let (node, cloudhsm) = self.session.as_ref().map(|session| session.notes().end()).unwrap_or_default();
-        let mut arguments = described(&self.arguments);
-        if result == ReturnCode::OK && self.function.ends_with("Final") {
-            // SAFETY: the function has succeeded, so it has written the length.
-            arguments.extend(unsafe { returned_length(&self.arguments) });
+
+        let function = self.call.function();
+        let mut arguments = self.call.recorded();
+        if result == ReturnCode::OK
+            && function.stage() == Stage::Final
+            && let Some(len) = self.call.returned_len()
+        {
+            arguments.push(("returned_len".to_owned(), Argument::Number(len)));
         }
+
         let record = CallRecord {
             arguments,
-            node,
-            cloudhsm: cloudhsm.or_else(|| self.refused_by_cloudhsm()).filter(|_| result == ReturnCode::OK),
             mechanism: self.mechanism,
             facts: self.main_facts().cloned().unwrap_or_default(),
-            ..self.start.record(self.function, result)
+            ..self.start.record(function.name(), result)
         };
-        let record =
-            record.with_twin_refusals(&TWIN_REFUSALS.with(|refusals| refusals.take()).unwrap_or_default());
+        let target = self.slot.as_deref().map(|slot| Target { slot, session: self.session.as_deref() });
+        let record = notes::complete(record, self.call, target);
+
         if trace_file::is_on() {
             trace_file::write(&record);
         }
@@ -222,62 +211,29 @@ impl WatchedCall {
         all.min_by_key(|facts| (facts.fault.is_none(), facts.plan.is_none(), facts.process.is_none()))
     }
 
-    /// Reports whether the application only asks for the length of an output: its pointer is NULL, and one to a length follows. That's
-    /// no call of its own for a fault plan.
-    fn asks_for_length(&self) -> bool {
-        self.arguments.windows(2).any(|pair| {
-            matches!(
-                pair,
-                [
-                    (_, RawArgument::Bytes { is_null: true })
-                        | ("list", RawArgument::Pointer { is_null: true }),
-                    (_, RawArgument::Pointer { is_null: false } | RawArgument::Output(_))
-                ]
-            )
-        })
-    }
-
     /// Returns the mechanism and the key.
     fn uses(&self) -> (Option<MechanismType>, Option<Handle>) {
-        let running = self.session.as_ref().and_then(|session| {
-            // Another thread may be in a call with the same session.
-            session.ops.try_lock().ok()?.used_by(self.function)
+        let named = self.call.object().map(|handle| match &self.session {
+            Some(session) => session.slot().object(handle),
+            None => Handle(widen(handle)),
         });
-        let (running_mechanism, running_key) = running.unzip();
-        let mechanism = mechanism(&self.arguments).map(|given| MechanismType(widen(given.mechanism)));
-        let names = ["key", "object", "wrapping", "unwrapping", "public", "private", "base"];
-        let key = self.arguments.iter().find_map(|(name, argument)| match argument {
-            RawArgument::Number(handle) if names.contains(name) => Some(match &self.session {
-                Some(session) => session.slot().object(*handle),
-                None => Handle(widen(*handle)),
-            }),
-            _ => None,
-        });
-        (running_mechanism.or(mechanism), running_key.flatten().or(key))
-    }
 
-    /// Returns the code of AWS CloudHSM for a call without a session, if it refuses one that this cluster's profile allows.
-    fn refused_by_cloudhsm(&self) -> Option<ReturnCode> {
-        let flags = number(&self.arguments, "flags")?;
-        (self.function == "C_OpenSession" && flags & CKF_RW_SESSION == 0)
-            .then_some(ReturnCode::FUNCTION_FAILED)
+        // Another thread may be in a call with the same session.
+        if let (Some(session), Some(init)) = (&self.session, self.call.function().continues().first())
+            && let Ok(operations) = session.ops.try_lock()
+            && let Some(running) = operations.begun_by(*init)
+        {
+            return (Some(running.mechanism), running.key.or(named));
+        }
+        (self.call.mechanism().map(RawMechanism::kind), named)
     }
-}
-
-/// Adds a twin's refusal to the record of this thread's call, if there will be one.
-pub(crate) fn note_twin_refusal(text: &str) {
-    TWIN_REFUSALS.with(|cell| {
-        let mut refusals = cell.take();
-        refusals.iter_mut().for_each(|refusals| refusals.push(text.to_owned()));
-        cell.set(refusals);
-    });
 }
 
 /// Reports a failed call to the consoles that run, unless a node has seen it fail. A call without a slot concerns all clusters.
 #[cold]
-pub(crate) fn report_refusal(function: &'static str, described: &dyn Fn() -> Arguments, error: &Error) {
+pub(crate) fn report_refusal(call: &Call<'_>, error: &Error) {
     // Applications try the interfaces from the newest on, so a missing one is no failure.
-    if take_request_failure() || error.code.is_expected() || function == "C_GetInterface" {
+    if take_request_failure() || error.code.is_expected() || call.function() == Function::C_GetInterface {
         return;
     }
     let Ok(module) = state::module() else { return };
@@ -285,64 +241,15 @@ pub(crate) fn report_refusal(function: &'static str, described: &dyn Fn() -> Arg
     if !module.slots().iter().any(|slot| wants(slot)) {
         return;
     }
-    let mut call = WatchedCall::new(function, described());
-    let slots =
-        call.find_session_and_slot(&module).map_or_else(|| module.slots().to_vec(), |slot| vec![slot]);
-    let (mechanism, key) = call.uses();
+
+    let mut watched = WatchedCall::new(call);
+    watched.find_session_and_slot(&module);
+    let slots = if watched.slot.is_some() { watched.slot.as_slice() } else { module.slots() };
+    let (mechanism, key) = watched.uses();
+
     for slot in slots.iter().filter(|slot| wants(slot)) {
-        let record = CallRecord { mechanism, ..call.start.record(function, error.code) };
+        let record = CallRecord { mechanism, ..watched.start.record(call.function().name(), error.code) };
         let record = record.into_refusal(key.and_then(|key| slot.known_handle(key)), &error.message);
         slot.connected().into_iter().for_each(|client| client.record(record.clone()));
-    }
-}
-
-/// What a session learns about the call that is being recorded.
-#[derive(Default)]
-pub(crate) struct Notes {
-    are_taken: AtomicBool,
-    content: Mutex<(Option<NodeId>, Option<ReturnCode>)>,
-}
-
-impl Notes {
-    /// Reports whether a call is being recorded.
-    pub(crate) fn are_taken(&self) -> bool {
-        self.are_taken.load(Ordering::Relaxed)
-    }
-
-    fn begin(&self) {
-        *lock(&self.content) = (None, None);
-        self.are_taken.store(true, Ordering::Relaxed);
-    }
-
-    /// Returns the node that answered, and the code of AWS CloudHSM.
-    fn end(&self) -> (Option<NodeId>, Option<ReturnCode>) {
-        self.are_taken.store(false, Ordering::Relaxed);
-        std::mem::take(&mut *lock(&self.content))
-    }
-}
-
-impl Session {
-    /// Notes the code with which AWS CloudHSM would refuse the call.
-    pub(crate) fn note_cloudhsm(&self, code: impl FnOnce() -> Option<ReturnCode>) {
-        if self.notes().are_taken()
-            && self.slot().profile_settings().profile != Profile::CloudHsm
-            && let Some(code) = code()
-        {
-            lock(&self.notes().content).1.get_or_insert(code);
-        }
-    }
-
-    /// Notes which node has answered a request, and asks it what AWS CloudHSM would answer.
-    #[cold]
-    pub(crate) fn note_request(
-        &self,
-        request: &Request,
-        options: SendOptions<'_>,
-        result: &Result<NodeResponse>,
-    ) {
-        let Ok(NodeResponse { node, .. }) = result else { return };
-        lock(&self.notes().content).0 = Some(*node);
-        let options = SendOptions { route: Route::Node(*node), ..options };
-        self.note_cloudhsm(|| self.client().rehearse(request, *node, options));
     }
 }

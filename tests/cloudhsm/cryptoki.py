@@ -178,6 +178,11 @@ class ModuleCase(replay.ReplayCase):
         cls.library = Library()
         cls.addClassCleanup(cls.library.finalize)
         cls.keeper = cls.library.log_in(cls.cluster.config)
+        cls.create_keys()
+
+    @classmethod
+    def create_keys(cls):
+        """Creates the keys that the replays share, in `cls.keeper`."""
 
     def outcome(self, name):
         with self.library.open() as self.session:

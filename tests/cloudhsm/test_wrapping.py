@@ -31,8 +31,7 @@ VENDOR_WRAPS = [f"CLOUDHSM_AES_KEY_WRAP_{padding}_PAD" for padding in ("NO", "PK
 
 class WrappingInBothModes:
     @classmethod
-    def setUpClass(cls):
-        super().setUpClass()
+    def create_keys(cls):
         cls.aes = generate_aes(cls.keeper, WRAP=True, UNWRAP=True)
         cls.public = cls.keeper.create(public_rsa(2048, WRAP=True))
         cls.private = cls.keeper.create(private_rsa(2048, UNWRAP=True))

@@ -1,4 +1,4 @@
-//! Protocol 13, which every version serves. `README.md` describes the recordings.
+//! Protocol 13, which every version serves, and its additions. `README.md` describes the recordings.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -13,11 +13,12 @@ use strongroom_testkit::Cluster;
 use strongroom_wire::*;
 
 const MESSAGES: &str = include_str!("protocol-13/messages.txt");
+const ADDITIONS: &str = include_str!("protocol-14/messages.txt");
 const CONVERSATION: &str = include_str!("protocol-13/conversation.txt");
 
 #[test]
 fn recorded_messages_keep_their_bytes_and_meaning() {
-    for [name, bytes, meaning] in rows(MESSAGES) {
+    for [name, bytes, meaning] in rows(MESSAGES).chain(rows(ADDITIONS)) {
         macro_rules! check_as {
             ($($type:ident)*) => {
                 match name {
@@ -97,6 +98,28 @@ fn client_is_served_in_the_common_protocol() {
     let rejection =
         decode_welcome(PROTOCOL, &exchange(&mut connect(&cluster), &[8, 0])).unwrap().unwrap_err();
     assert!(rejection.message.contains("speaks protocol 8"), "{rejection:?}");
+}
+
+#[test]
+fn client_takes_quirks_by_name_and_ignores_unknown_ones() {
+    let cluster = Cluster::builder().profile("cloudhsm").nodes(1).start();
+    let [_, _, info, _] = rows::<4>(CONVERSATION).find(|[name, ..]| *name == "Info").unwrap();
+    let renamed = |message: Vec<u8>| unhex(&hex(&message).replace(&hex(b"zero-iv"), &hex(b"unknown")));
+
+    for (protocol, expected) in
+        [(13, Quirks::USUAL.in_32_bits()), (14, Quirks::USUAL.with(Quirk::ZeroIv, false))]
+    {
+        let mut stream = connect(&cluster);
+        let hello = bytes_of(&Hello { protocol, ..Hello::new(InstanceId([1; 16])) });
+
+        let (welcome, _) =
+            decode_welcome(protocol, &renamed(exchange(&mut stream, &hello))).unwrap().unwrap();
+        assert_eq!(welcome.cluster.cloudhsm_options.quirks, expected);
+
+        let response = result(&renamed(exchange(&mut stream, &unhex(info)))).unwrap();
+        assert_eq!(matches!(response, Response::Cluster(_)), protocol == 13);
+        assert_eq!(response.into_cluster().unwrap().cloudhsm_options.quirks, expected);
+    }
 }
 
 fn check<T: Serialize + DeserializeOwned>(bytes: &str, meaning: &str) {

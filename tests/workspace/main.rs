@@ -3,6 +3,7 @@
 mod fuzz;
 mod layers;
 mod macos;
+mod module;
 mod numbers;
 mod python_classes;
 mod sources;

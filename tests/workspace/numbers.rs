@@ -14,7 +14,7 @@ const WITH_C_TYPES: [&str; 7] = [
 ];
 
 /// Returns the lines of Rust in the selected files whose code `is_bad` objects to.
-fn offences(is_selected: impl Fn(&str) -> bool, is_bad: impl Fn(&str) -> bool) -> Vec<String> {
+pub(crate) fn offences(is_selected: impl Fn(&str) -> bool, is_bad: impl Fn(&str) -> bool) -> Vec<String> {
     let mut offences = Vec::new();
     for source in sources().iter().filter(|source| source.path.ends_with(".rs") && is_selected(&source.path))
     {

@@ -4,14 +4,15 @@
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use strongroom_model::{Error, NodeId, Result, ReturnCode};
+use strongroom_model::{Error, NodeId, Profile, Result, ReturnCode};
 use strongroom_wire::{
-    AnnouncedCall, CallFacts, CallQuery, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, Request,
-    Response, UnexpectedResponse,
+    AnnouncedCall, CallFacts, CallQuery, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, NoForecast,
+    Objection, Request, Response, UnexpectedResponse,
 };
 
 use crate::choice::{RUN, Route};
 use crate::client::Client;
+use crate::refusals::take_request_failure;
 use crate::send::{NodeResponse, Patience, SendOptions};
 
 /// What a call belongs to.
@@ -115,12 +116,17 @@ impl Client {
         }
     }
 
+    /// Reports whether a request serves a plan or a recording. It must not change what later calls meet.
+    pub(crate) fn only_observes(&self, request: &Request, extras: Option<&Extras>) -> bool {
+        matches!(request, Request::Announce(_)) || self.only_records(request, extras)
+    }
+
     /// Reports whether the client sends a request only for a recording.
-    pub(crate) fn only_records(&self, request: &Request) -> bool {
+    pub(crate) fn only_records(&self, request: &Request, extras: Option<&Extras>) -> bool {
         match request {
             Request::Announce(call) => call.question == CallQuery::Facts || !self.has_plan(),
             Request::Record(_) => true,
-            _ => false,
+            _ => extras.is_some_and(|extras| extras.is_rehearsal) && self.has_forecasts(),
         }
     }
 
@@ -137,18 +143,40 @@ impl Client {
         }
     }
 
-    /// Returns the code with which AWS CloudHSM would refuse a request; `None` if it would carry it out, or
-    /// nobody knows.
-    pub fn rehearse(&self, request: &Request, node: NodeId, options: SendOptions<'_>) -> Option<ReturnCode> {
-        self.refusal_of(request, SendOptions { route: Route::Node(node), ..options }).map(|error| error.code)
+    /// Reports whether recordings forecast CloudHSM's answers, which they do under the other profiles.
+    pub fn has_forecasts(&self) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.profile != Profile::CloudHsm)
     }
 
-    /// Returns the error with which AWS CloudHSM would refuse a request, if it would and a node answers at
-    /// once.
-    pub fn refusal_of(&self, request: &Request, options: SendOptions<'_>) -> Option<Error> {
+    /// Asks a node what CloudHSM would answer to a request that has succeeded here.
+    ///
+    /// # Errors
+    ///
+    /// Its refusal, or why that isn't known.
+    pub fn forecast(&self, request: &Request, options: SendOptions<'_>) -> Result<Response, Objection> {
+        match self.rehearse(request, options) {
+            Ok(Response::NoForecast(reason)) => Err(Objection::Unknown(reason)),
+            Ok(response) => Ok(response),
+            Err(error) if error.code == ReturnCode::DEVICE_ERROR => {
+                Err(Objection::Unknown(NoForecast::Unanswered))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Has a node check a request by the rules of the profile `cloudhsm`, without carrying it out.
+    ///
+    /// # Errors
+    ///
+    /// The refusal, or `CKR_DEVICE_ERROR` if no node answers at once.
+    pub fn rehearse(&self, request: &Request, options: SendOptions<'_>) -> Result<Response> {
         let library = options.extras.map(|extras| extras.library).unwrap_or_default();
         let extras = Extras { is_rehearsal: true, library, ..Extras::default() };
         let options = SendOptions { extras: Some(&extras), patience: Patience::TryOnce, ..options };
-        self.send(request, options).err().filter(|error| error.code != ReturnCode::DEVICE_ERROR)
+
+        let result = self.send(request, options);
+        // Nodes don't list a rehearsal among their failed calls.
+        take_request_failure();
+        Ok(result?.response)
     }
 }

@@ -1,8 +1,10 @@
 //! Shows the work of the libraries for OpenSSL and Java to fault plans and recordings, as calls of PKCS#11
 //! functions.
 
-use strongroom_model::{Handle, MechanismType, NodeId, Profile, Result, ReturnCode};
-use strongroom_wire::{AnnouncedCall, Argument, CallQuery, CallRecord, Request, Response};
+use strongroom_model::{Handle, MechanismType, NodeId, Result, ReturnCode};
+use strongroom_wire::{
+    AnnouncedCall, Argument, CallQuery, CallRecord, NoForecast, Objection, Request, Response,
+};
 
 use crate::announce::Scope;
 use crate::call_start::CallStart;
@@ -41,8 +43,9 @@ impl Client {
             let NodeResponse { node, response } = self.send(request, SendOptions { session, ..options })?;
             Ok((Some(node), response))
         };
-        let is_cloudhsm = || self.cluster().is_some_and(|cluster| cluster.profile == Profile::CloudHsm);
-        self.run(call, send, |node| if is_cloudhsm() { None } else { self.rehearse(request, node, options) })
+        self.run(call, send, |node| {
+            self.forecast(request, SendOptions { route: Route::Node(node), ..options }).err()
+        })
     }
 
     /// Runs a call unless the fault plan makes it fail, and records it. `run` gets the session for its
@@ -59,13 +62,12 @@ impl Client {
         self.run(call, run, |_| None)
     }
 
-    /// As [`Self::watched`]. `rehearse` returns the code with which AWS CloudHSM would refuse what a node has
-    /// carried out.
+    /// As [`Self::watched`]. `forecast` asks the node that has carried out the call.
     fn run<T>(
         &self,
         call: Call<'_>,
         run: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
-        rehearse: impl FnOnce(NodeId) -> Option<ReturnCode>,
+        forecast: impl FnOnce(NodeId) -> Option<Objection>,
     ) -> Result<T> {
         let Call { function, mechanism, key } = call;
         self.look_for_daemon();
@@ -91,14 +93,17 @@ impl Client {
                 mechanism.map(|mechanism| ("mechanism".to_owned(), Argument::Text(mechanism.to_string()))),
                 key.map(|key| ("key".to_owned(), Argument::Number(key.0))),
             ];
-            let record = CallRecord {
+            let mut record = CallRecord {
                 arguments: arguments.into_iter().flatten().collect(),
                 node,
-                cloudhsm: node.and_then(rehearse),
                 mechanism,
                 facts: announced.facts,
                 ..ended
             };
+            if self.has_forecasts() {
+                let failed = Some(Objection::Unknown(NoForecast::Failed));
+                record = record.with_forecast(if result.is_ok() { node.and_then(forecast) } else { failed });
+            }
             trace_file::write(&record);
             if self.wants_records() {
                 self.record(record);

@@ -38,7 +38,7 @@ pub(crate) struct Conn {
     /// The node at the other end.
     pub(crate) node: NodeId,
     /// The highest protocol that both ends speak.
-    protocol: u16,
+    pub(crate) protocol: u16,
     /// The login that the node knows.
     pub(crate) attached_login: Generation,
     /// The core on which it was last used.

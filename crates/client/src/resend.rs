@@ -27,6 +27,8 @@ use crate::conn::{Generation, NOBODY};
 ///
 /// (1) `CKR_TOKEN_NOT_PRESENT` if this process has never reached the cluster. If only one node had the key or
 /// the object and it has stopped, the error is in the table of [`strongroom_wire::Request::properties`].
+///
+/// After [`stop_reconnecting`](crate::stop_reconnecting), `reconnect_ms` counts as over.
 #[derive(Debug)]
 pub(crate) enum SendError {
     /// No node read the complete request.

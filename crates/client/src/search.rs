@@ -3,7 +3,9 @@
 
 use std::collections::VecDeque;
 
-use strongroom_model::{AttributeType, Attributes, Handle, ObjectInfo, ObjectLocation, Result, limits};
+use strongroom_model::{
+    AttributeType, Attributes, Handle, ObjectInfo, ObjectLocation, Result, ReturnCode, limits,
+};
 use strongroom_wire::{Found, Request, Response};
 
 use crate::choice::Route;
@@ -58,7 +60,9 @@ impl Search {
         };
         let Found { mut objects, mut more } = match send(&request, route, patience) {
             Ok(response) => response.into_found()?,
-            Err(error) if route == Route::Any => return Err(error),
+            Err(error) if route == Route::Any || error.code == ReturnCode::USER_NOT_LOGGED_IN => {
+                return Err(error);
+            }
             // Another node finds the token objects. If this one is only disconnected from its cluster, it
             // still finds its session objects. Otherwise they are lost.
             Err(_) => {

@@ -130,9 +130,7 @@ impl Client {
             }
             _ if pending.only.is_some() => 0,
             // These take no turn, so that calls go to the same nodes as without them.
-            _ if matches!(request, Request::Announce(_) | Request::Record(_)) => {
-                self.turn.0.load(Ordering::Relaxed)
-            }
+            _ if self.only_observes(request, extras) => self.turn.0.load(Ordering::Relaxed),
             _ => self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed),
         };
         let mut rules = ResendRules::new(

@@ -97,12 +97,16 @@ impl FaultConnection {
         handle: impl FnOnce(FaultRequest) -> Result<ControlResponse, RequestError>,
     ) -> io::Result<()> {
         let request = self.receive::<(Option<String>, FaultRequest)>(MAX_REQUEST)?;
-        let body = request.and_then(|(wanted, request)| match wanted {
+        let mut body = request.and_then(|(wanted, request)| match wanted {
             Some(wanted) if wanted != cluster => Err(RequestError::Failed(format!(
                 "this port is for the faults of another cluster, {cluster}: set STRONGROOM_FAULT_PORT"
             ))),
             _ => handle(request),
         });
+
+        if let Ok(ControlResponse::Cluster(status)) = &mut body {
+            status.cloudhsm_options.quirks = status.cloudhsm_options.quirks.in_32_bits();
+        }
         send(&mut self, &Versioned { version: VERSION, body })
     }
 

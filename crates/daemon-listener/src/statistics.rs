@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use strongroom_model::ReturnCode;
+use strongroom_model::function::Operation;
+use strongroom_model::{Function, ReturnCode};
 use strongroom_monitor::{OTHER_CODE, OperationFigures};
 use strongroom_wire::Work;
 
@@ -30,36 +31,24 @@ const OPERATIONS: [(Work, &str); 13] = [
     (Work::Encapsulate, "encapsulate"),
 ];
 
-/// The kinds of work of PKCS#11 functions, by the beginnings of their names. Others read or change
-/// attributes, or need no node.
-const FUNCTIONS: [(&str, Work); 18] = [
-    ("Sign", Work::Sign),
-    ("Verify", Work::Verify),
-    ("Encrypt", Work::Encrypt),
-    ("DigestEncrypt", Work::Encrypt),
-    ("Decrypt", Work::Decrypt),
-    ("GenerateKeyPair", Work::GenerateKeyPair),
-    ("GenerateKey", Work::GenerateKey),
-    ("Wrap", Work::Wrap),
-    ("Unwrap", Work::Wrap),
-    ("Derive", Work::Derive),
-    ("Encapsulate", Work::Encapsulate),
-    ("Decapsulate", Work::Encapsulate),
-    ("Login", Work::Password),
-    ("Init", Work::Password),
-    ("SetPIN", Work::Password),
-    ("CreateObject", Work::Objects),
-    ("CopyObject", Work::Objects),
-    ("DestroyObject", Work::Objects),
-];
-
 /// Returns the kind of work of a PKCS#11 function.
-pub(crate) fn work_of(function: &str) -> Work {
-    let name = function.strip_prefix("C_").unwrap_or(function);
-    // As in `C_MessageSignInit`.
-    let name = name.strip_prefix("Message").unwrap_or(name);
-    let found = FUNCTIONS.iter().find(|(start, _)| name.starts_with(start));
-    found.map_or(Work::Records, |(_, work)| *work)
+pub(crate) fn work_of(name: &str) -> Work {
+    let Some(function) = Function::named(name) else { return Work::Records };
+
+    match function.operation() {
+        Some(Operation::Sign | Operation::SignRecover) => Work::Sign,
+        Some(Operation::Verify | Operation::VerifyRecover) => Work::Verify,
+        Some(Operation::Encrypt) => Work::Encrypt,
+        Some(Operation::Decrypt) => Work::Decrypt,
+        Some(Operation::Generate) => Work::GenerateKey,
+        Some(Operation::GeneratePair) => Work::GenerateKeyPair,
+        Some(Operation::Wrap | Operation::Unwrap) => Work::Wrap,
+        Some(Operation::Derive) => Work::Derive,
+        Some(Operation::Encapsulate | Operation::Decapsulate) => Work::Encapsulate,
+        None if function.takes_pin() => Work::Password,
+        None if function.creates() || function == Function::C_DestroyObject => Work::Objects,
+        Some(Operation::Digest) | None => Work::Records,
+    }
 }
 
 /// The statistics of a node.

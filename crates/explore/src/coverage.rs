@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use strongroom_model::Function;
+use strongroom_model::function::Scope;
+
 use crate::report::{Coverage, Run, Used};
 use crate::{Plan, Recording, RunResult, functions};
 
@@ -14,8 +17,8 @@ pub fn coverage(baseline: &Recording, runs: &[Run]) -> Coverage {
     for name in functions::with_aws() {
         match baseline.calls.iter().filter(|call| call.function == name).count() {
             // A recording begins after the application has fetched the functions.
-            0 if name.starts_with("C_GetInterface") || name == "C_GetFunctionList" => {}
-            0 if !functions::ALL.contains(&name) => {}
+            0 if functions::has(name, finds_functions) => {}
+            0 if Function::named(name).is_none() => {}
             0 => coverage.unused_functions.push(name.to_owned()),
             calls => coverage.functions.push(Used {
                 name: name.to_owned(),
@@ -38,4 +41,9 @@ pub fn coverage(baseline: &Recording, runs: &[Run]) -> Coverage {
     };
     coverage.mechanisms = mechanisms.into_iter().map(used).collect();
     coverage
+}
+
+/// Reports whether a function gives a program the others, as `C_GetFunctionList` does.
+fn finds_functions(function: Function) -> bool {
+    function.scope() == Scope::Module && function.is_local() && function.reads()
 }

@@ -1,26 +1,10 @@
 //! What the functions of PKCS#11 and AWS are good for.
 
-use strongroom_model::{AwsService, CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS};
+use strongroom_model::function::{Operation, Stage};
+use strongroom_model::{AwsService, Function};
 
-macro_rules! names {
-    ($([$($name:ident)*])*) => { &[$($(stringify!($name),)*)*] };
-}
-
-/// All functions of PKCS#11, in the standard's order.
-pub(crate) const ALL: &[&str] = strongroom_model::functions!(names);
-
-/// The other functions that change the token.
-const CHANGING: [&str; 5] =
-    ["C_DestroyObject", "C_SetAttributeValue", "C_InitToken", "C_InitPIN", "C_SetPIN"];
-/// The functions that end something. A program can ignore their errors.
-const CLOSING: [&str; 13] = [
-    "C_CloseSession",
-    "C_CloseAllSessions",
-    "C_Logout",
-    "C_Finalize",
-    "C_FindObjectsFinal",
-    "C_SessionCancel",
-    "C_DestroyObject",
+/// The AWS calls that end something.
+const AWS_CLOSING: [&str; 6] = [
     "kms:ScheduleKeyDeletion",
     "kms:DeleteAlias",
     "kms:RetireGrant",
@@ -47,85 +31,102 @@ const AWS_RESULTS: [&str; 13] = [
 
 /// Returns the functions of PKCS#11, and then those of AWS.
 pub(crate) fn with_aws() -> impl Iterator<Item = &'static str> {
-    ALL.iter().copied().chain(AwsService::all_functions())
+    Function::ALL.iter().map(|function| function.name()).chain(AwsService::all_functions())
 }
 
 /// Reports whether a function creates an object.
-pub(crate) fn creates(function: &str) -> bool {
-    CREATE_OBJECT_FUNCTIONS.contains(&function)
+pub(crate) fn creates(name: &str) -> bool {
+    has(name, Function::creates)
 }
 
 /// Reports whether a function creates, changes or destroys something.
-pub(crate) fn changes(function: &str) -> bool {
-    creates(function)
-        || CHANGING.contains(&function)
-        || AwsService::of(function).is_some_and(|service| service.changing.contains(&function))
+pub(crate) fn changes(name: &str) -> bool {
+    has(name, Function::changes)
+        || AwsService::of(name).is_some_and(|service| service.changing.contains(&name))
 }
 
 /// Reports whether a function that names an object uses it as a key.
-pub(crate) fn uses_as_key(function: &str) -> bool {
-    !OBJECT_FUNCTIONS.contains(&function)
+pub(crate) fn uses_as_key(name: &str) -> bool {
+    !has(name, Function::manages_object)
 }
 
-/// Reports whether a function ends something.
-pub(crate) fn closes(function: &str) -> bool {
-    CLOSING.contains(&function)
+/// Reports whether a function ends something. A program can ignore its errors.
+pub(crate) fn closes(name: &str) -> bool {
+    has(name, Function::closes) || AWS_CLOSING.contains(&name)
 }
 
-/// Returns the result that a function gives, by the name of its one-part function. Some programs change between one part and
-/// several after an error.
-pub(crate) fn result_of(function: &str) -> Option<&'static str> {
-    Some(match function {
-        "C_Sign" | "C_SignFinal" | "C_SignRecover" | "C_SignMessage" | "C_SignMessageNext" => "C_Sign",
-        "C_Verify" | "C_VerifyFinal" | "C_VerifyRecover" | "C_VerifyMessage" | "C_VerifyMessageNext" => {
-            "C_Verify"
-        }
-        "C_VerifySignature" | "C_VerifySignatureFinal" => "C_Verify",
-        "C_Encrypt" | "C_EncryptFinal" | "C_EncryptMessage" | "C_EncryptMessageNext" => "C_Encrypt",
-        "C_Decrypt" | "C_DecryptFinal" | "C_DecryptMessage" | "C_DecryptMessageNext" => "C_Decrypt",
-        "C_Digest" | "C_DigestFinal" => "C_Digest",
-        "C_WrapKey" | "C_WrapKeyAuthenticated" => "C_WrapKey",
-        "C_GenerateRandom" => "C_GenerateRandom",
-        "C_SetAttributeValue" => "C_SetAttributeValue",
-        _ => return CREATE_OBJECT_FUNCTIONS.into_iter().chain(AWS_RESULTS).find(|name| *name == function),
-    })
+/// Returns a function's part in a cryptographic operation or a search.
+pub(crate) fn stage(name: &str) -> Stage {
+    Function::named(name).map_or(Stage::Complete, Function::stage)
 }
 
-/// Returns the operation that a function is a step of, by the name of its one-part function: `C_Sign` for
-/// `C_SignInit`.
-pub(crate) fn operation(function: &str) -> &str {
-    ["Init", "Update", "Final"].iter().find_map(|step| function.strip_suffix(step)).unwrap_or(function)
+/// Reports whether a function takes a part of an operation's data.
+pub(crate) fn takes_part(name: &str) -> bool {
+    has(name, |function| function.stage() == Stage::Update && function.operation().is_some())
+}
+
+/// Returns the result that a function gives, by the name of its single-part function. Some programs change
+/// between one part and several after an error.
+pub(crate) fn result_of(name: &str) -> Option<&'static str> {
+    let Some(function) = Function::named(name) else {
+        return AWS_RESULTS.into_iter().find(|result| *result == name);
+    };
+    if !function.gives_result() {
+        return None;
+    }
+
+    let simplest = match function.operation() {
+        Some(Operation::Sign | Operation::SignRecover) => Function::C_Sign,
+        Some(Operation::Verify | Operation::VerifyRecover) => Function::C_Verify,
+        Some(Operation::Encrypt) => Function::C_Encrypt,
+        Some(Operation::Decrypt) => Function::C_Decrypt,
+        Some(Operation::Digest) => Function::C_Digest,
+        Some(Operation::Wrap) => Function::C_WrapKey,
+        _ => function,
+    };
+    Some(simplest.name())
+}
+
+/// Returns a function's name without its stage: `C_Sign` for `C_SignInit`. The IDs of findings depend on it.
+pub(crate) fn operation(name: &str) -> &str {
+    let suffix = match stage(name) {
+        Stage::Init => "Init",
+        Stage::Update => "Update",
+        Stage::Final => "Final",
+        Stage::Complete | Stage::Single | Stage::Begin => "",
+    };
+    name.strip_suffix(suffix).unwrap_or(name)
 }
 
 /// Reports whether an operation begins with an `Init` function.
-pub(crate) fn has_steps(operation: &str) -> bool {
-    ALL.iter().any(|name| name.strip_suffix("Init") == Some(operation))
+pub(crate) fn has_steps(name: &str) -> bool {
+    Function::ALL.iter().any(|function| function.stage() == Stage::Init && operation(function.name()) == name)
 }
 
-/// Reports whether only the HSM can give a result, because it needs a secret in it. A program can compute the others itself.
+/// Reports whether only the HSM can give a result, because it needs a secret in it. A program can compute the
+/// others itself.
 pub(crate) fn needs_hsm(result: &str) -> bool {
-    [
-        "C_Sign",
-        "C_Decrypt",
-        "C_WrapKey",
-        "C_UnwrapKey",
-        "C_DecapsulateKey",
-        "kms:Sign",
-        "kms:Decrypt",
-        "acm-pca:IssueCertificate",
-    ]
-    .contains(&result)
+    use Operation::{Decapsulate, Decrypt, Sign, Unwrap, Wrap};
+
+    has(result, |function| matches!(function.operation(), Some(Sign | Decrypt | Wrap | Unwrap | Decapsulate)))
+        || ["kms:Sign", "kms:Decrypt", "acm-pca:IssueCertificate"].contains(&result)
 }
 
-/// Returns how soon a function's calls are tried: first those that produce something, then those that look for something.
-pub(crate) fn priority(function: &str) -> u8 {
-    if result_of(function).is_some() {
+/// Returns how soon a function's calls are tried: first those that produce something, then those that look
+/// for something.
+pub(crate) fn priority(name: &str) -> u8 {
+    if result_of(name).is_some() {
         0
-    } else if function.starts_with("C_Find") || function.starts_with("C_Get") {
+    } else if has(name, Function::reads) {
         1
     } else {
         2
     }
+}
+
+/// Reports whether a function of PKCS#11 has this name and a property.
+pub(crate) fn has(name: &str, property: fn(Function) -> bool) -> bool {
+    Function::named(name).is_some_and(property)
 }
 
 #[cfg(test)]
@@ -133,10 +134,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lists_name_functions_of_the_standard() {
-        for name in
-            [&CREATE_OBJECT_FUNCTIONS[..], &CHANGING, &OBJECT_FUNCTIONS, &CLOSING, &AWS_RESULTS].concat()
-        {
+    fn lists_name_calls_of_aws() {
+        for name in AWS_CLOSING.into_iter().chain(AWS_RESULTS) {
             assert!(with_aws().any(|known| known == name), "{name}");
         }
     }

@@ -30,7 +30,8 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
             "`rate` counts the calls itself: leave out `nth`, `every`, `probability`, `times` and `delay`",
         );
     }
-    if let Some(functions) = action.as_ref().and_then(Action::functions)
+    if let Some(property) = action.as_ref().and_then(Action::functions)
+        && let functions = crate::words::names(property).collect::<Vec<_>>()
         && let Some(other) = when.functions.iter().find(|function| !functions.contains(function))
     {
         return Err(("function", format!("this can't happen to {other}, only to {}", functions.join(", "))));

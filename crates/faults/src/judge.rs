@@ -12,7 +12,7 @@ use strongroom_model::{Error, MechanismType, NodeId, ReturnCode};
 use crate::counting::{Counter, Numbers};
 use crate::plan::{Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, Plan};
 use crate::queue::{Queue, Turn};
-use crate::{AwsException, MODULE_FUNCTIONS};
+use crate::{AwsException, is_of_module};
 
 /// How long the unused part of a rate can be used later.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
@@ -207,7 +207,7 @@ impl Judge {
             }
         }
         // Each process notices a restart at its next call of a slot or session.
-        if let Some(process) = numbers.process.filter(|_| !MODULE_FUNCTIONS.contains(&call.function))
+        if let Some(process) = numbers.process.filter(|_| !is_of_module(call.function))
             && let Some(&at) = forgotten.get(&process)
         {
             let outcome =

@@ -32,4 +32,4 @@ pub use possible::Inventory;
 pub use queue::{Queue, Turn};
 pub use reach::Neighbors;
 pub use read::{InvalidPlan, duration};
-pub use words::{MODULE_FUNCTIONS, can_fail};
+pub use words::{can_fail, is_of_module};

@@ -2,53 +2,13 @@
 
 use std::time::Duration;
 
-use strongroom_model::{AwsService, CREATE_OBJECT_FUNCTIONS, NodeId, OBJECT_FUNCTIONS, ReturnCode};
+use strongroom_model::function::Scope;
+use strongroom_model::{AwsService, Function, NodeId, ReturnCode};
 
 use crate::counting::Numbers;
 use crate::judge::InterceptedCall;
 use crate::plan::{Action, Break, Conditions, Fault, Forgotten, Resource};
-use crate::words::MODULE_FUNCTIONS;
-
-/// Functions that open a session.
-const OPENS_SESSION: &[&str] = &["C_OpenSession"];
-/// Functions that log a user in.
-const LOGS_IN: &[&str] = &["C_Login", "C_LoginUser"];
-/// Functions of a slot, which have no session.
-const OF_SLOT: &[&str] = &[
-    "C_GetSlotInfo",
-    "C_GetTokenInfo",
-    "C_GetMechanismList",
-    "C_GetMechanismInfo",
-    "C_InitToken",
-    "C_OpenSession",
-    "C_CloseAllSessions",
-];
-/// Functions of a session that use neither an object nor a mechanism.
-const OF_SESSION: &[&str] = &[
-    "C_InitPIN",
-    "C_SetPIN",
-    "C_CloseSession",
-    "C_GetSessionInfo",
-    "C_SessionCancel",
-    "C_GetSessionValidationFlags",
-    "C_GetOperationState",
-    "C_SetOperationState",
-    "C_Login",
-    "C_LoginUser",
-    "C_Logout",
-    "C_CreateObject",
-    "C_FindObjectsInit",
-    "C_FindObjects",
-    "C_FindObjectsFinal",
-    "C_SeedRandom",
-    "C_GenerateRandom",
-    "C_AsyncComplete",
-    "C_AsyncGetID",
-    "C_AsyncJoin",
-];
-/// Functions with a mechanism but without a key that exists already.
-const WITHOUT_KEY: &[&str] =
-    &["C_DigestInit", "C_Digest", "C_DigestUpdate", "C_DigestFinal", "C_GenerateKey", "C_GenerateKeyPair"];
+use crate::words::is_of_module;
 
 /// Something that a plan may not know of a call, so that a condition about it is never met.
 #[derive(Clone, Copy, Debug)]
@@ -61,23 +21,30 @@ pub(crate) enum Part {
 impl Part {
     /// Returns the first of the functions, if this part is unknown for all of them.
     pub(crate) fn unknown_for(self, functions: &[&'static str]) -> Option<&'static str> {
-        let lacking: &[&[&str]] = match self {
-            Self::Session => &[MODULE_FUNCTIONS, OF_SLOT],
-            Self::Key => &[MODULE_FUNCTIONS, OF_SLOT, OF_SESSION, WITHOUT_KEY],
-            Self::Mechanism => &[MODULE_FUNCTIONS, OF_SLOT, OF_SESSION, &OBJECT_FUNCTIONS],
-        };
-        let lacks = |function: &&str| lacking.iter().any(|names| names.contains(function));
-        functions.first().copied().filter(|_| functions.iter().all(lacks))
+        if functions.iter().any(|name| self.is_known_for(name)) {
+            return None;
+        }
+        functions.first().copied()
+    }
+
+    fn is_known_for(self, name: &str) -> bool {
+        let Some(function) = Function::named(name) else { return true };
+
+        match self {
+            Self::Session => function.scope() == Scope::Session,
+            Self::Key => function.uses_key() || function.manages_object(),
+            Self::Mechanism => function.operation().is_some(),
+        }
     }
 }
 
 impl Action {
-    /// Returns the only functions to which this can happen; `None` for all.
-    pub(crate) fn functions(&self) -> Option<&'static [&'static str]> {
+    /// Returns the property of the only functions to which this can happen; `None` for all.
+    pub(crate) fn functions(&self) -> Option<fn(Function) -> bool> {
         match self {
-            Self::Full(Resource::Sessions) => Some(OPENS_SESSION),
-            Self::Full(Resource::Keys) => Some(&CREATE_OBJECT_FUNCTIONS),
-            Self::Forget(Forgotten::User) => Some(LOGS_IN),
+            Self::Full(Resource::Sessions) => Some(|function| function == Function::C_OpenSession),
+            Self::Full(Resource::Keys) => Some(Function::creates),
+            Self::Forget(Forgotten::User) => Some(Function::logs_in),
             _ => None,
         }
     }
@@ -92,7 +59,7 @@ impl Fault {
         }
         let needs_key = *action == Action::Forget(Forgotten::Key);
         (!needs_key || call.key.is_some() || self.when.key.is_some())
-            && action.functions().is_none_or(|functions| functions.contains(&call.function))
+            && action.functions().is_none_or(|applies| Function::named(call.function).is_some_and(applies))
     }
 
     /// Reports whether the fault lasts until a retry of an AWS call. The first retry is attempt 2.
@@ -119,8 +86,7 @@ impl Conditions {
     /// Reports whether a call meets the conditions, apart from those that count calls.
     pub(crate) fn include(&self, call: &InterceptedCall<'_>, numbers: Numbers, now: Duration) -> bool {
         let Self { functions, mechanisms, user, key, node, process, session, from, until, .. } = self;
-        let is_any =
-            functions.is_empty() && !MODULE_FUNCTIONS.contains(&call.function) && call.service().is_none();
+        let is_any = functions.is_empty() && !is_of_module(call.function) && call.service().is_none();
         (is_any || functions.contains(&call.function))
             && (mechanisms.is_empty()
                 || call.mechanism.is_some_and(|mechanism| mechanisms.contains(&mechanism)))
@@ -156,7 +122,7 @@ impl<'a> InterceptedCall<'a> {
 
     /// Returns the code for a key that doesn't exist.
     pub(crate) fn no_key(&self) -> ReturnCode {
-        match OBJECT_FUNCTIONS.contains(&self.function) {
+        match Function::named(self.function).is_some_and(Function::manages_object) {
             true => ReturnCode::OBJECT_HANDLE_INVALID,
             false => ReturnCode::KEY_HANDLE_INVALID,
         }
@@ -169,28 +135,6 @@ impl Resource {
         match self {
             Self::Sessions => (ReturnCode::SESSION_COUNT, "there is no room for another session"),
             Self::Keys => (ReturnCode::DEVICE_MEMORY, "there is no room for another key"),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::words;
-
-    #[test]
-    fn the_lists_name_functions_of_the_standard() {
-        let lists = [
-            OPENS_SESSION,
-            LOGS_IN,
-            &CREATE_OBJECT_FUNCTIONS,
-            &OBJECT_FUNCTIONS,
-            OF_SLOT,
-            OF_SESSION,
-            WITHOUT_KEY,
-        ];
-        for name in lists.into_iter().flatten() {
-            assert_eq!(words::function(name), Ok(*name));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Finds the faults whose effects leave their cluster. A remote client's permission is for one cluster.
 
 use crate::plan::{Action, Event, Fault, Forgotten};
-use crate::words::MODULE_FUNCTIONS;
+use crate::words::is_of_module;
 
 /// What shares a daemon with a cluster, and must not be affected by its plan. The default is nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,7 +20,7 @@ impl Fault {
         const OF_MODULE: &str =
             "it hits calls such as C_Initialize, which the applications of all clusters make";
         let Neighbors { clusters, apis, .. } = neighbors;
-        let of_module = self.when.functions.iter().any(|function| MODULE_FUNCTIONS.contains(function));
+        let of_module = self.when.functions.iter().any(|function| is_of_module(function));
         let is_of_aws = self.when.aws_function().is_some();
         let ways = [
             ("function", apis && is_of_aws, "AWS calls belong to no cluster"),

@@ -1,25 +1,12 @@
 //! The words that a plan may contain: functions, mechanisms and return codes; and the nearest one to a misspelt word.
 
-use strongroom_model::{AwsService, CLOUDHSM_ALIASES, MECHANISMS, MechanismType, ReturnCode, ck};
+use strongroom_model::function::Scope;
+use strongroom_model::{AwsService, Function, MechanismType, ReturnCode, ck, mechanisms_and_aliases};
 
 use crate::exceptions::{AwsException, EXCEPTIONS};
 
 /// The similarity from which on a word is suggested, from 0 to 1.
 const SIMILAR: f64 = 0.4;
-
-/// The functions without a slot or session that can fail. Only a fault that names them meets them.
-pub const MODULE_FUNCTIONS: &[&str] = &["C_Initialize", "C_GetInfo", "C_GetSlotList"];
-
-macro_rules! names {
-    ([$($without:ident)*] [$($name:ident)*]) => {
-        /// Functions that need no cluster. A plan can name only those in [`MODULE_FUNCTIONS`].
-        static WITHOUT_CLUSTER: &[&str] = &[$(stringify!($without)),*];
-        /// Functions of a slot or a session.
-        static FUNCTIONS: &[&str] = &[$(stringify!($name)),*];
-    };
-}
-
-strongroom_model::functions!(names);
 
 macro_rules! more_codes {
     ($($name:ident)*) => { &[$((stringify!($name), ReturnCode(ck::$name))),*] };
@@ -35,12 +22,22 @@ static MORE_CODES: &[(&str, ReturnCode)] = more_codes! {
 
 /// Reports whether a plan can name a PKCS#11 function, such as `C_Sign`, and make it fail.
 pub fn can_fail(function: &str) -> bool {
-    FUNCTIONS.contains(&function) || MODULE_FUNCTIONS.contains(&function)
+    Function::named(function).is_some_and(|function| !function.is_local())
+}
+
+/// Reports whether a function has neither a slot nor a session. Only a fault that names it meets it.
+pub fn is_of_module(function: &str) -> bool {
+    Function::named(function).is_some_and(|function| function.scope() == Scope::Module)
 }
 
 /// Returns the functions that can fail.
 pub(crate) fn failing() -> impl Iterator<Item = &'static str> {
-    FUNCTIONS.iter().chain(MODULE_FUNCTIONS).copied().chain(AwsService::all_functions())
+    names(|function| !function.is_local()).chain(AwsService::all_functions())
+}
+
+/// Returns the names of the PKCS#11 functions with a property.
+pub(crate) fn names(property: fn(Function) -> bool) -> impl Iterator<Item = &'static str> {
+    Function::ALL.iter().copied().filter(move |function| property(*function)).map(Function::name)
 }
 
 /// Finds one function, or with `kms:*` all of an AWS API.
@@ -59,10 +56,10 @@ pub(crate) fn exception(text: &str) -> Result<AwsException, String> {
 
 /// Finds a function by its name.
 pub(crate) fn function(text: &str) -> Result<&'static str, String> {
-    find(failing(), text).ok_or_else(|| match find(WITHOUT_CLUSTER.iter().copied(), text) {
+    find(failing(), text).ok_or_else(|| match find(names(Function::is_local), text) {
         Some(name) => format!(
             "{name} can't be failed by a plan: it has neither a slot nor a session, and isn't one of {}",
-            MODULE_FUNCTIONS.join(", ")
+            failing().filter(|name| is_of_module(name)).collect::<Vec<_>>().join(", ")
         ),
         None => unknown("function", text, failing()),
     })
@@ -70,9 +67,8 @@ pub(crate) fn function(text: &str) -> Result<&'static str, String> {
 
 /// Finds a mechanism by its name.
 pub(crate) fn mechanism(text: &str) -> Result<MechanismType, String> {
-    let specs = || MECHANISMS.iter().chain(CLOUDHSM_ALIASES);
-    let names = || specs().map(|spec| spec.name);
-    let found = find(names(), text).and_then(|name| specs().find(|spec| spec.name == name));
+    let names = || mechanisms_and_aliases().map(|spec| spec.name);
+    let found = find(names(), text).and_then(|name| mechanisms_and_aliases().find(|spec| spec.name == name));
     found.map(|spec| spec.kind).ok_or_else(|| unknown("mechanism", text, names()))
 }
 

@@ -294,3 +294,12 @@ fn image_items_keep_their_bytes() {
     assert_eq!(strongroom_formats::read_items(&unhex(bytes)), Ok(items));
     assert!(strongroom_formats::read_items(&unhex(&bytes[..bytes.len() - 2])).is_err());
 }
+
+#[test]
+fn unknown_quirk_changes_no_other() {
+    let usual = strongroom_model::Quirks::USUAL;
+    let stored = Quirks { others: Some(vec!["of-a-later-version".to_owned()]), ..usual.into() };
+
+    assert!(write(&stored).ends_with(b"of-a-later-version"));
+    assert_eq!(strongroom_model::Quirks::from(&stored), usual);
+}

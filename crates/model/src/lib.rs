@@ -11,7 +11,7 @@ mod bounded;
 pub mod ck;
 mod cluster_names;
 mod error;
-mod functions;
+pub mod function;
 mod handle;
 mod hex;
 mod integer;
@@ -32,15 +32,15 @@ pub use blob::{Blob, wipe};
 pub use bounded::at_most;
 pub use cluster_names::{CA_CLUSTER, KMS_CLUSTER, is_managed_cluster, is_service_cluster, split_serial};
 pub use error::{Error, Result, ReturnCode};
-pub use functions::{CREATE_OBJECT_FUNCTIONS, OBJECT_FUNCTIONS};
+pub use function::Function;
 pub use handle::{Handle, NodeId, ObjectLocation};
 pub use hex::{hex, parse_hex, unhex};
 pub use integer::without_leading_zeros;
 pub use limits::{DEFAULT_PORT, Limits};
 pub use mechanism::{
-    AgreementKdf, Algorithm, CLOUDHSM_ALIASES, ConnectionSizes, Family, Hash, Hedge, Hkdf, Ike, Kbkdf,
-    KbkdfField, MECHANISMS, Mechanism, MechanismSpec, MechanismType, NumberFormat, Params, PasswordBased,
-    Prf, Purposes, Randoms, ResultLength, Salt, SignContext, Tls, algorithm_sizes,
+    AgreementKdf, Algorithm, ConnectionSizes, Family, Hash, Hedge, Hkdf, Ike, Kbkdf, KbkdfField, MECHANISMS,
+    Mechanism, MechanismSpec, MechanismType, NumberFormat, Params, PasswordBased, Prf, Purposes, Randoms,
+    ResultLength, Salt, SignContext, Tls, algorithm_sizes, mechanisms_and_aliases,
 };
 pub use object::{KeyType, ObjectClass, ObjectInfo, Usage};
 pub use profile_settings::{

@@ -34,6 +34,8 @@ pub enum Library {
     Pkcs11,
     /// The JCE provider for Java.
     Jce,
+    /// The PKCS#11 library with its option for ECDH without a KDF. It needs protocol 14.
+    Pkcs11WithPlainEcdh,
 }
 
 /// The options of a cluster under `cloudhsm`: by default an `hsm2m.medium` in FIPS mode, with AWS CloudHSM's known behavior.
@@ -90,7 +92,7 @@ impl ProfileSettings {
 
     /// Returns whether refusals have the codes of AWS's PKCS#11 library.
     pub fn has_vendor_codes(self) -> bool {
-        self.has(Quirk::VendorCodes) && self.library == Library::Pkcs11
+        self.has(Quirk::VendorCodes) && self.library != Library::Jce
     }
 
     /// Gives a refusal the code that AWS's PKCS#11 library has for it, if that applies.
@@ -125,6 +127,21 @@ impl CloudHsmOptions {
     /// Returns the options of a new cluster. Only `hsm1.medium` is known to need unique IDs.
     pub const fn of(hsm: HsmType, mode: Mode) -> Self {
         Self { hsm, mode, quirks: Quirks::USUAL.with(Quirk::UniqueIds, matches!(hsm, HsmType::Hsm1)) }
+    }
+
+    /// Returns the options after a move to other HSMs. A quirk that had the old type's default gets the new
+    /// one's.
+    #[must_use]
+    pub fn moved_to(self, hsm: HsmType, mode: Mode) -> Self {
+        let old_defaults = Self::of(self.hsm, self.mode).quirks;
+
+        let mut moved = Self::of(hsm, mode);
+        for &quirk in Quirk::ALL {
+            if self.quirks.has(quirk) != old_defaults.has(quirk) {
+                moved.quirks = moved.quirks.with(quirk, self.quirks.has(quirk));
+            }
+        }
+        moved
     }
 }
 
@@ -193,6 +210,17 @@ mod tests {
         assert_eq!(code(cloudhsm), ReturnCode::FUNCTION_FAILED);
         assert_eq!(code(ProfileSettings { library: Library::Jce, ..cloudhsm }), ReturnCode::KEY_SIZE_RANGE);
         assert_eq!(code(ProfileSettings::of(Profile::Strict)), ReturnCode::KEY_SIZE_RANGE);
+    }
+
+    #[test]
+    fn move_keeps_only_the_chosen_quirks() {
+        let mut old = CloudHsmOptions::of(HsmType::Hsm1, Mode::Fips);
+        old.quirks = old.quirks.with(Quirk::ZeroIv, false);
+
+        let moved = old.moved_to(HsmType::Hsm2m, Mode::Fips);
+
+        assert_eq!(moved.quirks, Quirks::USUAL.with(Quirk::ZeroIv, false));
+        assert_eq!(moved.moved_to(HsmType::Hsm1, Mode::Fips), old);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Error, Result, ReturnCode};
 
 macro_rules! quirks {
-    ($($(#[doc = $doc:literal])* $name:ident = $word:literal, $default:literal;)*) => {
+    ($($(#[doc = $doc:literal])* $name:ident = $word:literal, $default:literal $(, $permits:ident)?;)*) => {
         /// A behavior of AWS CloudHSM that can be turned on and off, because it isn't known exactly or hinders clients of other
         /// HSMs.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -30,6 +30,11 @@ macro_rules! quirks {
                 match self { $(Self::$name => $default,)* }
             }
 
+            /// Returns whether it lifts a rule. The others add one.
+            const fn permits(self) -> bool {
+                match self { $(Self::$name => !stringify!($($permits)?).is_empty(),)* }
+            }
+
             /// Returns a description for the documentation.
             pub const fn meaning(self) -> &'static str {
                 match self { $(Self::$name => concat!($($doc),*),)* }
@@ -43,7 +48,8 @@ macro_rules! quirks {
     };
 }
 
-// A quirk's position is its bit in messages, so a new one goes to the end. It's off in clusters from before.
+// Protocol 13 knows the first 32 by their positions, so a new one goes to the end. It's off in clusters from
+// before.
 quirks! {
     /// Attribute templates must follow AWS's tables of allowed, required and default attributes.
     VendorTemplates = "vendor-templates", true;
@@ -63,9 +69,9 @@ quirks! {
     /// Derived keys have `CKA_LOCAL` set to true, as generated keys do.
     DerivedIsLocal = "derived-is-local", true;
     /// A cluster can store up to 60 certificates in addition to keys.
-    CertificateStorage = "certificate-storage", false;
+    CertificateStorage = "certificate-storage", false, permits;
     /// The wrapping mechanisms of Client SDK 3 work: `CKM_AES_KEY_WRAP` and `CKM_AES_KEY_WRAP_PAD`.
-    Sdk3Wraps = "sdk3-wraps", false;
+    Sdk3Wraps = "sdk3-wraps", false, permits;
     /// Two keys can't have the same `CKA_ID`, unless they form a key pair or the ID is empty. It's on for
     /// `hsm1.medium`.
     UniqueIds = "unique-ids", false;
@@ -103,7 +109,7 @@ quirks! {
     /// A read-only session can't create session objects either.
     ReadOnlyCreatesNothing = "read-only-creates-nothing", true;
     /// `C_OpenSession` accepts a callback, which AWS's library refuses.
-    SessionCallbacks = "session-callbacks", false;
+    SessionCallbacks = "session-callbacks", false, permits;
     /// The handle of a token key differs in each process.
     PerProcessHandles = "per-process-handles", true;
     /// A token key that is on too few nodes fails already in `C_SignInit` and the other `Init` functions,
@@ -119,12 +125,13 @@ quirks! {
 
 /// A set of quirks.
 ///
-/// It has a bit for each difference from `ON_WITHOUT_BITS`, because released libraries read it so.
+/// It has a bit for each difference from `ON_WITHOUT_BITS`, because released libraries read it so. Its width
+/// is in no format.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Quirks(u32);
+pub struct Quirks(u64);
 
 /// The defaults of Strongroom 0.3.
-const ON_WITHOUT_BITS: u32 = 0b1_1010_1111_1111;
+const ON_WITHOUT_BITS: u64 = 0b1_1010_1111_1111;
 
 impl Quirk {
     /// Returns a refusal that says how to get rid of this rule.
@@ -134,8 +141,7 @@ impl Quirk {
 
     /// Returns the advice for a call that fails because of this quirk, or for lack of it.
     pub fn remedy(self) -> String {
-        let permits = matches!(self, Self::CertificateStorage | Self::Sdk3Wraps | Self::SessionCallbacks);
-        let state = if permits { "on" } else { "off" };
+        let state = if self.permits() { "on" } else { "off" };
         format!("a cluster with `--quirk {}={state}` doesn't have this rule", self.word())
     }
 }
@@ -163,7 +169,13 @@ impl Quirks {
         if self.has(quirk) == on { self } else { Self(self.0 ^ Self::bit(quirk)) }
     }
 
-    const fn bit(quirk: Quirk) -> u32 {
+    /// Returns the set without the quirks beyond the 32 bits that released programs can decode.
+    #[must_use]
+    pub const fn in_32_bits(self) -> Self {
+        Self(self.0 & u32::MAX as u64)
+    }
+
+    const fn bit(quirk: Quirk) -> u64 {
         1 << quirk as u32
     }
 }

@@ -88,7 +88,17 @@ impl Caller<'_> {
                 object.map(|object| Located { object, version: None })
             }
         };
-        located.ok_or_else(|| ReturnCode::OBJECT_HANDLE_INVALID.into())
+        let mut located = located.ok_or(ReturnCode::OBJECT_HANDLE_INVALID)?;
+
+        if self.staleness.is_forecast
+            && let Some(provenance) = located.object.provenance
+        {
+            let object = &located.object;
+            let mut attributes = object.attributes.clone();
+            provenance.apply_defaults(self.subject(object.class(), object.key_type()), &mut attributes);
+            located.object = Arc::new(object.with_attributes(attributes));
+        }
+        Ok(located)
     }
 
     /// Returns the objects that describe the token, such as its clock and its mechanisms.

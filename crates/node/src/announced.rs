@@ -1,11 +1,10 @@
-//! Calls that clients announce, and rehearsals: whether AWS CloudHSM would carry out a request.
+//! Calls that clients announce.
 
-use strongroom_model::{AttributeType as A, Handle, KeyType, Profile, ProfileSettings, Result, ReturnCode};
+use strongroom_model::{AttributeType as A, Handle, KeyType, Result};
 use strongroom_wire::{AnnouncedCall, Extras, Request, Response};
 
 use crate::access::Caller;
 use crate::connection::Connection;
-use crate::request_table::RequestProperties;
 
 impl Connection {
     /// Returns the type of the key that a request uses, and its size in bits.
@@ -29,52 +28,6 @@ impl Connection {
     pub fn end_login(&self) -> Result<()> {
         self.caller(0, &Extras::default()).logout()
     }
-
-    /// Decides by the rules of AWS CloudHSM whether the caller could send a request, and changes nothing. A
-    /// cluster of the profile `cloudhsm` applies its own options.
-    pub(crate) fn rehearse(
-        &mut self,
-        properties: &RequestProperties,
-        session: u64,
-        extras: &Extras,
-        request: Request,
-    ) -> Result<Response> {
-        if !depends_on_profile(&request) {
-            return Ok(Response::Done);
-        }
-        let actual = self.staleness.profile_settings;
-        if actual.profile != Profile::CloudHsm {
-            self.staleness.profile_settings =
-                ProfileSettings { library: actual.library, ..ProfileSettings::of(Profile::CloudHsm) };
-        }
-        let result = self.dispatch(properties, session, extras, request);
-        self.staleness.profile_settings = actual;
-        match result {
-            // From `Caller::end_rehearsal`.
-            Err(error) if error.code == ReturnCode::OK => Ok(Response::Done),
-            result => result.map(|_| Response::Done),
-        }
-    }
-}
-
-/// Reports whether the profiles have different rules for a request. The methods for these requests call
-/// [`Caller::end_rehearsal`] before they use a key or change anything.
-const fn depends_on_profile(request: &Request) -> bool {
-    matches!(
-        request,
-        Request::Create { .. }
-            | Request::Copy { .. }
-            | Request::GenerateKey { .. }
-            | Request::GeneratePair { .. }
-            | Request::Unwrap { .. }
-            | Request::Wrap { .. }
-            | Request::Derive { .. }
-            | Request::Sign { .. }
-            | Request::Verify { .. }
-            | Request::Encrypt(_)
-            | Request::Decrypt(_)
-            | Request::Open { .. }
-    )
 }
 
 impl Caller<'_> {
@@ -88,14 +41,5 @@ impl Caller<'_> {
             user: self.principal.map(|principal| principal.user.clone()),
             key: call.key.and_then(label),
         }
-    }
-
-    /// Ends a rehearsal that the rules have allowed so far. Does nothing for a real request.
-    ///
-    /// # Errors
-    ///
-    /// `CKR_OK` for a rehearsal.
-    pub(crate) fn end_rehearsal(&self) -> Result<()> {
-        if self.extras.is_rehearsal { Err(ReturnCode::OK.into()) } else { Ok(()) }
     }
 }

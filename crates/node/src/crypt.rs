@@ -1,12 +1,20 @@
 //! Signs, verifies, encrypts and decrypts, in one call or in parts.
 
 use strongroom_crypto::{self as crypto, Input, Stream};
-use strongroom_model::{AttributeType as A, Error, Result, ReturnCode, ck};
+use strongroom_model::{AttributeType as A, Error, MechanismType, Result, ReturnCode, ck};
 use strongroom_wire::{Operation, Response, StreamKind};
 
 use crate::access::Caller;
 use crate::key_access::KeyRole;
-use crate::rules::ciphertext_overhead;
+use crate::rules::{allowed, ciphertext_overhead};
+
+/// What limits the parts of a multi-part operation.
+#[derive(Debug)]
+pub(crate) struct PartLimit {
+    mechanism: MechanismType,
+    /// The most data for one part, in bytes, under the profile that began the operation.
+    max_data: Option<usize>,
+}
 
 impl Caller<'_> {
     pub(crate) fn sign(&self, operation: &Operation, digested: bool) -> Result<Response> {
@@ -75,19 +83,20 @@ impl Caller<'_> {
         };
         let data_len = data.len().saturating_sub(beside);
         let usable = self.authorize(*handle, usage, mechanism, purpose, KeyRole::Key)?.with_data(data_len)?;
-        let max_data = usable.max_data().map(|most| most + beside);
+        let limit =
+            PartLimit { mechanism: mechanism.kind, max_data: usable.max_data().map(|most| most + beside) };
         let key = usable.key(self)?;
         let mut stream = Stream::open(crypto_kind, &key, mechanism)?;
         let output = stream.update(data)?;
         let held = self.node.memory.hold(stream.held(), self.principal.is_some())?;
         let user = self.crypto_user().cloned();
-        let stream = self.process_group.begin(self.session, kind, user, *handle, (stream, held), max_data)?;
+        let stream = self.process_group.begin(self.session, kind, user, *handle, (stream, held), limit)?;
         Ok(Response::Streaming { stream, output })
     }
 
     pub(crate) fn update(&self, number: u64, data: &[u8]) -> Result<Response> {
         let running = self.stream(number)?;
-        if running.max_data.is_some_and(|most| data.len() > most) {
+        if running.limit.max_data.is_some_and(|most| data.len() > most) {
             self.process_group.end(number, self.session.instance);
             return Err(Error::new(
                 ReturnCode::DATA_LEN_RANGE,
@@ -110,6 +119,16 @@ impl Caller<'_> {
                 Err(error)
             }
         }
+    }
+
+    /// Checks the length of a part by the caller's profile, without touching the operation.
+    pub(crate) fn check_part(&self, number: u64, len: usize) -> Result<()> {
+        if let Some(running) = self.process_group.running(number, self.session.instance)
+            && let Some(allowed) = allowed(self.profile_settings, running.limit.mechanism)
+        {
+            allowed.check_data(len)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn finish(&self, number: u64, signature: &[u8]) -> Result<Response> {

@@ -149,7 +149,9 @@ impl Caller<'_> {
     }
 
     fn has_enough_nodes(&self) -> bool {
-        !self.hello.availability.needs_two_nodes(self.profile)
+        // A forecast is about the application, and not about the size of this cluster.
+        self.staleness.is_forecast
+            || !self.hello.availability.needs_two_nodes(self.profile)
             || self.node.cluster_handle.connected_count() >= ENOUGH_NODES
     }
 

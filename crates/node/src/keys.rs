@@ -67,7 +67,8 @@ impl Caller<'_> {
         let material = joined(joined(identity(class, key_type), stated), material);
         let mut attributes = rules::build(subject, Origin::Generate, &template, &material)?;
         mark_local(&mut attributes, class, mechanism);
-        let info = self.store(self.assemble(attributes, Some(key))?.with_terms(terms))?;
+        let object = self.assemble(attributes, Some(key))?.created_by(Origin::Generate, &template);
+        let info = self.store(object.with_terms(terms))?;
         if made.written.is_empty() {
             return Ok(Response::Object(info));
         }
@@ -155,7 +156,7 @@ impl Caller<'_> {
             let subject = self.subject(class, Some(key_type));
             let mut attributes = rules::build(subject, Origin::Generate, template, &material)?;
             mark_local(&mut attributes, class, mechanism);
-            self.assemble(attributes, Some(key))
+            self.assemble(attributes, Some(key)).map(|half| half.created_by(Origin::Generate, template))
         };
         let public = build(ObjectClass::PublicKey, &public, pair.public, pair.public_key)?;
         let private = build(ObjectClass::PrivateKey, &private, pair.private, pair.key)?.with_terms(terms);
@@ -197,7 +198,7 @@ impl Caller<'_> {
             attributes.set(A::NEVER_EXTRACTABLE, never_extractable);
             attributes.set(A::LOCAL, self.profile_settings.has(Quirk::DerivedIsLocal));
         }
-        self.assemble(attributes, Some(key))
+        Ok(self.assemble(attributes, Some(key))?.created_by(origin, template))
     }
 
     /// Returns a mechanism's row, if the profile allows it to generate keys.

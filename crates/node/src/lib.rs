@@ -28,6 +28,7 @@ mod occupancy;
 mod overview;
 mod process_group;
 mod quorum;
+mod rehearsal;
 mod request_table;
 pub mod rules;
 mod sharing;

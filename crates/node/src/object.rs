@@ -12,7 +12,7 @@ use strongroom_model::{
 use strongroom_wire::AttributeResult;
 
 use crate::key_material::KeyMaterial;
-use crate::rules::{self, Strength};
+use crate::rules::{self, Origin, Provenance, Strength};
 use crate::state::MaskingKeys;
 
 /// An object, on the token or in a session. It never changes: a change makes another.
@@ -28,6 +28,8 @@ pub struct StoredObject {
     key_material: KeyMaterial,
     /// The key, parsed at first use and kept ready: parsing costs as much as signing.
     ready: OnceLock<Arc<Key>>,
+    /// How a key was created, if this daemon did that.
+    pub(crate) provenance: Option<Provenance>,
 }
 
 impl StoredObject {
@@ -51,7 +53,8 @@ impl StoredObject {
         if let Some(key) = key {
             let _ = ready.set(Arc::new(key));
         }
-        let object = Self { owner, terms: KeyTerms::default(), attributes, key_material, ready };
+        let object =
+            Self { owner, terms: KeyTerms::default(), attributes, key_material, ready, provenance: None };
         if object.size() > limits::MAX_OBJECT { Err(too_large()) } else { Ok(object) }
     }
 
@@ -63,6 +66,7 @@ impl StoredObject {
             attributes,
             key_material: KeyMaterial::default(),
             ready: OnceLock::new(),
+            provenance: None,
         }
     }
 
@@ -77,12 +81,13 @@ impl StoredObject {
             attributes,
             key_material: key_material.into(),
             ready: OnceLock::new(),
+            provenance: None,
         })
     }
 
     /// What is stored of the object.
     pub(crate) fn to_stored(&self) -> v2::Object {
-        let Self { owner, terms, attributes, key_material, ready: _ } = self;
+        let Self { owner, terms, attributes, key_material, ready: _, provenance: _ } = self;
         let KeyTerms { share_with, manage_quorum, use_quorum } = terms;
         v2::Object {
             owner: owner.as_ref().map(UserName::to_string),
@@ -102,6 +107,7 @@ impl StoredObject {
             attributes,
             key_material: self.key_material.clone(),
             ready: self.ready.clone(),
+            provenance: self.provenance,
         }
     }
 
@@ -123,6 +129,11 @@ impl StoredObject {
             self.key_material.open(from, self.unique_id()).ok().filter(|found| !found.is_empty())?;
         let key_material = KeyMaterial::seal(to, self.unique_id(), secrets);
         Some(Self { key_material, ..self.with_attributes(self.attributes.clone()) })
+    }
+
+    /// Notes how the object was created.
+    pub(crate) fn created_by(self, origin: Origin, template: &Attributes) -> Self {
+        Self { provenance: Some(Provenance::new(origin, template)), ..self }
     }
 
     /// The same object under other terms. Names are kept in order.

@@ -50,7 +50,7 @@ impl Caller<'_> {
         if class.is_key() {
             mark_foreign(&mut attributes, class);
         }
-        let object = self.assemble(attributes, key)?.with_terms(terms);
+        let object = self.assemble(attributes, key)?.created_by(Origin::Create, &template).with_terms(terms);
         Ok(Response::Object(self.store(object)?))
     }
 
@@ -120,7 +120,9 @@ impl Caller<'_> {
             }
             let subject = self.subject(object.class(), object.key_type());
             let attributes = rules::change(subject, &object.attributes, template)?;
-            Ok(Arc::new(object.changed(attributes)?))
+            let mut changed = object.changed(attributes)?;
+            changed.provenance = changed.provenance.map(|provenance| provenance.after(template));
+            Ok(Arc::new(changed))
         };
         let located = self.locate(handle)?;
         if located.version.is_none() {

@@ -9,6 +9,7 @@ use strongroom_model::{Attributes, Error, Handle, Result, ReturnCode, limits};
 use strongroom_wire::{Hello, InstanceId, StreamKind};
 
 use crate::count::{Counted, Held};
+use crate::crypt::PartLimit;
 use crate::object::StoredObject;
 use crate::occupancy::Occupancy;
 use crate::state::Index;
@@ -56,8 +57,7 @@ pub(crate) struct Running {
     /// The user who began it. The operation ends if another user logs in, or nobody is logged in.
     pub(crate) user: Option<strongroom_model::UserName>,
     pub(crate) key: Handle,
-    /// The most data for one part, in bytes.
-    pub(crate) max_data: Option<usize>,
+    pub(crate) limit: PartLimit,
     /// The stream and the memory that it uses; `None` after its end.
     pub(crate) stream: Mutex<Option<(Stream, Held)>>,
 }
@@ -218,7 +218,7 @@ impl ProcessGroup {
         user: Option<strongroom_model::UserName>,
         key: Handle,
         stream: (Stream, Held),
-        max_data: Option<usize>,
+        limit: PartLimit,
     ) -> Result<u64> {
         let mut inner = self.inner.write();
         if inner.streams.len() >= limits::MAX_OPERATIONS {
@@ -233,7 +233,7 @@ impl ProcessGroup {
         let number = u64::from_le_bytes(strongroom_crypto::random::bytes());
         inner.streams.insert(
             number,
-            Arc::new(Running { owner, kind, user, key, max_data, stream: Mutex::new(Some(stream)) }),
+            Arc::new(Running { owner, kind, user, key, limit, stream: Mutex::new(Some(stream)) }),
         );
         Ok(number)
     }

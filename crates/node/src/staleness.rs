@@ -19,6 +19,8 @@ use crate::ticket::Principal;
 pub(crate) struct RequestStaleness {
     /// The cluster's profile and options.
     pub(crate) profile_settings: ProfileSettings,
+    /// True while a rehearsal has replaced them with those of `cloudhsm`.
+    pub(crate) is_forecast: bool,
     connected: bool,
     /// Whether it answers requests that depend on the cluster's state.
     serves: bool,
@@ -30,7 +32,7 @@ pub(crate) struct RequestStaleness {
 impl RequestStaleness {
     pub(crate) fn new(connected: bool, profile_settings: ProfileSettings) -> Self {
         let serves = connected || profile_settings.profile == Profile::CloudHsm;
-        Self { profile_settings, connected, serves, refused: Cell::new(false), observed: Cell::new(0) }
+        Self { profile_settings, connected, serves, ..Self::default() }
     }
 
     /// Notes that the answer depends on a change; [`Revision::MAX`] stands for the node's last one.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_model::{CLOUDHSM_ALIASES, MECHANISMS, MechanismSpec, Profile, ProfileSettings, ck};
+use strongroom_model::{MECHANISMS, MechanismSpec, Profile, ProfileSettings, ck, mechanisms_and_aliases};
 use strongroom_node::rules::allowed;
 
 const PEERS: [(&str, &str); 4] = [
@@ -28,8 +28,7 @@ const LETTERS: [(char, u64); 8] = [
 
 #[test]
 fn peer_mechanisms_are_supported_or_explained() {
-    let ours: BTreeMap<&str, &MechanismSpec> =
-        MECHANISMS.iter().chain(CLOUDHSM_ALIASES).map(|row| (row.name, row)).collect();
+    let ours: BTreeMap<&str, &MechanismSpec> = mechanisms_and_aliases().map(|row| (row.name, row)).collect();
     let (absent, unused) =
         (explained("## Not supported", 0), explained("## Operations that are not supported", 1));
     let mut unexplained = Vec::new();

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::{Value, json};
 use strongroom_client::{ClusterConfig, Config};
 use strongroom_daemon_home::{Home, HomeError};
 use strongroom_model::{Blob, CloudHsmOptions};
+use strongroom_text::visible;
 use strongroom_twin::{Answers, Twin};
 
 use crate::args::NewCluster;
@@ -38,7 +40,10 @@ impl TwinFile {
         if new.cloudhsm_options(CloudHsmOptions::default()) != CloudHsmOptions::default() {
             return refuse("--hsm-type, --mode and --quirk are for --profile cloudhsm, not for a twin");
         }
-        crate::privileges::as_caller(path, || load(path, new.weak_defaults))?;
+        warn_of_ineffective_rules(
+            path,
+            &crate::privileges::as_caller(path, || load(path, new.weak_defaults))?,
+        );
         Ok(Some(Self {
             name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             content: files::read_data(path)?,
@@ -93,6 +98,14 @@ pub(crate) fn load(path: &Path, weak_defaults: bool) -> Result<Twin, CliError> {
     Answers::read(path)
         .and_then(|answers| Twin::new(answers, weak_defaults))
         .map_err(|error| CliError::new(ErrorCode::Twin, format!("{} can't be used: {error}", path.display())))
+}
+
+/// Names the rules that no call can meet, on standard error.
+pub(crate) fn warn_of_ineffective_rules(path: &Path, twin: &Twin) {
+    for (line, message) in twin.ineffective_rules() {
+        let _ =
+            writeln!(io::stderr(), "warning: {}, line {line}: {message}", visible(&path.to_string_lossy()));
+    }
 }
 
 fn remove_files(home: &Home, cluster: &str, kept: Option<&str>) -> Result<(), CliError> {

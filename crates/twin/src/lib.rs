@@ -27,8 +27,8 @@ pub use names::digest_mechanism;
 pub use question::{Measure, Question, Setting, Word};
 pub use reader::{FileError, MAX_FILE};
 pub use replay::{Change, Object, Provenance, Reading, Refusal, Twin};
-pub use subject::{Operation, Origin, Storage, Subject};
+pub use strongroom_model::function::Operation;
+pub use subject::{Origin, Storage, Subject};
 
-/// The latest version of the file's format. 2 adds the question `hmac-type`. Only a file that has it gets
-/// that number, so that older modules read all others.
+/// The latest version of the file's format. [`Question::format`] says what each has added.
 const FORMAT: u32 = 2;

@@ -1,6 +1,6 @@
 //! The names of PKCS#11's constants in a file. They have no prefix, but the reader accepts one.
 
-use strongroom_model::{AttributeType, CLOUDHSM_ALIASES, Hash, MECHANISMS, MechanismType, ReturnCode};
+use strongroom_model::{AttributeType, Hash, MECHANISMS, MechanismType, ReturnCode, mechanisms_and_aliases};
 
 /// Defines an enum whose variants have names in the file.
 macro_rules! named {
@@ -50,13 +50,8 @@ pub(crate) fn attribute(name: &str) -> Option<AttributeType> {
 
 pub(crate) fn mechanism(name: &str) -> Option<MechanismType> {
     let name = name.strip_prefix("CKM_").unwrap_or(name);
-    let known = || {
-        MECHANISMS
-            .iter()
-            .chain(CLOUDHSM_ALIASES)
-            .find(|known| is_named(Some(known.name), name))
-            .map(|known| known.kind)
-    };
+    let known =
+        || mechanisms_and_aliases().find(|known| is_named(Some(known.name), name)).map(|known| known.kind);
     hexadecimal(name).map(MechanismType).or_else(known)
 }
 

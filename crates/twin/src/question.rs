@@ -69,8 +69,8 @@ named! {
 pub struct Setting {
     /// True for the public key's template in `C_GenerateKeyPair`.
     pub is_public: bool,
-    /// The types of all boolean attributes fit, and a file's 10,000 questions take half the memory.
-    attribute: u16,
+    /// A file has 10,000 questions, so their size counts.
+    attribute: u32,
     /// The value.
     pub value: bool,
 }
@@ -98,6 +98,14 @@ impl Question {
             Setting::new(AttributeType::SENSITIVE, sensitive),
             Setting::new(AttributeType::EXTRACTABLE, extractable),
         )
+    }
+
+    /// Returns the first format of the file that has this question.
+    pub(crate) fn format(self) -> u32 {
+        match self {
+            Self::Word(Word::HmacType) => 2,
+            _ => 1,
+        }
     }
 
     /// Reads a question as [`fmt::Display`] writes it.
@@ -142,7 +150,7 @@ impl Question {
 impl Setting {
     /// Creates a setting of the only template, or of the private key's.
     pub(crate) fn new(attribute: AttributeType, value: bool) -> Self {
-        let attribute = attribute.0.try_into().expect("boolean attributes have small numbers");
+        let attribute = attribute.0.try_into().expect("an attribute's type fits in Windows's CK_ULONG");
         Self { is_public: false, attribute, value }
     }
 
@@ -200,5 +208,25 @@ impl fmt::Display for Setting {
             if self.is_public { "public:" } else { "" },
             Question::Flag(self.attribute(), self.value)
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A new question needs a new format, or an older module would call it a mistake instead of newer.
+    #[test]
+    fn released_formats_get_no_further_questions() {
+        let formats: Vec<_> = Word::ALL.iter().map(|word| Question::from(*word).format()).collect();
+
+        assert_eq!(formats.iter().filter(|format| **format <= 2).count(), 45);
+        assert_eq!(formats.into_iter().max(), Some(crate::FORMAT));
+    }
+
+    #[test]
+    fn setting_keeps_a_vendor_defined_attribute() {
+        let attribute = AttributeType(0x8000_1234);
+        assert_eq!(Setting::new(attribute, true).attribute(), attribute);
     }
 }

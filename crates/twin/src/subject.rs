@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use strongroom_model::{AttributeType, MechanismType, Purposes, Shape};
+use strongroom_model::function::{Operation, Scope};
+use strongroom_model::{AttributeType, Function, MechanismType, Shape};
 
 use crate::names::{self, named, short};
 use crate::{Answer, Kind, Measure, Question, Word};
@@ -15,7 +16,7 @@ pub enum Subject {
     /// `mechanisms`: their list.
     Mechanisms,
     /// `C_SeedRandom`: a function.
-    Function(&'static str),
+    Function(Function),
     /// `size generate rsa`. A generated pair has the kind of its public key, whose template sets the size.
     Size(Origin, Kind),
     /// `sign ECDSA`.
@@ -48,23 +49,6 @@ named! {
     Origin { Generate = "generate", Create = "create", Unwrap = "unwrap", Derive = "derive", }
 }
 
-named! {
-    /// A use of a mechanism.
-    Operation {
-        Digest = "digest", Sign = "sign", Verify = "verify", SignRecover = "sign-recover", VerifyRecover = "verify-recover",
-        Encrypt = "encrypt", Decrypt = "decrypt", Wrap = "wrap", Unwrap = "unwrap", Derive = "derive",
-        Encapsulate = "encapsulate", Decapsulate = "decapsulate", Generate = "generate", GeneratePair = "generate-pair",
-    }
-}
-
-macro_rules! list {
-    ([$($of_module:ident)*] [$($of_slot:ident)*]) => {
-        /// The functions that a twin can refuse.
-        const FUNCTIONS: &[&str] = &["C_WaitForSlotEvent", $(stringify!($of_slot)),*];
-    };
-}
-strongroom_model::functions!(list);
-
 impl Subject {
     /// Reads a subject as [`fmt::Display`] writes it.
     pub fn parse(text: &str) -> Option<Self> {
@@ -80,7 +64,12 @@ impl Subject {
         match &words[..] {
             ["token"] => Some(Self::Token),
             ["mechanisms"] => Some(Self::Mechanisms),
-            [name] => FUNCTIONS.iter().find(|function| *function == name).copied().map(Self::Function),
+            [name] => {
+                let function = Function::named(name)?;
+                // A twin belongs to a slot.
+                let has_slot = function.scope() != Scope::Module || function == Function::C_WaitForSlotEvent;
+                has_slot.then_some(Self::Function(function))
+            }
             ["size", "generate", kind] => {
                 let kind = Kind::parse(kind).or_else(|| Kind::parse(&format!("{kind}-public")))?;
                 Some(Self::Size(Origin::Generate, kind.generated()[0]))
@@ -189,35 +178,13 @@ impl Origin {
     }
 }
 
-impl Operation {
-    /// Returns its flag in `CK_MECHANISM_INFO`.
-    pub fn flag(self) -> u64 {
-        match self {
-            Self::Digest => Purposes::DIGEST,
-            Self::Sign => Purposes::SIGN,
-            Self::Verify => Purposes::VERIFY,
-            Self::SignRecover => Purposes::SIGN_RECOVER,
-            Self::VerifyRecover => Purposes::VERIFY_RECOVER,
-            Self::Encrypt => Purposes::ENCRYPT,
-            Self::Decrypt => Purposes::DECRYPT,
-            Self::Wrap => Purposes::WRAP,
-            Self::Unwrap => Purposes::UNWRAP,
-            Self::Derive => Purposes::DERIVE,
-            Self::Encapsulate => Purposes::ENCAPSULATE,
-            Self::Decapsulate => Purposes::DECAPSULATE,
-            Self::Generate => Purposes::GENERATE,
-            Self::GeneratePair => Purposes::GENERATE_PAIR,
-        }
-    }
-}
-
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let token = |storage| if storage == Storage::Token { "token " } else { "" };
         match *self {
             Self::Token => f.write_str("token"),
             Self::Mechanisms => f.write_str("mechanisms"),
-            Self::Function(name) => f.write_str(name),
+            Self::Function(function) => function.fmt(f),
             Self::Size(Origin::Generate, kind) => {
                 write!(f, "size generate {}", kind.to_string().trim_end_matches("-public"))
             }

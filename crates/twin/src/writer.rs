@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::{Answers, FORMAT, Word};
+use crate::Answers;
 
 /// The columns after which a list continues in the next line.
 const WIDTH: usize = 140;
@@ -14,8 +14,9 @@ impl fmt::Display for Answers {
             f,
             "# A PKCS#11 token's answers to `strongroom probe`. `strongroom probe compare FILE` summarizes them."
         )?;
-        let is_latest = self.iter().any(|(_, question, _)| question == Word::HmacType.into());
-        writeln!(f, "format = {}", if is_latest { FORMAT } else { 1 })?;
+        // The lowest format that will do, so that older modules read as many files as possible.
+        let format = self.iter().map(|(_, question, _)| question.format()).max();
+        writeln!(f, "format = {}", format.unwrap_or(1))?;
         if let Some(run) = self.unfinished {
             writeln!(f, "unfinished = \"{run:08x}\"")?;
         }

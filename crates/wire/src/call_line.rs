@@ -3,7 +3,7 @@
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use strongroom_model::DateTime;
 
-use crate::calls::{Argument, CallRecord, TWIN, TemplateValue};
+use crate::calls::{Argument, CallRecord, NO_FORECAST, TWIN, TemplateValue};
 
 /// A record and the name of its stack, to be written as a line of JSON.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +22,8 @@ impl Serialize for CallLine<'_> {
         line.serialize_entry("duration_us", duration)?;
         if_known(&mut line, "node", self.0.node.map(|node| node.0))?;
         if_known(&mut line, "cloudhsm", self.0.cloudhsm.map(|code| code.to_string()))?;
+        let reason = arguments.iter().find(|(name, _)| name == NO_FORECAST);
+        if_known(&mut line, NO_FORECAST, reason.map(|(_, text)| Value(text)))?;
         let refusals = arguments.iter().filter(|(name, _)| name == TWIN);
         let refusals: Vec<_> = refusals.map(|(_, text)| Value(text)).collect();
         if_known(&mut line, TWIN, Some(refusals).filter(|refusals| !refusals.is_empty()))?;
@@ -51,7 +53,10 @@ struct Arguments<'a>(&'a [(String, Argument)]);
 impl Serialize for Arguments<'_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         to.collect_map(
-            self.0.iter().filter(|(name, _)| name != TWIN).map(|(name, value)| (name, Value(value))),
+            self.0
+                .iter()
+                .filter(|(name, _)| name != TWIN && name != NO_FORECAST)
+                .map(|(name, value)| (name, Value(value))),
         )
     }
 }

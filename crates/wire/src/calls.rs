@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, at_most};
 
+use crate::Objection;
+
 /// The most bytes in a text of a record. The module cuts longer ones.
 pub const MAX_TEXT: usize = 256;
 /// The most arguments, and the most members of an argument.
@@ -94,8 +96,23 @@ pub struct CallRecord {
 const REFUSAL: &str = "refusal";
 /// The argument with a twin's refusal. A new member of [`CallRecord`] would change the protocol.
 pub(crate) const TWIN: &str = "twin";
+/// The argument that says why there is no forecast, for the same reason.
+pub(crate) const NO_FORECAST: &str = "no_forecast";
 
 impl CallRecord {
+    /// Adds the forecast for CloudHSM.
+    #[must_use]
+    pub fn with_forecast(mut self, objection: Option<Objection>) -> Self {
+        match objection {
+            Some(Objection::Refused(code)) => self.cloudhsm = Some(code),
+            Some(Objection::Unknown(reason)) => {
+                self.arguments.push((NO_FORECAST.to_owned(), Argument::Text(reason.word().to_owned())));
+            }
+            None => {}
+        }
+        self
+    }
+
     /// Adds what a twin has refused, or would refuse, in this call.
     #[must_use]
     pub fn with_twin_refusals(mut self, refusals: &[String]) -> Self {

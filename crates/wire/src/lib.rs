@@ -16,6 +16,7 @@
 
 mod call_line;
 mod calls;
+mod forecast;
 mod frame;
 mod handles;
 mod long;
@@ -38,6 +39,7 @@ pub use calls::{
     AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS,
     MAX_TEXT, TemplateValue,
 };
+pub use forecast::{NoForecast, Objection};
 pub use frame::{Frames, GOODBYE, append, decode, encode, encode_before_data, encode_secret, renumber};
 pub use long::{LONG, fill_last_data};
 pub use message::{
@@ -46,7 +48,7 @@ pub use message::{
 };
 pub use previous::{PREVIOUS_PROTOCOL, decode_request};
 pub use protocol::{
-    BASE_PROTOCOL, PROTOCOL, common_protocol, decode_welcome, encode_welcome, offered_protocol,
+    BASE_PROTOCOL, PROTOCOL, QuirkNames, common_protocol, decode_welcome, encode_welcome, offered_protocol,
 };
 pub use quorum::{
     Approval, ChallengeKind, EarlierLogin, Extras, OwnKey, Ownership, QuorumSettings, QuorumTokenInfo,

@@ -6,14 +6,16 @@
 
 use std::io;
 
-use strongroom_model::{Error, ReturnCode};
+use serde::{Deserialize, Serialize};
+use strongroom_model::{Error, Library, Profile, Quirks, ReturnCode, at_most};
 
-use crate::{PREVIOUS_PROTOCOL, Rejection, Request, Welcome, decode, encode};
+use crate::{ClusterInfo, Extras, PREVIOUS_PROTOCOL, Rejection, Request, Response, Welcome, decode, encode};
 
 /// The protocol that every version serves and speaks. `tests/released` has recordings of it.
 pub const BASE_PROTOCOL: u16 = 13;
-/// The highest protocol of this version.
-pub const PROTOCOL: u16 = 13;
+/// The highest protocol of this version. 14 adds [`QuirkNames`], the option for ECDH without a KDF, and
+/// rehearsals that return responses.
+pub const PROTOCOL: u16 = 14;
 
 /// Returns the protocol at the start of a [`Hello`](crate::Hello), whose other members differ in old ones.
 pub fn offered_protocol(hello: &[u8]) -> Option<u16> {
@@ -37,15 +39,18 @@ pub fn common_protocol(offered: u16) -> Result<u16, Error> {
     Err(Error::new(ReturnCode::DEVICE_ERROR, message))
 }
 
-/// Encodes the answer to an accepted client. The common protocol follows only if it's above the base,
-/// because only then does the client expect it.
+/// Encodes the answer to an accepted client. The common protocol and the quirks' names follow only above the
+/// base, because only then does the client expect them.
 ///
 /// # Errors
 ///
 /// As [`encode`].
 pub fn encode_welcome(welcome: &Welcome, protocol: u16, out: &mut Vec<u8>) -> io::Result<()> {
+    let mut welcome = welcome.clone();
+    let quirks = QuirkNames::take(&mut welcome.cluster);
+
     let answer = Ok::<_, Rejection>(welcome);
-    if protocol > BASE_PROTOCOL { encode(&(answer, protocol), out) } else { encode(&answer, out) }
+    if protocol > BASE_PROTOCOL { encode(&(answer, protocol, quirks), out) } else { encode(&answer, out) }
 }
 
 /// Decodes the answer to a client that has offered a protocol. Returns the common one with the welcome.
@@ -56,12 +61,63 @@ pub fn encode_welcome(welcome: &Welcome, protocol: u16, out: &mut Vec<u8>) -> io
 pub fn decode_welcome(offered: u16, body: &[u8]) -> io::Result<Result<(Welcome, u16), Rejection>> {
     let (answer, rest): (Result<Welcome, Rejection>, _) =
         postcard::take_from_bytes(body).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    let protocol = if rest.is_empty() { BASE_PROTOCOL } else { decode(rest)? };
+    if rest.is_empty() {
+        return Ok(answer.map(|welcome| (welcome, BASE_PROTOCOL)));
+    }
+
+    let (protocol, quirks): (u16, QuirkNames) = decode(rest)?;
     if !(BASE_PROTOCOL..=offered).contains(&protocol) {
         let message = format!("the node chose protocol {protocol}, which the client didn't offer");
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
-    Ok(answer.map(|welcome| (welcome, protocol)))
+    Ok(answer.map(|welcome| (Welcome { cluster: quirks.complete(welcome.cluster), ..welcome }, protocol)))
+}
+
+/// The names of the quirks that are on. A client ignores those that it doesn't know.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct QuirkNames(#[serde(deserialize_with = "at_most::<1024, _, _>")] Vec<String>);
+
+impl QuirkNames {
+    /// Names a cluster's quirks, and leaves it only those that [`BASE_PROTOCOL`] can encode.
+    fn take(cluster: &mut ClusterInfo) -> Self {
+        let quirks = cluster.cloudhsm_options.quirks;
+        cluster.cloudhsm_options.quirks = quirks.in_32_bits();
+
+        if cluster.profile != Profile::CloudHsm {
+            return Self(Vec::new());
+        }
+        Self(quirks.words().into_iter().map(str::to_owned).collect())
+    }
+
+    /// Reverses [`Self::take`].
+    pub(crate) fn complete(&self, mut cluster: ClusterInfo) -> ClusterInfo {
+        if cluster.profile == Profile::CloudHsm {
+            cluster.cloudhsm_options.quirks = Quirks::from_words(self.0.iter().map(String::as_str));
+        }
+        cluster
+    }
+}
+
+impl Response {
+    /// Gives a node's response the form that a client of this protocol reads.
+    #[inline]
+    pub fn adapt_to(&mut self, protocol: u16) {
+        let Self::Cluster(cluster) = self else { return };
+
+        let quirks = QuirkNames::take(cluster);
+        if protocol > BASE_PROTOCOL && !quirks.0.is_empty() {
+            *self = Self::ClusterWithQuirks(Box::new(cluster.clone()), quirks);
+        }
+    }
+}
+
+impl Extras {
+    /// Returns what a node of this protocol gets instead, if it couldn't read these.
+    pub fn downgraded(&self, protocol: u16) -> Option<Self> {
+        // Such a node allows ECDH without a KDF only by the rules of the Java provider.
+        let is_too_new = protocol == BASE_PROTOCOL && self.library == Library::Pkcs11WithPlainEcdh;
+        is_too_new.then(|| Self { library: Library::Jce, ..self.clone() })
+    }
 }
 
 impl Request {

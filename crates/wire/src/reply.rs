@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, Error, MtlsEnforcement, ObjectInfo, Role, UserName, Value};
 
 use crate::calls::Judgement;
+use crate::forecast::NoForecast;
 use crate::message::{ClusterInfo, Ticket};
+use crate::protocol::QuirkNames;
 use crate::quorum::{Ownership, QuorumSettings, QuorumTokenInfo};
 
 /// A node's answer.
@@ -113,6 +115,10 @@ pub enum Response {
     },
     /// What happens to an announced call.
     Verdict(Box<Judgement>),
+    /// As [`Self::Cluster`], for a cluster with quirks. It needs protocol 14.
+    ClusterWithQuirks(Box<ClusterInfo>, QuirkNames),
+    /// A rehearsal has found no refusal, but can't rule one out. It needs protocol 14.
+    NoForecast(NoForecast),
 }
 
 impl Response {
@@ -138,6 +144,8 @@ impl Response {
             | Self::TrustAnchors(_)
             | Self::MtlsEnforcement(_)
             | Self::CallNames { .. }
+            | Self::ClusterWithQuirks(..)
+            | Self::NoForecast(_)
             | Self::Verdict(_) => (&[], &[]),
         };
         objects.iter().chain(more)

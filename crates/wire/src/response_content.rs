@@ -61,8 +61,6 @@ accessors! {
     into_stream -> (u64, Blob): Self::Streaming { stream, output } => (stream, output);
     /// Returns the ticket of a login.
     into_ticket -> Ticket: Self::Ticket(ticket) => ticket;
-    /// Returns the description of the cluster.
-    into_cluster -> ClusterInfo: Self::Cluster(cluster) => cluster;
     /// Returns the mechanisms of the cluster.
     into_mechanisms -> Vec<MechanismEntry>: Self::Mechanisms(mechanisms) => mechanisms;
     /// Returns trust anchors for the certificates of clients.
@@ -77,4 +75,15 @@ accessors! {
     into_quorum_tokens -> Vec<QuorumTokenInfo>: Self::QuorumTokens(tokens) => tokens;
     /// Returns the quorum settings of the cluster.
     into_quorum_settings -> QuorumSettings: Self::QuorumSettings(settings) => settings;
+}
+
+impl Response {
+    /// Returns the description of the cluster.
+    pub fn into_cluster(self) -> Result<ClusterInfo, UnexpectedResponse> {
+        match self {
+            Self::Cluster(cluster) => Ok(cluster),
+            Self::ClusterWithQuirks(cluster, quirks) => Ok(quirks.complete(*cluster)),
+            _ => Err(UnexpectedResponse),
+        }
+    }
 }

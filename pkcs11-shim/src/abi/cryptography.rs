@@ -3,175 +3,178 @@
 use cryptoki_sys::*;
 use strongroom_wire::StreamKind;
 
-use super::{In, Out, Src, entry_points};
+use super::call::DataLength;
+use super::{In, Out, entry_points};
 use crate::operations::{
-    self, Direction, Operations, Purpose, Recovering, Signing, run_both, run_init, run_step, run_verify_init,
+    self, Ciphering, Direction, Operations, Purpose, Recovering, Signing, run_both, run_init, run_step,
 };
 
 entry_points! {
     /// PKCS#11 2.40, section 5.8.
-    with fn C_EncryptInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
-        |m| operations::encrypt_init(m, session, Src::new(mechanism), key);
+    of_session fn C_EncryptInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
+        |s| operations::encrypt_init(s, mechanism, key);
     /// PKCS#11 2.40, section 5.8.
-    with fn C_Encrypt(
-        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_step(m, session, Operations::encrypt, |cipher, nodes| {
+    of_session fn C_Encrypt(
+        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: DataLength, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
+    ) |s| run_step(s, Operations::encrypt, |cipher, nodes| {
         cipher.whole(nodes, In::new(data, data_len), &Out::new(output, output_len))
     });
     /// PKCS#11 2.40, section 5.8.
-    with fn C_EncryptUpdate(
+    of_session fn C_EncryptUpdate(
         session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_step(m, session, Operations::encrypt, |cipher, nodes| {
+    ) |s| run_step(s, Operations::encrypt, |cipher, nodes| {
         cipher.update(nodes, In::new(part, part_len), &Out::new(output, output_len))
     });
     /// PKCS#11 2.40, section 5.8.
-    with fn C_EncryptFinal(session: CK_SESSION_HANDLE, output: *mut CK_BYTE, output_len: *mut CK_ULONG)
-        |m| run_step(m, session, Operations::encrypt, |cipher, nodes| {
+    of_session fn C_EncryptFinal(session: CK_SESSION_HANDLE, output: *mut CK_BYTE, output_len: *mut CK_ULONG)
+        |s| run_step(s, Operations::encrypt, |cipher, nodes| {
             cipher.last(nodes, &Out::new(output, output_len))
         });
     /// PKCS#11 2.40, section 5.9.
-    with fn C_DecryptInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
-        |m| operations::decrypt_init(m, session, Src::new(mechanism), key);
+    of_session fn C_DecryptInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
+        |s| run_init(s, Operations::decrypt, mechanism, |nodes, parsed| {
+            Ciphering::new(nodes, Direction::Decrypt, parsed, nodes.object(key))
+        });
     /// PKCS#11 2.40, section 5.9.
-    with fn C_Decrypt(
-        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_step(m, session, Operations::decrypt, |cipher, nodes| {
+    of_session fn C_Decrypt(
+        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: DataLength, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
+    ) |s| run_step(s, Operations::decrypt, |cipher, nodes| {
         cipher.whole(nodes, In::new(data, data_len), &Out::new(output, output_len))
     });
     /// PKCS#11 2.40, section 5.9.
-    with fn C_DecryptUpdate(
+    of_session fn C_DecryptUpdate(
         session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_step(m, session, Operations::decrypt, |cipher, nodes| {
+    ) |s| run_step(s, Operations::decrypt, |cipher, nodes| {
         cipher.update(nodes, In::new(part, part_len), &Out::new(output, output_len))
     });
     /// PKCS#11 2.40, section 5.9.
-    with fn C_DecryptFinal(session: CK_SESSION_HANDLE, output: *mut CK_BYTE, output_len: *mut CK_ULONG)
-        |m| run_step(m, session, Operations::decrypt, |cipher, nodes| {
+    of_session fn C_DecryptFinal(session: CK_SESSION_HANDLE, output: *mut CK_BYTE, output_len: *mut CK_ULONG)
+        |s| run_step(s, Operations::decrypt, |cipher, nodes| {
             cipher.last(nodes, &Out::new(output, output_len))
         });
 
     /// PKCS#11 2.40, section 5.10.
-    with fn C_DigestInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM)
-        |m| operations::digest_init(m, session, Src::new(mechanism));
+    of_session fn C_DigestInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM)
+        |s| operations::digest_init(s, mechanism);
     /// PKCS#11 2.40, section 5.10.
-    with fn C_Digest(
-        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: CK_ULONG, digest: *mut CK_BYTE, digest_len: *mut CK_ULONG,
-    ) |m| run_step(m, session, Operations::digest, |digesting, _| {
+    of_session fn C_Digest(
+        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: DataLength, digest: *mut CK_BYTE, digest_len: *mut CK_ULONG,
+    ) |s| run_step(s, Operations::digest, |digesting, _| {
         digesting.whole(In::new(data, data_len), &Out::new(digest, digest_len))
     });
     /// PKCS#11 2.40, section 5.10.
-    with fn C_DigestUpdate(session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG)
-        |m| run_step(m, session, Operations::digest, |digesting, _| {
+    of_session fn C_DigestUpdate(session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG)
+        |s| run_step(s, Operations::digest, |digesting, _| {
             digesting.update(In::new(part, part_len))
         });
     /// PKCS#11 2.40, section 5.10.
-    beyond(session) fn C_DigestKey(session: CK_SESSION_HANDLE, key: CK_OBJECT_HANDLE)
-        |m| run_step(m, session, Operations::digest, |digesting, nodes| {
+    of_session fn C_DigestKey(session: CK_SESSION_HANDLE, key: CK_OBJECT_HANDLE)
+        |s| run_step(s, Operations::digest, |digesting, nodes| {
             digesting.key(nodes, nodes.object(key))
         });
     /// PKCS#11 2.40, section 5.10.
-    with fn C_DigestFinal(session: CK_SESSION_HANDLE, digest: *mut CK_BYTE, digest_len: *mut CK_ULONG)
-        |m| run_step(m, session, Operations::digest, |digesting, _| {
+    of_session fn C_DigestFinal(session: CK_SESSION_HANDLE, digest: *mut CK_BYTE, digest_len: *mut CK_ULONG)
+        |s| run_step(s, Operations::digest, |digesting, _| {
             digesting.last(&Out::new(digest, digest_len))
         });
 
     /// PKCS#11 2.40, section 5.11.
-    with fn C_SignInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
-        |m| run_init(m, session, Operations::sign, Src::new(mechanism), |nodes, parsed| {
+    of_session fn C_SignInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
+        |s| run_init(s, Operations::sign, mechanism, |nodes, parsed| {
             Signing::new(nodes, StreamKind::Sign, parsed, nodes.object(key))
         });
     /// PKCS#11 2.40, section 5.11.
-    with fn C_Sign(
-        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: CK_ULONG, signature: *mut CK_BYTE,
+    of_session fn C_Sign(
+        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: DataLength, signature: *mut CK_BYTE,
         signature_len: *mut CK_ULONG,
-    ) |m| run_step(m, session, Operations::sign, |signing, nodes| {
+    ) |s| run_step(s, Operations::sign, |signing, nodes| {
         signing.sign(nodes, In::new(data, data_len), &Out::new(signature, signature_len))
     });
     /// PKCS#11 2.40, section 5.11.
-    with fn C_SignUpdate(session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG)
-        |m| run_step(m, session, Operations::sign, |signing, nodes| {
+    of_session fn C_SignUpdate(session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG)
+        |s| run_step(s, Operations::sign, |signing, nodes| {
             signing.update(nodes, In::new(part, part_len))
         });
     /// PKCS#11 2.40, section 5.11.
-    with fn C_SignFinal(session: CK_SESSION_HANDLE, signature: *mut CK_BYTE, signature_len: *mut CK_ULONG)
-        |m| run_step(m, session, Operations::sign, |signing, nodes| {
+    of_session fn C_SignFinal(session: CK_SESSION_HANDLE, signature: *mut CK_BYTE, signature_len: *mut CK_ULONG)
+        |s| run_step(s, Operations::sign, |signing, nodes| {
             signing.sign_final(nodes, &Out::new(signature, signature_len))
         });
     /// PKCS#11 2.40, section 5.11.
-    beyond(session) fn C_SignRecoverInit(
+    of_session fn C_SignRecoverInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
-    ) |m| run_init(m, session, Operations::sign_recover, Src::new(mechanism), |nodes, parsed| {
+    ) |s| run_init(s, Operations::sign_recover, mechanism, |nodes, parsed| {
         Recovering::new(nodes, Purpose::SignRecover, parsed, nodes.object(key))
     });
     /// PKCS#11 2.40, section 5.11.
-    beyond(session) fn C_SignRecover(
-        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: CK_ULONG, signature: *mut CK_BYTE,
+    of_session fn C_SignRecover(
+        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: DataLength, signature: *mut CK_BYTE,
         signature_len: *mut CK_ULONG,
-    ) |m| run_step(m, session, Operations::sign_recover, |recovering, nodes| {
+    ) |s| run_step(s, Operations::sign_recover, |recovering, nodes| {
         recovering.sign(nodes, In::new(data, data_len), &Out::new(signature, signature_len))
     });
 
     /// PKCS#11 2.40, section 5.12.
-    with fn C_VerifyInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
-        |m| run_verify_init(m, session, Operations::verify, Src::new(mechanism), |nodes, parsed| {
+    of_session fn C_VerifyInit(session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE)
+        |s| run_init(s, Operations::verify, mechanism, |nodes, parsed| {
             Signing::new(nodes, StreamKind::Verify, parsed, nodes.object(key))
         });
     /// PKCS#11 2.40, section 5.12.
-    with fn C_Verify(
-        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: CK_ULONG, signature: *mut CK_BYTE, signature_len: CK_ULONG,
-    ) |m| run_step(m, session, Operations::verify, |signing, nodes| {
+    of_session fn C_Verify(
+        session: CK_SESSION_HANDLE, data: *mut CK_BYTE, data_len: DataLength, signature: *mut CK_BYTE, signature_len: CK_ULONG,
+    ) |s| run_step(s, Operations::verify, |signing, nodes| {
         signing.verify(nodes, In::new(data, data_len), In::new(signature, signature_len))
     });
     /// PKCS#11 2.40, section 5.12.
-    with fn C_VerifyUpdate(session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG)
-        |m| run_step(m, session, Operations::verify, |signing, nodes| {
+    of_session fn C_VerifyUpdate(session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG)
+        |s| run_step(s, Operations::verify, |signing, nodes| {
             signing.update(nodes, In::new(part, part_len))
         });
     /// PKCS#11 2.40, section 5.12.
-    with fn C_VerifyFinal(session: CK_SESSION_HANDLE, signature: *mut CK_BYTE, signature_len: CK_ULONG)
-        |m| run_step(m, session, Operations::verify, |signing, nodes| {
+    of_session fn C_VerifyFinal(session: CK_SESSION_HANDLE, signature: *mut CK_BYTE, signature_len: CK_ULONG)
+        |s| run_step(s, Operations::verify, |signing, nodes| {
             signing.verify_final(nodes, In::new(signature, signature_len))
         });
     /// PKCS#11 2.40, section 5.12.
-    beyond(session) fn C_VerifyRecoverInit(
+    of_session fn C_VerifyRecoverInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
-    ) |m| run_verify_init(m, session, Operations::verify_recover, Src::new(mechanism), |nodes, parsed| {
+    ) |s| run_init(s, Operations::verify_recover, mechanism, |nodes, parsed| {
         Recovering::new(nodes, Purpose::VerifyRecover, parsed, nodes.object(key))
     });
     /// PKCS#11 2.40, section 5.12.
-    beyond(session) fn C_VerifyRecover(
-        session: CK_SESSION_HANDLE, signature: *mut CK_BYTE, signature_len: CK_ULONG, data: *mut CK_BYTE,
+    of_session fn C_VerifyRecover(
+        session: CK_SESSION_HANDLE, signature: *mut CK_BYTE, signature_len: DataLength, data: *mut CK_BYTE,
         data_len: *mut CK_ULONG,
-    ) |m| run_step(m, session, Operations::verify_recover, |recovering, nodes| {
+    ) |s| run_step(s, Operations::verify_recover, |recovering, nodes| {
         recovering.verify(nodes, In::new(signature, signature_len), &Out::new(data, data_len))
     });
 
     /// PKCS#11 2.40, section 5.13.
-    beyond(session) fn C_DigestEncryptUpdate(
+    of_session fn C_DigestEncryptUpdate(
         session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_both(
-        m, session, Direction::Encrypt, In::new(part, part_len), Out::new(output, output_len),
+    ) |s| run_both(
+        s, Direction::Encrypt, In::new(part, part_len), Out::new(output, output_len),
         Operations::digest, |digesting, _, plain| digesting.update(plain),
     );
     /// PKCS#11 2.40, section 5.13.
-    beyond(session) fn C_DecryptDigestUpdate(
+    of_session fn C_DecryptDigestUpdate(
         session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_both(
-        m, session, Direction::Decrypt, In::new(part, part_len), Out::new(output, output_len),
+    ) |s| run_both(
+        s, Direction::Decrypt, In::new(part, part_len), Out::new(output, output_len),
         Operations::digest, |digesting, _, plain| digesting.update(plain),
     );
     /// PKCS#11 2.40, section 5.13.
-    beyond(session) fn C_SignEncryptUpdate(
+    of_session fn C_SignEncryptUpdate(
         session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_both(
-        m, session, Direction::Encrypt, In::new(part, part_len), Out::new(output, output_len),
+    ) |s| run_both(
+        s, Direction::Encrypt, In::new(part, part_len), Out::new(output, output_len),
         Operations::sign, Signing::update,
     );
     /// PKCS#11 2.40, section 5.13.
-    beyond(session) fn C_DecryptVerifyUpdate(
+    of_session fn C_DecryptVerifyUpdate(
         session: CK_SESSION_HANDLE, part: *mut CK_BYTE, part_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_both(
-        m, session, Direction::Decrypt, In::new(part, part_len), Out::new(output, output_len),
+    ) |s| run_both(
+        s, Direction::Decrypt, In::new(part, part_len), Out::new(output, output_len),
         Operations::verify, Signing::update,
     );
 }

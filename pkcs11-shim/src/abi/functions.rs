@@ -5,153 +5,154 @@ use std::ffi::c_void;
 use cryptoki_sys::*;
 use strongroom_model::{Result, ReturnCode};
 
+use super::call::PinLength;
 use super::lists::FUNCTIONS;
-use super::{Dest, In, List, Out, OutBuffer, Src, entry_points};
-use crate::template::{AttributeQuery, Template};
-use crate::{events, login, objects, operations, slots, state};
+use super::{Dest, In, InitializeArguments, List, Out, OutBuffer, entry_points};
+use crate::abi::template::{AttributeQuery, Template};
+use crate::{device, events, login, objects, operations, slots, state};
 
 entry_points! {
     /// PKCS#11 2.40, section 5.4.
     initializing fn C_Initialize(arguments: *mut c_void)
-        |announce| state::initialize(Src::new(arguments.cast()), announce);
+        |announce| state::initialize(InitializeArguments::read(arguments), announce);
     /// PKCS#11 2.40, section 5.4.
     bare fn C_Finalize(reserved: *mut c_void) || state::finalize(!reserved.is_null());
     /// PKCS#11 2.40, section 5.4.
-    early fn C_GetInfo(info: *mut CK_INFO) |_| Dest::new(info).put(slots::module_info());
+    of_module fn C_GetInfo(info: *mut CK_INFO) |_, _| Dest::new(info).put(device::library_info());
     /// PKCS#11 2.40, section 5.4.
     bare fn C_GetFunctionList(list: *mut *mut CK_FUNCTION_LIST)
         || Dest::new(list).put((&raw const FUNCTIONS).cast_mut());
 
     /// PKCS#11 2.40, section 5.5.
-    early fn C_GetSlotList(present: CK_BBOOL, list: *mut CK_SLOT_ID, count: *mut CK_ULONG)
-        |m| slots::list(m, present != CK_FALSE, List::new(list, count));
+    of_module fn C_GetSlotList(present: CK_BBOOL, list: *mut CK_SLOT_ID, count: *mut CK_ULONG)
+        |m, _| slots::list(m, present != CK_FALSE, List::new(list, count));
     /// PKCS#11 2.40, section 5.5.
-    early fn C_GetSlotInfo(slot: CK_SLOT_ID, info: *mut CK_SLOT_INFO) |m| slots::slot_info(m, slot, Dest::new(info));
+    of_module fn C_GetSlotInfo(slot: CK_SLOT_ID, info: *mut CK_SLOT_INFO) |m, _| slots::slot_info(m, slot, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
-    early fn C_GetTokenInfo(slot: CK_SLOT_ID, info: *mut CK_TOKEN_INFO)
-        |m| slots::token_info(m, slot, Dest::new(info));
+    of_module fn C_GetTokenInfo(slot: CK_SLOT_ID, info: *mut CK_TOKEN_INFO)
+        |m, _| slots::token_info(m, slot, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
-    early fn C_GetMechanismList(slot: CK_SLOT_ID, list: *mut CK_MECHANISM_TYPE, count: *mut CK_ULONG)
-        |m| slots::mechanisms(m, slot, List::new(list, count));
+    of_module fn C_GetMechanismList(slot: CK_SLOT_ID, list: *mut CK_MECHANISM_TYPE, count: *mut CK_ULONG)
+        |m, _| slots::mechanisms(m, slot, List::new(list, count));
     /// PKCS#11 2.40, section 5.5.
-    early fn C_GetMechanismInfo(slot: CK_SLOT_ID, kind: CK_MECHANISM_TYPE, info: *mut CK_MECHANISM_INFO)
-        |m| slots::mechanism_info(m, slot, kind, Dest::new(info));
+    of_module fn C_GetMechanismInfo(slot: CK_SLOT_ID, kind: CK_MECHANISM_TYPE, info: *mut CK_MECHANISM_INFO)
+        |m, _| slots::mechanism_info(m, slot, kind, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
-    early fn C_InitToken(slot: CK_SLOT_ID, pin: *mut CK_UTF8CHAR, pin_len: CK_ULONG, label: *mut CK_UTF8CHAR)
-        |m| login::init_token(m, slot, In::new(pin, pin_len), In::new(label, 32));
+    of_module fn C_InitToken(slot: CK_SLOT_ID, pin: *mut CK_UTF8CHAR, pin_len: PinLength, label: *mut CK_UTF8CHAR)
+        |m, _| login::init_token(m, slot, In::new(pin, pin_len), In::new(label, 32));
     /// PKCS#11 2.40, section 5.5.
-    beyond(session) fn C_InitPIN(session: CK_SESSION_HANDLE, pin: *mut CK_UTF8CHAR, pin_len: CK_ULONG)
-        |m| login::init_pin(m, session, In::new(pin, pin_len));
+    of_session fn C_InitPIN(session: CK_SESSION_HANDLE, pin: *mut CK_UTF8CHAR, pin_len: PinLength)
+        |s| login::init_pin(s, In::new(pin, pin_len));
     /// PKCS#11 2.40, section 5.5.
-    beyond(session) fn C_SetPIN(
-        session: CK_SESSION_HANDLE, old: *mut CK_UTF8CHAR, old_len: CK_ULONG, new: *mut CK_UTF8CHAR, new_len: CK_ULONG,
-    ) |m| login::set_pin(m, session, In::new(old, old_len), In::new(new, new_len));
+    of_session fn C_SetPIN(
+        session: CK_SESSION_HANDLE, old: *mut CK_UTF8CHAR, old_len: PinLength, new: *mut CK_UTF8CHAR, new_len: PinLength,
+    ) |s| login::set_pin(s, In::new(old, old_len), In::new(new, new_len));
     /// PKCS#11 2.40, section 5.5.
-    with fn C_WaitForSlotEvent(flags: CK_FLAGS, slot: *mut CK_SLOT_ID, reserved: *mut c_void)
-        |m| events::wait(m, flags & CKF_DONT_BLOCK == 0, Dest::new(slot), !reserved.is_null());
+    of_module fn C_WaitForSlotEvent(flags: CK_FLAGS, slot: *mut CK_SLOT_ID, reserved: *mut c_void)
+        |m, call| events::wait(m, call, Dest::new(slot), !reserved.is_null());
 
     /// PKCS#11 2.40, section 5.6.
-    early fn C_OpenSession(
+    of_module fn C_OpenSession(
         slot: CK_SLOT_ID, flags: CK_FLAGS, application: *mut c_void, notify: CK_NOTIFY, session: *mut CK_SESSION_HANDLE,
-    ) |m| m.open_session(slot, flags, notify.is_some() || !application.is_null(), Dest::new(session));
+    ) |m, call| m.open_session(slot, call, Dest::new(session));
     /// PKCS#11 2.40, section 5.6.
-    with fn C_CloseSession(session: CK_SESSION_HANDLE) |m| m.close_session(session);
+    of_session fn C_CloseSession(session: CK_SESSION_HANDLE) |_| state::module()?.close_session(session);
     /// PKCS#11 2.40, section 5.6.
-    early fn C_CloseAllSessions(slot: CK_SLOT_ID) |m| m.close_all_sessions(slot);
+    of_module fn C_CloseAllSessions(slot: CK_SLOT_ID) |m, _| m.close_all_sessions(slot);
     /// PKCS#11 2.40, section 5.6.
-    with fn C_GetSessionInfo(session: CK_SESSION_HANDLE, info: *mut CK_SESSION_INFO)
-        |m| Dest::new(info).put(m.session(session)?.info()?);
+    of_session fn C_GetSessionInfo(session: CK_SESSION_HANDLE, info: *mut CK_SESSION_INFO)
+        |s| Dest::new(info).put(s.info()?);
     /// PKCS#11 2.40, section 5.6.
-    beyond(session) fn C_GetOperationState(session: CK_SESSION_HANDLE, state: *mut CK_BYTE, len: *mut CK_ULONG)
-        |m| operations::get_state(m, session, Out::new(state, len));
+    of_session fn C_GetOperationState(session: CK_SESSION_HANDLE, state: *mut CK_BYTE, len: *mut CK_ULONG)
+        |s| operations::get_state(s, Out::new(state, len));
     /// PKCS#11 2.40, section 5.6.
-    beyond(session) fn C_SetOperationState(
+    of_session fn C_SetOperationState(
         session: CK_SESSION_HANDLE, state: *mut CK_BYTE, len: CK_ULONG, encryption: CK_OBJECT_HANDLE,
         authentication: CK_OBJECT_HANDLE,
-    ) |m| operations::set_state(m, session, In::new(state, len), encryption, authentication);
+    ) |s| operations::set_state(s, In::new(state, len), encryption, authentication);
     /// PKCS#11 2.40, section 5.6.
-    with fn C_Login(session: CK_SESSION_HANDLE, user: CK_USER_TYPE, pin: *mut CK_UTF8CHAR, pin_len: CK_ULONG)
-        |m| login::login(m, session, user, In::new(pin, pin_len));
+    of_session fn C_Login(session: CK_SESSION_HANDLE, user: CK_USER_TYPE, pin: *mut CK_UTF8CHAR, pin_len: PinLength)
+        |s| login::login(s, user, In::new(pin, pin_len));
     /// PKCS#11 2.40, section 5.6.
-    with fn C_Logout(session: CK_SESSION_HANDLE) |m| login::logout(m, session);
+    of_session fn C_Logout(session: CK_SESSION_HANDLE) login::logout;
 
     /// PKCS#11 2.40, section 5.7.
-    with fn C_CreateObject(
+    of_session fn C_CreateObject(
         session: CK_SESSION_HANDLE, template: *mut CK_ATTRIBUTE, count: CK_ULONG, object: *mut CK_OBJECT_HANDLE,
-    ) |m| objects::create(m, session, Template::new(template, count), Dest::new(object));
+    ) |s| objects::create(s, Template::new(template, count), Dest::new(object));
     /// PKCS#11 2.40, section 5.7.
-    beyond(session) fn C_CopyObject(
+    of_session fn C_CopyObject(
         session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE, template: *mut CK_ATTRIBUTE, count: CK_ULONG,
         copy: *mut CK_OBJECT_HANDLE,
-    ) |m| objects::copy(m, session, object, Template::new(template, count), Dest::new(copy));
+    ) |s| objects::copy(s, object, Template::new(template, count), Dest::new(copy));
     /// PKCS#11 2.40, section 5.7.
-    with fn C_DestroyObject(session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE)
-        |m| objects::destroy(m, session, object);
+    of_session fn C_DestroyObject(session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE)
+        |s| objects::destroy(s, object);
     /// PKCS#11 2.40, section 5.7.
-    beyond(session) fn C_GetObjectSize(session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE, size: *mut CK_ULONG)
-        |m| objects::size(m, session, object, Dest::new(size));
+    of_session fn C_GetObjectSize(session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE, size: *mut CK_ULONG)
+        |s| objects::size(s, object, Dest::new(size));
     /// PKCS#11 2.40, section 5.7.
-    with fn C_GetAttributeValue(
+    of_session fn C_GetAttributeValue(
         session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE, template: *mut CK_ATTRIBUTE, count: CK_ULONG,
-    ) |m| objects::get_attributes(m, session, object, AttributeQuery::new(template, count));
+    ) |s| objects::get_attributes(s, object, AttributeQuery::new(template, count));
     /// PKCS#11 2.40, section 5.7.
-    with fn C_SetAttributeValue(
+    of_session fn C_SetAttributeValue(
         session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE, template: *mut CK_ATTRIBUTE, count: CK_ULONG,
-    ) |m| objects::set_attributes(m, session, object, Template::new(template, count));
+    ) |s| objects::set_attributes(s, object, Template::new(template, count));
     /// PKCS#11 2.40, section 5.7.
-    with fn C_FindObjectsInit(session: CK_SESSION_HANDLE, template: *mut CK_ATTRIBUTE, count: CK_ULONG)
-        |m| objects::find_init(m, session, Template::new(template, count));
+    of_session fn C_FindObjectsInit(session: CK_SESSION_HANDLE, template: *mut CK_ATTRIBUTE, count: CK_ULONG)
+        |s| objects::find_init(s, Template::new(template, count));
     /// PKCS#11 2.40, section 5.7.
-    with fn C_FindObjects(
+    of_session fn C_FindObjects(
         session: CK_SESSION_HANDLE, objects: *mut CK_OBJECT_HANDLE, room: CK_ULONG, count: *mut CK_ULONG,
-    ) |m| objects::find(m, session, Dest::new(objects), room, Dest::new(count));
+    ) |s| objects::find(s, Dest::new(objects), room, Dest::new(count));
     /// PKCS#11 2.40, section 5.7.
-    with fn C_FindObjectsFinal(session: CK_SESSION_HANDLE) |m| objects::find_final(m, session);
+    of_session fn C_FindObjectsFinal(session: CK_SESSION_HANDLE) objects::find_final;
 
     /// PKCS#11 2.40, section 5.14.
-    with fn C_GenerateKey(
+    of_session fn C_GenerateKey(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, template: *mut CK_ATTRIBUTE, count: CK_ULONG,
         key: *mut CK_OBJECT_HANDLE,
-    ) |m| operations::generate_key(m, session, Src::new(mechanism), Template::new(template, count), Dest::new(key));
+    ) |s| operations::generate_key(s, mechanism, Template::new(template, count), Dest::new(key));
     /// PKCS#11 2.40, section 5.14.
-    with fn C_GenerateKeyPair(
+    of_session fn C_GenerateKeyPair(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, public: *mut CK_ATTRIBUTE, public_count: CK_ULONG,
         private: *mut CK_ATTRIBUTE, private_count: CK_ULONG, public_key: *mut CK_OBJECT_HANDLE,
         private_key: *mut CK_OBJECT_HANDLE,
-    ) |m| operations::generate_key_pair(
-        m, session, Src::new(mechanism), Template::new(public, public_count), Template::new(private, private_count),
+    ) |s| operations::generate_key_pair(
+        s, mechanism, Template::new(public, public_count), Template::new(private, private_count),
         Dest::new(public_key), Dest::new(private_key),
     );
     /// PKCS#11 2.40, section 5.14.
-    with fn C_WrapKey(
+    of_session fn C_WrapKey(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, wrapping: CK_OBJECT_HANDLE, key: CK_OBJECT_HANDLE,
         wrapped: *mut CK_BYTE, wrapped_len: *mut CK_ULONG,
-    ) |m| operations::wrap_key(m, session, Src::new(mechanism), wrapping, key, Out::new(wrapped, wrapped_len));
+    ) |s| operations::wrap_key(s, mechanism, wrapping, key, Out::new(wrapped, wrapped_len));
     /// PKCS#11 2.40, section 5.14.
-    with fn C_UnwrapKey(
+    of_session fn C_UnwrapKey(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, unwrapping: CK_OBJECT_HANDLE, wrapped: *mut CK_BYTE,
         wrapped_len: CK_ULONG, template: *mut CK_ATTRIBUTE, count: CK_ULONG, key: *mut CK_OBJECT_HANDLE,
-    ) |m| operations::unwrap_key(
-        m, session, Src::new(mechanism), unwrapping, In::new(wrapped, wrapped_len), Template::new(template, count),
+    ) |s| operations::unwrap_key(
+        s, mechanism, unwrapping, In::new(wrapped, wrapped_len), Template::new(template, count),
         Dest::new(key),
     );
     /// PKCS#11 2.40, section 5.14.
-    with fn C_DeriveKey(
+    of_session fn C_DeriveKey(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, base: CK_OBJECT_HANDLE, template: *mut CK_ATTRIBUTE,
         count: CK_ULONG, key: *mut CK_OBJECT_HANDLE,
-    ) |m| operations::derive_key(m, session, Src::new(mechanism), base, Template::new(template, count), Dest::new(key));
+    ) |s| operations::derive_key(s, mechanism, base, Template::new(template, count), Dest::new(key));
 
     /// PKCS#11 2.40, section 5.15.
-    beyond(session) fn C_SeedRandom(session: CK_SESSION_HANDLE, seed: *mut CK_BYTE, seed_len: CK_ULONG)
-        |m| operations::seed_random(m, session, In::new(seed, seed_len));
+    of_session fn C_SeedRandom(session: CK_SESSION_HANDLE, seed: *mut CK_BYTE, seed_len: CK_ULONG)
+        |_| operations::seed_random(In::new(seed, seed_len));
     /// PKCS#11 2.40, section 5.15.
-    with fn C_GenerateRandom(session: CK_SESSION_HANDLE, random: *mut CK_BYTE, random_len: CK_ULONG)
-        |m| operations::generate_random(m, session, OutBuffer::new(random, random_len));
+    of_session fn C_GenerateRandom(session: CK_SESSION_HANDLE, random: *mut CK_BYTE, random_len: CK_ULONG)
+        |s| operations::generate_random(s, OutBuffer::new(random, random_len));
 
     /// PKCS#11 2.40, section 5.16.
-    beyond(session) fn C_GetFunctionStatus(session: CK_SESSION_HANDLE) |_| not_parallel();
+    of_session fn C_GetFunctionStatus(session: CK_SESSION_HANDLE) |_| not_parallel();
     /// PKCS#11 2.40, section 5.16.
-    beyond(session) fn C_CancelFunction(session: CK_SESSION_HANDLE) |_| not_parallel();
+    of_session fn C_CancelFunction(session: CK_SESSION_HANDLE) |_| not_parallel();
 }
 
 fn not_parallel() -> Result<()> {

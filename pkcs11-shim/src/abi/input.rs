@@ -6,7 +6,7 @@
 use std::ffi::{CStr, c_void};
 use std::marker::PhantomData;
 
-use cryptoki_sys::{CK_BYTE, CK_ULONG};
+use cryptoki_sys::{CK_BYTE, CK_C_INITIALIZE_ARGS, CK_ULONG};
 use strongroom_model::{Error, Result, ReturnCode};
 
 use super::{IS_NARROW, length};
@@ -83,6 +83,42 @@ impl<'a> In<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Src<T>(*const T);
 
+/// What the module uses of `CK_C_INITIALIZE_ARGS`.
+#[derive(Default)]
+pub(crate) struct InitializeArguments {
+    /// Which of the four mutex functions are set.
+    pub(crate) mutex_functions: [bool; 4],
+    /// Whether `pReserved` is set.
+    pub(crate) has_reserved: bool,
+    /// What follows `config=` in it.
+    pub(crate) config: Option<Vec<u8>>,
+}
+
+impl InitializeArguments {
+    /// Copies the arguments.
+    ///
+    /// # Safety
+    ///
+    /// `arguments` is null or points to the structure. A pointer in `pReserved` is one to a string, since
+    /// nothing else has been in use.
+    pub(super) unsafe fn read(arguments: *const c_void) -> Self {
+        let Some(ck) = Src(arguments.cast::<CK_C_INITIALIZE_ARGS>()).get() else { return Self::default() };
+
+        Self {
+            // The braces copy the fields, since the structure is packed on Windows.
+            mutex_functions: [
+                { ck.CreateMutex }.is_some(),
+                { ck.DestroyMutex }.is_some(),
+                { ck.LockMutex }.is_some(),
+                { ck.UnlockMutex }.is_some(),
+            ],
+            has_reserved: !ck.pReserved.is_null(),
+            // SAFETY: guaranteed by the caller.
+            config: unsafe { string_after(c"config=", ck.pReserved.cast()) },
+        }
+    }
+}
+
 /// The system gives applications no memory below this address (proc_sys_vm(5), `mmap_min_addr`).
 const LOWEST: usize = 4096;
 /// The longest string, which is the longest path.
@@ -94,7 +130,7 @@ const LONGEST: usize = 4096;
 /// # Safety
 ///
 /// `text` is an address below [`LOWEST`], or that of a string that ends with a zero.
-pub(crate) unsafe fn string_after(prefix: &CStr, text: *const u8) -> Option<Vec<u8>> {
+unsafe fn string_after(prefix: &CStr, text: *const u8) -> Option<Vec<u8>> {
     if text.addr() < LOWEST {
         return None;
     }

@@ -5,12 +5,11 @@ use std::ffi::CStr;
 use cryptoki_sys::{
     CK_FLAGS, CK_INTERFACE, CK_RV, CK_ULONG, CK_UTF8CHAR, CK_VERSION, CKF_INTERFACE_FORK_SAFE,
 };
-use strongroom_model::{Result, ReturnCode};
+use strongroom_model::{Function, Result, ReturnCode};
 
 use super::lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
-use super::{Dest, List, Src, bare};
-use crate::cloudhsm::identity;
-use crate::twin;
+use super::{Call, Dest, List, Src, bare};
+use crate::device;
 
 /// The name of the standard's interface.
 const NAME: &CStr = c"PKCS 11";
@@ -57,7 +56,7 @@ impl Interface {
 pub(crate) unsafe extern "C" fn C_GetInterfaceList(list: *mut CK_INTERFACE, count: *mut CK_ULONG) -> CK_RV {
     // SAFETY: guaranteed by the caller.
     let list = unsafe { List::new(list, count) };
-    bare("C_GetInterfaceList", Vec::new, || {
+    bare(&Call::without_arguments(Function::C_GetInterfaceList), || {
         list.fill(&offered().map(|interface| interface.0).collect::<Vec<_>>())
     })
 }
@@ -79,7 +78,7 @@ pub(crate) unsafe extern "C" fn C_GetInterface(
     let name = (!name.is_null()).then(|| unsafe { CStr::from_ptr(name.cast()) });
     // SAFETY: guaranteed by the caller.
     let (version, interface) = unsafe { (Src::new(version.cast_const()), Dest::new(interface)) };
-    bare("C_GetInterface", Vec::new, || get(name, version.get(), flags, &interface))
+    bare(&Call::without_arguments(Function::C_GetInterface), || get(name, version.get(), flags, &interface))
 }
 
 /// Finds an interface. Returns `ARGUMENTS_BAD` if there is none; applications then ask for an older version.
@@ -100,12 +99,11 @@ fn get(
     output.put((&raw const interface.0).cast_mut())
 }
 
-/// Returns the interfaces. A twin has none that is newer than its device, except that of 2.40, and AWS's
-/// library has only that.
+/// Returns the interfaces: that of 2.40, and those that aren't newer than the devices.
 fn offered() -> impl Iterator<Item = &'static Interface> {
-    let newest = identity::is_for_module().then_some(identity::CRYPTOKI).or_else(twin::cryptoki_version);
+    let newest = device::cryptoki_version();
     INTERFACES.iter().filter(move |interface| {
         let CK_VERSION { major, minor } = interface.version();
-        major == 2 || newest.is_none_or(|newest| (major, minor) <= newest)
+        major == 2 || (major, minor) <= newest
     })
 }

@@ -30,11 +30,10 @@ const fn beginning<T: Copy>(list: &CK_FUNCTION_LIST_3_2) -> T {
 }
 
 macro_rules! list {
-    ([$($first:ident)*] [$($second:ident)*]) => {
+    ($($name:ident: $row:expr;)*) => {
         const ALL: CK_FUNCTION_LIST_3_2 = CK_FUNCTION_LIST_3_2 {
             version: CK_VERSION { major: 3, minor: 2 },
-            $($first: Some($first),)*
-            $($second: Some($second),)*
+            $($name: Some($name),)*
         };
     };
 }

@@ -5,7 +5,8 @@ use std::ffi::c_void;
 use cryptoki_sys::*;
 use strongroom_wire::StreamKind;
 
-use super::{Block, In, Out, Src, entry_points};
+use super::call::{AadLength, DataLength};
+use super::{Block, In, Out, entry_points};
 use crate::operations::{
     Direction, Messages, Operations, Signers, run_init, run_message_final, run_message_step,
     run_unparsed_init,
@@ -13,130 +14,130 @@ use crate::operations::{
 
 entry_points! {
     /// PKCS#11 3.2, section 5.9.
-    beyond(session) fn C_MessageEncryptInit(
+    of_session fn C_MessageEncryptInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
-    ) |m| run_unparsed_init(m, session, Operations::message_encrypt, Src::new(mechanism), |nodes, mechanism| {
+    ) |s| run_unparsed_init(s, Operations::message_encrypt, mechanism, |nodes, mechanism| {
         Messages::new(nodes, Direction::Encrypt, mechanism, nodes.object(key))
     });
     /// PKCS#11 3.2, section 5.9.
-    beyond(session) fn C_EncryptMessage(
+    of_session fn C_EncryptMessage(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, associated: *mut CK_BYTE,
-        associated_len: CK_ULONG, data: *mut CK_BYTE, data_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_message_step(m, session, Operations::message_encrypt, |messages, nodes| {
+        associated_len: AadLength, data: *mut CK_BYTE, data_len: DataLength, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
+    ) |s| run_message_step(s, Operations::message_encrypt, |messages, nodes| {
         let input = [In::new(associated, associated_len), In::new(data, data_len)];
         messages.whole(nodes, Block::new(parameter, parameter_len), input, &Out::new(output, output_len))
     });
     /// PKCS#11 3.2, section 5.9.
-    beyond(session) fn C_EncryptMessageBegin(
+    of_session fn C_EncryptMessageBegin(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, associated: *mut CK_BYTE,
-        associated_len: CK_ULONG,
-    ) |m| run_message_step(m, session, Operations::message_encrypt, |messages, nodes| {
+        associated_len: AadLength,
+    ) |s| run_message_step(s, Operations::message_encrypt, |messages, nodes| {
         messages.begin(nodes, Block::new(parameter, parameter_len), In::new(associated, associated_len))
     });
     /// PKCS#11 3.2, section 5.9.
-    beyond(session) fn C_EncryptMessageNext(
+    of_session fn C_EncryptMessageNext(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, part: *mut CK_BYTE,
         part_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG, flags: CK_FLAGS,
-    ) |m| run_message_step(m, session, Operations::message_encrypt, |messages, nodes| {
+    ) |s| run_message_step(s, Operations::message_encrypt, |messages, nodes| {
         let (parameter, last) = (Block::new(parameter, parameter_len), flags & CKF_END_OF_MESSAGE != 0);
         messages.next(nodes, parameter, In::new(part, part_len), &Out::new(output, output_len), last)
     });
     /// PKCS#11 3.2, section 5.9.
-    beyond(session) fn C_MessageEncryptFinal(session: CK_SESSION_HANDLE)
-        |m| run_message_final(m, session, Operations::message_encrypt, Messages::last);
+    of_session fn C_MessageEncryptFinal(session: CK_SESSION_HANDLE)
+        |s| run_message_final(s, Operations::message_encrypt, Messages::last);
 
     /// PKCS#11 3.2, section 5.11.
-    beyond(session) fn C_MessageDecryptInit(
+    of_session fn C_MessageDecryptInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
-    ) |m| run_unparsed_init(m, session, Operations::message_decrypt, Src::new(mechanism), |nodes, mechanism| {
+    ) |s| run_unparsed_init(s, Operations::message_decrypt, mechanism, |nodes, mechanism| {
         Messages::new(nodes, Direction::Decrypt, mechanism, nodes.object(key))
     });
     /// PKCS#11 3.2, section 5.11.
-    beyond(session) fn C_DecryptMessage(
+    of_session fn C_DecryptMessage(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, associated: *mut CK_BYTE,
-        associated_len: CK_ULONG, data: *mut CK_BYTE, data_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
-    ) |m| run_message_step(m, session, Operations::message_decrypt, |messages, nodes| {
+        associated_len: AadLength, data: *mut CK_BYTE, data_len: DataLength, output: *mut CK_BYTE, output_len: *mut CK_ULONG,
+    ) |s| run_message_step(s, Operations::message_decrypt, |messages, nodes| {
         let input = [In::new(associated, associated_len), In::new(data, data_len)];
         messages.whole(nodes, Block::new(parameter, parameter_len), input, &Out::new(output, output_len))
     });
     /// PKCS#11 3.2, section 5.11.
-    beyond(session) fn C_DecryptMessageBegin(
+    of_session fn C_DecryptMessageBegin(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, associated: *mut CK_BYTE,
-        associated_len: CK_ULONG,
-    ) |m| run_message_step(m, session, Operations::message_decrypt, |messages, nodes| {
+        associated_len: AadLength,
+    ) |s| run_message_step(s, Operations::message_decrypt, |messages, nodes| {
         messages.begin(nodes, Block::new(parameter, parameter_len), In::new(associated, associated_len))
     });
     /// PKCS#11 3.2, section 5.11.
-    beyond(session) fn C_DecryptMessageNext(
+    of_session fn C_DecryptMessageNext(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, part: *mut CK_BYTE,
         part_len: CK_ULONG, output: *mut CK_BYTE, output_len: *mut CK_ULONG, flags: CK_FLAGS,
-    ) |m| run_message_step(m, session, Operations::message_decrypt, |messages, nodes| {
+    ) |s| run_message_step(s, Operations::message_decrypt, |messages, nodes| {
         let (parameter, last) = (Block::new(parameter, parameter_len), flags & CKF_END_OF_MESSAGE != 0);
         messages.next(nodes, parameter, In::new(part, part_len), &Out::new(output, output_len), last)
     });
     /// PKCS#11 3.2, section 5.11.
-    beyond(session) fn C_MessageDecryptFinal(session: CK_SESSION_HANDLE)
-        |m| run_message_final(m, session, Operations::message_decrypt, Messages::last);
+    of_session fn C_MessageDecryptFinal(session: CK_SESSION_HANDLE)
+        |s| run_message_final(s, Operations::message_decrypt, Messages::last);
 
     /// PKCS#11 3.2, section 5.14.
-    beyond(session) fn C_MessageSignInit(
+    of_session fn C_MessageSignInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
-    ) |m| run_init(m, session, Operations::message_sign, Src::new(mechanism), |nodes, parsed| {
+    ) |s| run_init(s, Operations::message_sign, mechanism, |nodes, parsed| {
         Signers::new(nodes, StreamKind::Sign, parsed, nodes.object(key))
     });
     /// PKCS#11 3.2, section 5.14.
-    beyond(session) fn C_SignMessage(
+    of_session fn C_SignMessage(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, data: *mut CK_BYTE,
-        data_len: CK_ULONG, signature: *mut CK_BYTE, signature_len: *mut CK_ULONG,
-    ) |m| run_message_step(m, session, Operations::message_sign, |signers, nodes| {
+        data_len: DataLength, signature: *mut CK_BYTE, signature_len: *mut CK_ULONG,
+    ) |s| run_message_step(s, Operations::message_sign, |signers, nodes| {
         let parameter = Block::new(parameter, parameter_len);
         signers.sign(nodes, parameter, In::new(data, data_len), &Out::new(signature, signature_len))
     });
     /// PKCS#11 3.2, section 5.14.
-    beyond(session) fn C_SignMessageBegin(session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG)
-        |m| run_message_step(m, session, Operations::message_sign, |signers, _| {
+    of_session fn C_SignMessageBegin(session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG)
+        |s| run_message_step(s, Operations::message_sign, |signers, _| {
             signers.begin(Block::new(parameter, parameter_len))
         });
     /// PKCS#11 3.2, section 5.14.
-    beyond(session) fn C_SignMessageNext(
+    of_session fn C_SignMessageNext(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, part: *mut CK_BYTE,
         part_len: CK_ULONG, signature: *mut CK_BYTE, signature_len: *mut CK_ULONG,
-    ) |m| run_message_step(m, session, Operations::message_sign, |signers, nodes| {
+    ) |s| run_message_step(s, Operations::message_sign, |signers, nodes| {
         let parameter = Block::new(parameter, parameter_len);
         signers.sign_next(nodes, parameter, In::new(part, part_len), &Out::new(signature, signature_len))
     });
     /// PKCS#11 3.2, section 5.14.
-    beyond(session) fn C_MessageSignFinal(session: CK_SESSION_HANDLE)
-        |m| run_message_final(m, session, Operations::message_sign, Signers::last);
+    of_session fn C_MessageSignFinal(session: CK_SESSION_HANDLE)
+        |s| run_message_final(s, Operations::message_sign, Signers::last);
 
     /// PKCS#11 3.2, section 5.16.
-    beyond(session) fn C_MessageVerifyInit(
+    of_session fn C_MessageVerifyInit(
         session: CK_SESSION_HANDLE, mechanism: *mut CK_MECHANISM, key: CK_OBJECT_HANDLE,
-    ) |m| run_init(m, session, Operations::message_verify, Src::new(mechanism), |nodes, parsed| {
+    ) |s| run_init(s, Operations::message_verify, mechanism, |nodes, parsed| {
         Signers::new(nodes, StreamKind::Verify, parsed, nodes.object(key))
     });
     /// PKCS#11 3.2, section 5.16.
-    beyond(session) fn C_VerifyMessage(
+    of_session fn C_VerifyMessage(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, data: *mut CK_BYTE,
-        data_len: CK_ULONG, signature: *mut CK_BYTE, signature_len: CK_ULONG,
-    ) |m| run_message_step(m, session, Operations::message_verify, |signers, nodes| {
+        data_len: DataLength, signature: *mut CK_BYTE, signature_len: CK_ULONG,
+    ) |s| run_message_step(s, Operations::message_verify, |signers, nodes| {
         let parameter = Block::new(parameter, parameter_len);
         signers.verify(nodes, parameter, In::new(data, data_len), In::new(signature, signature_len))
     });
     /// PKCS#11 3.2, section 5.16.
-    beyond(session) fn C_VerifyMessageBegin(session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG)
-        |m| run_message_step(m, session, Operations::message_verify, |signers, _| {
+    of_session fn C_VerifyMessageBegin(session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG)
+        |s| run_message_step(s, Operations::message_verify, |signers, _| {
             signers.begin(Block::new(parameter, parameter_len))
         });
     /// PKCS#11 3.2, section 5.16. Without a signature it isn't the last part.
-    beyond(session) fn C_VerifyMessageNext(
+    of_session fn C_VerifyMessageNext(
         session: CK_SESSION_HANDLE, parameter: *mut c_void, parameter_len: CK_ULONG, part: *mut CK_BYTE,
         part_len: CK_ULONG, signature: *mut CK_BYTE, signature_len: CK_ULONG,
-    ) |m| run_message_step(m, session, Operations::message_verify, |signers, nodes| {
+    ) |s| run_message_step(s, Operations::message_verify, |signers, nodes| {
         let parameter = Block::new(parameter, parameter_len);
         signers.verify_next(nodes, parameter, In::new(part, part_len), In::new(signature, signature_len))
     });
     /// PKCS#11 3.2, section 5.16.
-    beyond(session) fn C_MessageVerifyFinal(session: CK_SESSION_HANDLE)
-        |m| run_message_final(m, session, Operations::message_verify, Signers::last);
+    of_session fn C_MessageVerifyFinal(session: CK_SESSION_HANDLE)
+        |s| run_message_final(s, Operations::message_verify, Signers::last);
 }

@@ -1,47 +1,50 @@
 //! The C ABI: a macro that defines the entry points, and the types of their arguments.
 
+mod call;
 mod cryptography;
 mod functions;
 mod input;
 mod interfaces;
 mod lists;
+mod mechanism;
 mod messages;
 mod newer;
 mod numbers;
 mod output;
+pub(crate) mod params;
+pub(crate) mod template;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
-use cryptoki_sys::{CK_RV, CK_SESSION_HANDLE};
-use strongroom_model::{Error, Result, ReturnCode};
+use cryptoki_sys::CK_RV;
+use strongroom_model::{Error, Function, Result, ReturnCode};
 
 use self::numbers::narrow_code;
+use crate::device::Target;
 use crate::log::{self, Level};
 use crate::module::Module;
-use crate::watched::{Arguments, WatchedCall, report_refusal};
-use crate::{softhsm, state, twin};
+use crate::session::Session;
+use crate::state;
+use crate::watched::{WatchedCall, report_refusal};
 
-pub(crate) use input::{Block, In, Src, string_after};
+pub(crate) use call::Call;
+pub(crate) use input::{Block, In, InitializeArguments, Src};
+pub(crate) use mechanism::RawMechanism;
 #[cfg(test)]
 pub(crate) use numbers::ulong;
 pub(crate) use numbers::{IS_NARROW, length, narrow, narrow_limit, narrow_value, widen, widen_value};
 pub(crate) use output::{Dest, List, Out, OutBuffer};
 
-/// Defines entry points. The first word selects the checks before the body runs:
-///
-/// - `bare`: none; the function works before `C_Initialize`.
-/// - `with`: returns `CKR_CRYPTOKI_NOT_INITIALIZED` before `C_Initialize`. The body gets the module.
-/// - `early`: as `with`, for functions that can be the first to use a cluster. It looks for the daemon first.
-/// - `initializing`: for `C_Initialize`. The body gets a function that announces the call.
-/// - `beyond(session)`: as `with`, and returns `CKR_FUNCTION_NOT_SUPPORTED` if the session's cluster emulates AWS
-///   CloudHSM, whose library doesn't have the function.
+/// Defines entry points. The first word names the function below that runs the body.
 ///
 /// The body runs inside `unsafe`, so it can create [`In`], [`Out`], [`Src`], [`Dest`] and templates from the
-/// arguments. The application guarantees that these are valid. So a body only wraps the arguments and passes them to
-/// safe functions: checks and decisions belong there.
+/// arguments; a mechanism is wrapped already. The application guarantees that these are valid. So a body only
+/// wraps the arguments and passes them to safe functions: checks and decisions belong there.
 macro_rules! entry_points {
-    ($($(#[$doc:meta])* $kind:ident $(($session:ident))? fn $name:ident($($argument:ident: $type:ty),* $(,)?) $body:expr;)*) => {
+    ($($(#[$doc:meta])* $kind:ident fn $name:ident(
+        $($argument:ident: $(*$mutable:tt)* $type:ident),* $(,)?
+    ) $body:expr;)*) => {
         $(
         $(#[$doc])*
         ///
@@ -50,93 +53,88 @@ macro_rules! entry_points {
         /// Each pointer is null or points to memory of the type and length in the standard, which no other thread
         /// changes during the call.
         #[unsafe(no_mangle)]
-        #[allow(non_snake_case, unused_unsafe)]
-        pub(crate) unsafe extern "C" fn $name($($argument: $type),*) -> cryptoki_sys::CK_RV {
-            // SAFETY: the constructors in the body and in the description require what PKCS#11 requires of the application.
-            let described = move || unsafe {
-                vec![$((stringify!($argument), $crate::watched::Described::describe($argument))),*]
-            };
-            // SAFETY: as above.
-            $crate::abi::$kind(stringify!($name), $($session,)? described, unsafe { $body })
+        #[allow(non_snake_case)]
+        pub(crate) unsafe extern "C" fn $name($($argument: $(*$mutable)* $type),*) -> cryptoki_sys::CK_RV {
+            use $crate::abi::call::*;
+
+            // SAFETY: the constructors require what PKCS#11 requires of the application.
+            unsafe {
+                let function = strongroom_model::Function::$name;
+                $(let $argument = argument!(wrap function, $argument: $type);)*
+                let arguments = [$((stringify!($argument), argument!($argument: $(*$mutable)* $type))),*];
+                $crate::abi::$kind(&Call::new(function, &arguments), $body)
+            }
         }
         )*
     };
 }
 pub(crate) use entry_points;
 
-/// Runs the body of an entry point that AWS CloudHSM's library doesn't have.
-pub(crate) fn beyond(
-    name: &'static str,
-    session: CK_SESSION_HANDLE,
-    described: impl Fn() -> Arguments,
-    body: impl FnOnce(&Module) -> Result<()>,
-) -> CK_RV {
-    with(name, described, |module| {
-        let session = module.session(session)?;
-        session.slot().reject_if_missing_in_cloudhsm(name)?;
-        session.note_cloudhsm(|| Some(ReturnCode::FUNCTION_NOT_SUPPORTED));
-        body(module)
+/// Runs the body of a function of a session, through the session's device.
+fn of_session(call: &Call<'_>, mut body: impl FnMut(&Session) -> Result<()>) -> CK_RV {
+    in_session(call, &mut body)
+}
+
+/// Isn't generic, so that it isn't compiled again for each function.
+fn in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> CK_RV {
+    bare(call, || {
+        let module = state::module()?;
+        let session = module.session(call.session().unwrap_or_default())?;
+        session.device().run(call, Target::of(&session), &mut || body(&session))
     })
 }
 
-/// Runs the body of an entry point that can be the first to use a cluster.
-pub(crate) fn early(
-    name: &'static str,
-    described: impl Fn() -> Arguments,
-    body: impl FnOnce(&Module) -> Result<()>,
-) -> CK_RV {
-    observe(|| state::module().iter().for_each(|module| module.look_for_daemons()));
-    with(name, described, body)
+/// Runs the body of another function that needs `C_Initialize`, through the device of its slot if it has one.
+fn of_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Result<()>) -> CK_RV {
+    // It can be the first to use a cluster.
+    if !call.function().is_local() {
+        observe(|| state::module().iter().for_each(|module| module.look_for_daemons()));
+    }
+
+    bare(call, || {
+        let module = state::module()?;
+        let slot = match (call.slot(), module.slots()) {
+            (Some(id), _) => module.slot(id).ok(),
+            (None, [only]) if call.function() == Function::C_WaitForSlotEvent => Some(only),
+            (None, _) => None,
+        };
+
+        match slot {
+            Some(slot) => {
+                slot.device().run(call, Target { slot, session: None }, &mut || body(&module, call))
+            }
+            None => body(&module, call),
+        }
+    })
 }
 
-/// Runs the body of `C_Initialize`. Only the body learns whether a daemon or the user wants to know about calls.
-pub(crate) fn initializing(
-    name: &'static str,
-    described: impl Fn() -> Arguments,
+/// Runs the body of `C_Initialize`. It gets a function that announces the call, since only it learns whether
+/// a daemon or the user wants to know about calls.
+fn initializing(
+    call: &Call<'_>,
     body: impl FnOnce(&mut dyn FnMut(&Module) -> Result<()>) -> Result<()>,
 ) -> CK_RV {
-    let mut call = WatchedCall::new(name, described());
-    let code = run(name, || {
-        body(&mut |module| call.announce_initialization(module))
-            .inspect_err(|_| call.note_refused_initialization())
+    let mut watched = WatchedCall::new(call);
+    let code = run(call.function(), || {
+        body(&mut |module| watched.announce_initialization(module))
+            .inspect_err(|_| watched.note_refused_initialization())
     });
-    observe(|| call.end(code));
+
+    observe(|| watched.end(code));
     narrow_code(code)
 }
 
-/// Runs the body of an entry point that works after `C_Initialize`.
-pub(crate) fn with(
-    name: &'static str,
-    described: impl Fn() -> Arguments,
-    body: impl FnOnce(&Module) -> Result<()>,
-) -> CK_RV {
-    bare(name, &described, || {
-        let module = state::module()?;
-        if let Some(filter) = softhsm::mechanisms::filter(&module) {
-            softhsm::mechanisms::check(filter, name, &described)?;
-        }
-        if !module.has_twin() {
-            return body(&module);
-        }
-        // Behind a pointer, so that the twin's code isn't compiled again for each function.
-        let mut body = Some(body);
-        twin::around(&module, name, &described(), &mut || body.take().expect("a body runs once")(&module))
-    })
-}
-
-/// Runs the body of an entry point that works before `C_Initialize`.
-pub(crate) fn bare(
-    name: &'static str,
-    described: impl Fn() -> Arguments,
-    body: impl FnOnce() -> Result<()>,
-) -> CK_RV {
-    let report = |error: &Error| observe(|| report_refusal(name, &described, error));
+/// Runs the body of a function that works before `C_Initialize`.
+fn bare(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
+    let body = || body().inspect_err(|error| observe(|| report_refusal(call, error)));
     if !strongroom_client::is_watched() {
-        return narrow_code(run(name, || body().inspect_err(report)));
+        return narrow_code(run(call.function(), body));
     }
-    let mut call = WatchedCall::new(name, described());
-    let code = run(name, || call.announce().and_then(|()| body().inspect_err(report)));
-    observe(|| call.end(code));
+
+    let mut watched = WatchedCall::new(call);
+    let code = run(call.function(), || watched.announce().and_then(|()| body()));
+    observe(|| watched.end(code));
+
     // What a recording has asked was no part of the call.
     strongroom_client::take_request_failure();
     narrow_code(code)
@@ -148,7 +146,7 @@ fn observe(observer: impl FnOnce()) {
 }
 
 /// Runs the body of an entry point. Converts an error or a panic to a return code.
-fn run(name: &'static str, body: impl FnOnce() -> Result<()>) -> ReturnCode {
+fn run(function: Function, body: impl FnOnce() -> Result<()>) -> ReturnCode {
     let started = log::enabled(Level::Trace).then(Instant::now);
     let result = catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
         Err(Error::new(
@@ -159,12 +157,12 @@ fn run(name: &'static str, body: impl FnOnce() -> Result<()>) -> ReturnCode {
     let code = match &result {
         Ok(()) => ReturnCode::OK,
         Err(error) => {
-            log::failure(name, error);
+            log::failure(function.name(), error);
             error.code
         }
     };
     if let Some(started) = started {
-        log::write(Level::Trace, format_args!("{name} -> {code} in {:?}", started.elapsed()));
+        log::write(Level::Trace, format_args!("{function} -> {code} in {:?}", started.elapsed()));
     }
     code
 }

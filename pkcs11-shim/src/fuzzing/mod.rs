@@ -12,13 +12,12 @@ mod tests;
 use std::hint::black_box;
 
 use cryptoki_sys::CK_MECHANISM;
-use strongroom_model::{AttributeType, Attributes, MECHANISMS, ReturnCode, Shape, Value, limits};
+use strongroom_model::{AttributeType, Attributes, Function, MECHANISMS, ReturnCode, Shape, Value, limits};
 use strongroom_wire::AttributeResult;
 
-use crate::abi::Block;
-use crate::params::message::{Aead, MessageParams};
-use crate::params::{self, ParamOutputs};
-use crate::template::{AttributeQuery, Template};
+use crate::abi::params::message::{Aead, MessageParams};
+use crate::abi::template::{AttributeQuery, Template};
+use crate::abi::{Block, RawMechanism};
 use memory::{Input, Memory};
 
 /// The allowed errors for a template.
@@ -72,13 +71,10 @@ pub fn parameters(input: &[u8]) {
     let (start, len) = memory.parameter(&mut input, layouts::of(row.kind.0));
     let ck = CK_MECHANISM { mechanism: row.kind.0, pParameter: start.cast(), ulParameterLen: len };
     // SAFETY: the memory is as its own documentation says.
-    let parsed = unsafe { params::parse(ck) };
-    match parsed {
-        Ok(parsed) => {
-            // SAFETY: as above, and all of it can be written to.
-            let outputs = unsafe { ParamOutputs::of(ck, &parsed) };
-            black_box(outputs.is_ok_and(|outputs| outputs.gives_key()));
-        }
+    let mechanism =
+        unsafe { RawMechanism::read(Function::C_DeriveKey, &raw const ck) }.expect("it isn't null");
+    match mechanism.parse_with_outputs() {
+        Ok((_, outputs)) => _ = black_box(outputs.gives_key()),
         Err(error) => {
             let code = error.code;
             let known = code == ReturnCode::MECHANISM_PARAM_INVALID || TEMPLATE_CODES.contains(&code);

@@ -37,7 +37,9 @@ fn structures(mechanism: CK_MECHANISM_TYPE) -> Vec<usize> {
         let ck =
             CK_MECHANISM { mechanism, pParameter: zeros.as_mut_ptr().cast(), ulParameterLen: len as u64 };
         // SAFETY: as many bytes are readable, and each pointer in them is NULL.
-        unsafe { crate::params::parse(ck) }.map_or_else(|error| error.message, |_| String::new())
+        let mechanism =
+            unsafe { crate::abi::RawMechanism::read(strongroom_model::Function::C_SignInit, &raw const ck) };
+        mechanism.unwrap().parse().map_or_else(|error| error.message, |_| String::new())
     };
     let refusals: Vec<String> = (1..=LONGEST).map(refusal).collect();
     let refused = |refusal: &str| refusal.contains("takes a structure of another length");

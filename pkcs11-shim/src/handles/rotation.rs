@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use strongroom_model::{Error, Handle, Quirk, ReturnCode};
+use strongroom_model::Handle;
 
 /// The handles that are rotated among themselves: those of token objects that fit in 31 bits.
 const ROTATED: Range<u64> = 1..1 << 31;
@@ -40,16 +40,9 @@ impl Rotation {
         rotate(number, COUNT - self.offset())
     }
 
-    /// Adds the probable cause to the error for a handle that this process can't have got from the module.
-    pub(crate) fn explain(&self, handle: Handle, error: Error) -> Error {
-        let is_foreign = self.offset() != 0 && (PLAUSIBLE..ROTATED.end).contains(&handle.0);
-        if is_foreign
-            && matches!(error.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID)
-        {
-            let why = "on CloudHSM, a handle is valid only in the process that got it: search for the key";
-            return Quirk::PerProcessHandles.refusal(error.code, why);
-        }
-        error
+    /// Reports whether this process can't have got the number for this handle from the module.
+    pub(crate) fn is_foreign(&self, handle: Handle) -> bool {
+        self.offset() != 0 && (PLAUSIBLE..ROTATED.end).contains(&handle.0)
     }
 
     fn offset(&self) -> u64 {
@@ -89,12 +82,10 @@ mod tests {
     }
 
     #[test]
-    fn key_reference_as_handle_is_explained() {
+    fn key_reference_as_handle_is_foreign() {
         let rotation = Rotation::default();
         rotation.set(true);
-        let explained =
-            |handle| rotation.explain(Handle(handle), ReturnCode::KEY_HANDLE_INVALID.into()).message;
-        assert!(explained(rotation.for_cluster(7)).contains("per-process-handles=off"));
-        assert_eq!(explained(7), "");
+        assert!(rotation.is_foreign(Handle(rotation.for_cluster(7))));
+        assert!(!rotation.is_foreign(Handle(7)));
     }
 }

@@ -4,110 +4,86 @@ mod points;
 mod read;
 mod search;
 
-use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CK_ULONG};
+use cryptoki_sys::{CK_OBJECT_HANDLE, CK_ULONG};
 use strongroom_client::Route;
-use strongroom_model::{
-    AttributeType, Error, Handle, ObjectClass, ObjectLocation, Quirk, Result, ReturnCode,
-};
-use strongroom_wire::{Request, Response, UnexpectedResponse};
+use strongroom_model::{AttributeType, Error, Handle, ObjectClass, ObjectLocation, Result, ReturnCode};
+use strongroom_wire::{Request, Response};
 
+use crate::abi::template::Template;
 use crate::abi::{Dest, narrow};
 use crate::handles::is_unknown;
-use crate::module::Module;
 use crate::session::Session;
-use crate::template::Template;
 
 pub(crate) use read::{Answered, get_attributes};
 pub(crate) use search::{Search, find, find_final, find_init};
 
 /// `C_CreateObject`.
 pub(crate) fn create(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
+    session: &Session,
     template: Template<'_>,
     object: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     object.check()?;
     let template = template.attributes()?;
     session.check_can_create(&template)?;
-    put_object(&session, session.call(Route::Any, &Request::Create { template }), &object)
+    put_object(session, session.call(Route::Any, &Request::Create { template }), &object)
 }
 
 /// `C_CopyObject`.
 pub(crate) fn copy(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
+    session: &Session,
     source: CK_OBJECT_HANDLE,
     template: Template<'_>,
     object: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     object.check()?;
-    let handle = existing(&session, source)?;
+    let handle = existing(session, source)?;
     let mut template = template.attributes()?;
     // Set explicitly, so that the client sends the request to the node with the session's other objects.
     if !template.contains(AttributeType::TOKEN) {
         template.set(AttributeType::TOKEN, is_token_object(handle));
     }
     session.check_can_create(&template)?;
-    put_object(&session, session.call(Route::Of(handle), &Request::Copy { handle, template }), &object)
+    put_object(session, session.call(Route::Of(handle), &Request::Copy { handle, template }), &object)
 }
 
 /// `C_DestroyObject`.
-pub(crate) fn destroy(module: &Module, session: CK_SESSION_HANDLE, object: CK_OBJECT_HANDLE) -> Result<()> {
-    let session = module.session(session)?;
-    let handle = existing(&session, object)?;
+pub(crate) fn destroy(session: &Session, object: CK_OBJECT_HANDLE) -> Result<()> {
+    let handle = existing(session, object)?;
     session.check_can_change(is_token_object(handle))?;
-    ask(&session, handle, &Request::Destroy { handle })?;
+    ask(session, handle, &Request::Destroy { handle })?;
     session.slot().forget_destroyed(handle);
     Ok(())
 }
 
 /// `C_GetObjectSize`.
-pub(crate) fn size(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    object: CK_OBJECT_HANDLE,
-    size: Dest<CK_ULONG>,
-) -> Result<()> {
-    let session = module.session(session)?;
+pub(crate) fn size(session: &Session, object: CK_OBJECT_HANDLE, size: Dest<CK_ULONG>) -> Result<()> {
     size.check()?;
-    let handle = existing(&session, object)?;
-    let bytes = ask(&session, handle, &Request::ObjectSize { handle })?.into_size()?;
+    let handle = existing(session, object)?;
+    let bytes = ask(session, handle, &Request::ObjectSize { handle })?.into_size()?;
     size.put(narrow(bytes)?)
 }
 
 /// `C_SetAttributeValue`.
 pub(crate) fn set_attributes(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
+    session: &Session,
     object: CK_OBJECT_HANDLE,
     template: Template<'_>,
 ) -> Result<()> {
-    let session = module.session(session)?;
-    let handle = existing(&session, object)?;
-    check_can_set_attributes(&session, handle)?;
+    let handle = existing(session, object)?;
     let template = template.attributes()?;
     session.check_can_change(is_token_object(handle) || template.bool(AttributeType::TOKEN) == Some(true))?;
     session.slot().forget(handle);
-    ask(&session, handle, &Request::SetAttributes { handle, template })?;
+    ask(session, handle, &Request::SetAttributes { handle, template })?;
     // Another thread may have cached the old values in the meantime.
     session.slot().forget(handle);
     Ok(())
 }
 
-/// Rejects changes of keys if the profile emulates AWS CloudHSM, whose library can change certificates only.
-fn check_can_set_attributes(session: &Session, handle: Handle) -> Result<()> {
-    let slot = session.slot();
-    if !slot.profile_settings().has(Quirk::MissingFunctions) {
-        return Ok(());
-    }
-    match ask(session, handle, &Request::Object { handle })? {
-        Response::Object(info) if info.class == ObjectClass::Certificate => Ok(()),
-        Response::Object(_) => slot.reject_if_missing_in_cloudhsm("C_SetAttributeValue for keys"),
-        _ => Err(UnexpectedResponse.into()),
-    }
+/// Asks a node for an object's class.
+pub(crate) fn class(session: &Session, object: CK_OBJECT_HANDLE) -> Result<ObjectClass> {
+    let handle = existing(session, object)?;
+    Ok(ask(session, handle, &Request::Object { handle })?.into_object()?.class)
 }
 
 /// Reports whether a handle is that of a token object. One that the table doesn't have was probably a session object's.
@@ -123,8 +99,7 @@ fn put_object(session: &Session, result: Result<Response>, object: &Dest<CK_OBJE
 
 /// Sends a request about an object.
 fn ask(session: &Session, handle: Handle, request: &Request) -> Result<Response> {
-    let result = session.call(Route::Of(handle), request);
-    result.map_err(|error| session.slot().rotation.explain(handle, object_error(error)))
+    session.call(Route::Of(handle), request).map_err(object_error)
 }
 
 /// Converts an error for a missing key: functions for objects have another code for that.

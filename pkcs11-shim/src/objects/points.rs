@@ -2,32 +2,15 @@
 //! key's bytes (section 6.3). SoftHSM has them in a DER OCTET STRING.
 
 use strongroom_client::EcPoint;
-use strongroom_model::{AttributeType, Handle, KeyType, Quirk, Value};
+use strongroom_model::{AttributeType, Handle, KeyType, Value};
 use strongroom_twin::{Word, point};
 use strongroom_wire::AttributeResult;
 
-use crate::cloudhsm::edwards;
 use crate::slot::Slot;
 
-/// Converts the point among a key's attributes if `client.toml` asks for one form, or else as AWS's library
-/// does.
+/// Converts the point among a key's attributes if `client.toml` asks for one form.
 pub(super) fn convert(slot: &Slot, handle: Handle, answers: &mut [(AttributeType, AttributeResult)]) {
-    let form = slot.connected().and_then(|client| client.config().ec_point);
-    if let Some(form) = form {
-        convert_point(slot, handle, form, answers);
-    }
-    if slot.profile_settings().has(Quirk::VendorEddsa) {
-        let is_edwards = || slot.key_info(handle).is_ok_and(|info| info.key_type == Some(KeyType::EcEdwards));
-        edwards::present(answers, || form.is_none() && is_edwards());
-    }
-}
-
-fn convert_point(
-    slot: &Slot,
-    handle: Handle,
-    form: EcPoint,
-    answers: &mut [(AttributeType, AttributeResult)],
-) {
+    let Some(form) = slot.connected().and_then(|client| client.config().ec_point) else { return };
     let point = answers.iter_mut().find(|(kind, _)| *kind == AttributeType::EC_POINT);
     let Some((_, AttributeResult::Value(Value::Bytes(point)))) = point else { return };
     let key_type = slot.key_info(handle).ok().and_then(|info| info.key_type);

@@ -1,14 +1,13 @@
 //! `C_GetAttributeValue`: one request for the whole template.
 
-use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
+use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::{AttributeType, Handle, Result, Value};
 use strongroom_wire::{AttributeResult, Request, Response, UnexpectedResponse};
 
 use super::{ask, existing, points};
-use crate::module::Module;
+use crate::abi::template::AttributeQuery;
 use crate::session::Session;
 use crate::sync::lock;
-use crate::template::AttributeQuery;
 
 /// Attributes from an earlier call. Applications ask for the lengths first and then for the values. The module
 /// answers the second call from here, once, if it doesn't know of a change in between.
@@ -23,20 +22,18 @@ const MAX_KEPT: usize = 16 * 1024;
 
 /// `C_GetAttributeValue`.
 pub(crate) fn get_attributes(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
+    session: &Session,
     object: CK_OBJECT_HANDLE,
     query: AttributeQuery,
 ) -> Result<()> {
-    let session = module.session(session)?;
-    let handle = existing(&session, object)?;
+    let handle = existing(session, object)?;
     let mut types = query.types()?;
     types.sort_unstable();
     types.dedup();
-    let earlier = lock(&session.answered).take().filter(|earlier| earlier.serves(&session, handle, &types));
+    let earlier = lock(&session.answered).take().filter(|earlier| earlier.serves(session, handle, &types));
     let answered = match earlier {
         Some(answered) => answered,
-        None => Answered::ask(&session, handle, types)?,
+        None => Answered::ask(session, handle, types)?,
     };
     let result = query.answer(|kind| answered.to(kind).cloned());
     if query.asks_for_sizes() && answered.may_be_kept() {

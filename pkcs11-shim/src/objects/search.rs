@@ -2,16 +2,15 @@
 
 use std::collections::VecDeque;
 
-use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CK_ULONG};
+use cryptoki_sys::{CK_OBJECT_HANDLE, CK_ULONG};
 use strongroom_client::{Patience, SendOptions};
-use strongroom_model::{Error, Handle, Profile, Quirk, Result, ReturnCode, Role};
+use strongroom_model::{Error, Handle, Profile, Result, ReturnCode, Role};
 
+use crate::abi::template::Template;
 use crate::abi::{Dest, length, narrow};
-use crate::cloudhsm::edwards;
-use crate::module::Module;
+use crate::device::notes;
 use crate::session::Session;
 use crate::sync::lock;
-use crate::template::Template;
 
 /// The most objects of one answer that are cached. An application that finds many seldom uses them all.
 const REMEMBERED: usize = 64;
@@ -25,39 +24,32 @@ pub(crate) struct Search {
 }
 
 /// `C_FindObjectsInit`: asks the first node.
-pub(crate) fn find_init(module: &Module, session: CK_SESSION_HANDLE, template: Template<'_>) -> Result<()> {
-    let session = module.session(session)?;
+pub(crate) fn find_init(session: &Session, template: Template<'_>) -> Result<()> {
     let mut current = lock(&session.search);
     if current.is_some() {
         let message = "another search is active; end it with C_FindObjectsFinal";
         return Err(Error::new(ReturnCode::OPERATION_ACTIVE, message));
     }
-    let templates = match template.wanted()? {
-        Some(template) if session.slot().profile_settings().has(Quirk::VendorEddsa) => {
-            edwards::searches(template)
-        }
-        wanted => Vec::from_iter(wanted),
-    };
+
+    let templates = template.wanted()?.map(|wanted| session.device().searches(wanted)).unwrap_or_default();
     let rest =
         templates.into_iter().map(|template| strongroom_client::Search::new(session.client(), template));
     let mut search = Search { found: VecDeque::new(), rest: rest.collect() };
-    search.ask(&session)?;
+    search.ask(session)?;
     *current = Some(search);
     Ok(())
 }
 
-/// `C_FindObjects`. Under `cloudhsm`, a NULL array asks how many objects there are, and the search stays where it is. AWS's sample
-/// `unwrap_with_template.c` does that (<https://github.com/aws-samples/aws-cloudhsm-pkcs11-examples>).
+/// `C_FindObjects`. With some devices, a NULL array asks how many objects there are, and the search stays
+/// where it is.
 pub(crate) fn find(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
+    session: &Session,
     objects: Dest<CK_OBJECT_HANDLE>,
     room: CK_ULONG,
     count: Dest<CK_ULONG>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     count.check()?;
-    let counts = objects.is_null() && session.slot().profile_settings().profile == Profile::CloudHsm;
+    let counts = objects.is_null() && session.device().counts_found_objects();
     if room > 0 && !counts {
         objects.check()?;
     }
@@ -66,14 +58,14 @@ pub(crate) fn find(
     let room = length(room);
     if counts {
         while search.found.len() < room && search.has_more() {
-            search.ask(&session)?;
+            search.ask(session)?;
         }
         return count.put(narrow(search.found.len().min(room))?);
     }
     let mut batch: Vec<CK_OBJECT_HANDLE> = Vec::new();
     while batch.len() < room && (!search.found.is_empty() || search.has_more()) {
         if search.found.is_empty() {
-            search.ask(&session)?;
+            search.ask(session)?;
         }
         let taken = search.found.len().min(room - batch.len());
         for object in search.found.drain(..taken) {
@@ -87,8 +79,7 @@ pub(crate) fn find(
 }
 
 /// `C_FindObjectsFinal`.
-pub(crate) fn find_final(module: &Module, session: CK_SESSION_HANDLE) -> Result<()> {
-    let session = module.session(session)?;
+pub(crate) fn find_final(session: &Session) -> Result<()> {
     lock(&session.search).take().map(drop).ok_or_else(no_search)
 }
 
@@ -106,7 +97,9 @@ impl Search {
             }
             let options =
                 SendOptions { route, session: session.handle(), patience, ..SendOptions::default() };
-            session.client().send(request, options).map(|answer| answer.response)
+            let answer = session.client().send(request, options)?;
+            notes::request(session, request, &[], Some(&answer));
+            Ok(answer.response)
         })?;
         // An SO has access to public objects only (PKCS#11 usage guide, "Read/write session states"). Nodes
         // show officers more, for `strongroom key`.

@@ -1,20 +1,19 @@
 //! Key wrapping with associated data: PKCS#11 3.2, section 5.18, `C_WrapKeyAuthenticated`, and section 6.13, "Authenticated Wrap".
 
-use cryptoki_sys::CK_MECHANISM;
 use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::{
     Attributes, Blob, Error, Handle, Mechanism, MechanismType, Result, ReturnCode, limits,
 };
 
-use super::messages::{aead, seal};
+use super::messages::seal;
 use super::nonces::Nonces;
 use super::{Nodes, keys};
-use crate::abi::{Block, In, Out, widen};
-use crate::params::message::{Aead, Generator, MessageParams, refusal};
-use crate::params::{MAX_AAD, Parsed};
+use crate::abi::params::message::{Generator, MessageParams, refusal};
+use crate::abi::params::{MAX_AAD, Parsed};
+use crate::abi::{In, Out, RawMechanism};
 
 /// The parameters of `C_WrapKey` and `C_UnwrapKey` for the same ciphers: `CK_GCM_WRAP_PARAMS` or `CK_CCM_WRAP_PARAMS`.
-pub(crate) struct WrapParams {
+pub(super) struct WrapParams {
     kind: MechanismType,
     message: MessageParams,
     associated: Blob,
@@ -22,11 +21,12 @@ pub(crate) struct WrapParams {
 
 impl WrapParams {
     /// Reads the parameters. Returns `None` for a mechanism with other ones.
-    pub(crate) fn of(mechanism: &CK_MECHANISM) -> Result<Option<Self>> {
-        let kind = MechanismType(widen(mechanism.mechanism));
-        let Some(aead) = Aead::of(kind) else { return Ok(None) };
-        let read = MessageParams::read_for_wrapping(aead, block(mechanism))?;
-        Ok(read.map(|(message, associated)| Self { kind, message, associated }))
+    pub(super) fn of(mechanism: RawMechanism<'_>) -> Result<Option<Self>> {
+        Ok(mechanism.wrap_params()?.map(|(message, associated)| Self {
+            kind: mechanism.kind(),
+            message,
+            associated,
+        }))
     }
 
     /// `C_WrapKey`. As [`wrap`], with the tag after the wrapped key.
@@ -49,14 +49,14 @@ impl WrapParams {
 /// nonce nor tag.
 pub(super) fn wrap(
     nodes: &dyn Nodes,
-    mechanism: CK_MECHANISM,
+    mechanism: RawMechanism<'_>,
     keys: (Handle, Handle),
     associated: In<'_>,
     out: &Out,
 ) -> Result<()> {
     out.capacity()?;
     let associated = associated.at_most(MAX_AAD)?;
-    let (kind, message) = params(&mechanism)?;
+    let (kind, message) = (mechanism.kind(), mechanism.message_params()?);
     let (nonce, wrapped) = sealed(nodes, kind, &message, associated, keys)?;
     let len = wrapped.len().checked_sub(message.tag_len()).ok_or(ReturnCode::DEVICE_ERROR)?;
     if !out.size(len)? {
@@ -93,13 +93,13 @@ fn sealed(
 /// `C_UnwrapKeyAuthenticated`.
 pub(super) fn unwrap(
     nodes: &dyn Nodes,
-    mechanism: CK_MECHANISM,
+    mechanism: RawMechanism<'_>,
     unwrapping: Handle,
     [wrapped, associated]: [In<'_>; 2],
     template: Attributes,
 ) -> Result<Handle> {
     let (wrapped, associated) = (wrapped.bytes()?, associated.at_most(MAX_AAD)?);
-    let (kind, message) = params(&mechanism)?;
+    let (kind, message) = (mechanism.kind(), mechanism.message_params()?);
     if wrapped.len() > limits::MAX_OBJECT {
         return Err(ReturnCode::WRAPPED_KEY_LEN_RANGE.into());
     }
@@ -107,16 +107,6 @@ pub(super) fn unwrap(
     let mut sealed = Blob::from(wrapped);
     sealed.extend(&message.tag()?);
     keys::unwrap(nodes, parsed, unwrapping, sealed, template)
-}
-
-fn params(mechanism: &CK_MECHANISM) -> Result<(MechanismType, MessageParams)> {
-    let (kind, aead) = aead(mechanism.mechanism)?;
-    Ok((kind, MessageParams::read(aead, block(mechanism))?))
-}
-
-fn block(mechanism: &CK_MECHANISM) -> Block {
-    // SAFETY: by the contract of the entry points, the application has filled it in as the standard says.
-    unsafe { Block::new(mechanism.pParameter, mechanism.ulParameterLen) }
 }
 
 fn parsed(

@@ -4,16 +4,16 @@
 //! enough. The length of decrypted data with padding isn't known before. The module then keeps the result if the
 //! buffer is too small, and doesn't decrypt it twice.
 
-use strongroom_model::{Algorithm, Blob, Error, Handle, MechanismType, Result, ReturnCode};
+use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
 use strongroom_wire::{Destination, LONG, Request, StreamKind};
 
 use super::hsm_iv::IvWriteback;
 use super::keyed::Keyed;
 use super::lengths::{Cipher, Direction};
 use super::stream::{CHUNK, Stream, bytes, split};
-use super::{After, Nodes, Route, Running};
+use super::{After, Nodes, Route, Running, Uses};
+use crate::abi::params::Parsed;
 use crate::abi::{In, Out, length};
-use crate::params::Parsed;
 
 /// The most bytes that the module collects from several parts. It sends a longer message to a node in parts, or
 /// rejects it if the mechanism doesn't support parts.
@@ -56,7 +56,7 @@ impl Ciphering {
     /// # Errors
     ///
     /// As [`Keyed::new`].
-    pub(super) fn new(nodes: &dyn Nodes, direction: Direction, parsed: Parsed, key: Handle) -> Result<Self> {
+    pub(crate) fn new(nodes: &dyn Nodes, direction: Direction, parsed: Parsed, key: Handle) -> Result<Self> {
         let algorithm = parsed.spec.algorithm;
         Self::with(direction, Keyed::new(nodes, kind(direction), parsed, key)?, algorithm)
     }
@@ -68,9 +68,9 @@ impl Ciphering {
         Ok(Self { direction, keyed, cipher, iv_writeback: None, single_part, state: State::Fresh })
     }
 
-    /// Accepts the data in one part only, since the cluster generates the initialisation vector.
-    pub(super) fn in_one_part(self, iv_writeback: Option<IvWriteback>) -> Self {
-        Self { iv_writeback, single_part: true, ..self }
+    /// Sets where a generated IV goes. With one, the data must come in one part.
+    pub(super) fn writing_iv_to(self, iv_writeback: Option<IvWriteback>) -> Self {
+        Self { iv_writeback, single_part: self.single_part || iv_writeback.is_some(), ..self }
     }
 
     /// `C_Encrypt` and `C_Decrypt`: PKCS#11 3.2, sections 5.8 and 5.10.
@@ -281,7 +281,7 @@ impl Ciphering {
 }
 
 impl Running for Ciphering {
-    fn uses(&self) -> (MechanismType, Option<Handle>) {
+    fn uses(&self) -> Uses {
         self.keyed.uses()
     }
 

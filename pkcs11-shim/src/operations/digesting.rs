@@ -6,9 +6,9 @@ use strongroom_model::{
 use strongroom_wire::{AttributeResult, Request};
 
 use super::hasher::Hasher;
-use super::{After, Nodes, Route, Running};
+use super::{After, Nodes, Route, Running, Uses};
+use crate::abi::params::Parsed;
 use crate::abi::{In, Out};
-use crate::params::Parsed;
 
 /// The computation of a digest.
 #[derive(Clone)]
@@ -102,7 +102,7 @@ impl Digesting {
 }
 
 impl Running for Digesting {
-    fn uses(&self) -> (MechanismType, Option<Handle>) {
-        (self.kind, None)
+    fn uses(&self) -> Uses {
+        Uses { mechanism: self.kind, key: None, signs_unhashed: false }
     }
 }

@@ -1,28 +1,24 @@
 //! Two operations on the same data: PKCS#11 3.2, section 5.17. If the cipher returns no output, because of an error,
 //! a small buffer or a query for the length, the other operation gets no data either.
 
-use cryptoki_sys::CK_SESSION_HANDLE;
 use strongroom_model::{Blob, Result, ReturnCode};
 
 use super::ciphering::Ciphering;
 use super::lengths::Direction;
 use super::{After, Field, Nodes, Running, step};
 use crate::abi::{In, Out};
-use crate::module::Module;
+use crate::session::Session;
 use crate::sync::lock;
 
 /// Encrypts or decrypts a part. Then `call` passes its plaintext to the other operation.
 pub(crate) fn run_both<T: Running>(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
+    session: &Session,
     direction: Direction,
     part: In<'_>,
     out: Out,
     other: Field<T>,
     call: impl FnOnce(&mut T, &dyn Nodes, In<'_>) -> Result<After>,
 ) -> Result<()> {
-    let session = module.session(session)?;
-    let nodes: &dyn Nodes = &*session;
     let mut ops = lock(&session.ops);
     if other(&mut ops).is_none() {
         return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into());
@@ -31,13 +27,13 @@ pub(crate) fn run_both<T: Running>(
         Direction::Encrypt => &mut ops.encrypt,
         Direction::Decrypt => &mut ops.decrypt,
     };
-    let Some(result) = run_cipher(cipher, nodes, part, &out)? else { return Ok(()) };
+    let Some(result) = run_cipher(cipher, session, part, &out)? else { return Ok(()) };
     // Copied before the output is written, since both may be in the same buffer.
     let plain = match direction {
         Direction::Encrypt => Blob::from(part.bytes()?),
         Direction::Decrypt => result.clone(),
     };
-    step(other(&mut ops), nodes, |running| call(running, nodes, In::of(&plain)))?;
+    step(other(&mut ops), session, |running| call(running, session, In::of(&plain)))?;
     out.fill(&result)
 }
 

@@ -3,14 +3,13 @@
 //! "Mechanism annotations": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-mechanisms.html>). An
 //! application then can't repeat one, which would reveal the authentication key (docs/reference/attacks.md, A25).
 
-use cryptoki_sys::CK_MECHANISM;
 use strongroom_model::algorithm_sizes::GENERATED_IV;
-use strongroom_model::{Blob, MechanismType, Params, ProfileSettings, Quirk, Result, ReturnCode};
-use strongroom_twin::Operation;
+use strongroom_model::function::Operation;
+use strongroom_model::{Blob, Error, Mechanism, MechanismType, Params, Result, ReturnCode};
 
-use crate::abi::OutBuffer;
-use crate::params::{Parsed, iv_room};
-use crate::slot::Slot;
+use crate::abi::params::Parsed;
+use crate::abi::{OutBuffer, RawMechanism};
+use crate::device::Device;
 
 /// The application's `pIv`. Like AWS CloudHSM's library, the module writes to it when it has the result, so the
 /// application must keep it valid until then.
@@ -27,34 +26,22 @@ impl IvWriteback {
     /// # Errors
     ///
     /// `CKR_MECHANISM_PARAM_INVALID` if `pIv` has fewer than 12 bytes.
-    ///
-    /// # Safety
-    ///
-    /// As for [`crate::params::parse`], which made `parsed` of `ck`; and `pIv` can be written to until the operation ends.
-    pub(super) unsafe fn of(
-        slot: &Slot,
+    pub(super) fn of(
+        device: &dyn Device,
         operation: Operation,
         parsed: &mut Parsed,
-        ck: CK_MECHANISM,
+        mechanism: RawMechanism<'_>,
     ) -> Result<Option<Self>> {
-        let kind = parsed.mechanism.kind;
-        let by_twin = kind == MechanismType::AES_GCM
-            && slot.twin().is_some_and(|twin| twin.generates_iv(operation, kind));
-        if !by_twin && !hsm_generates_iv(slot.profile_settings(), kind) {
-            return Ok(None);
-        }
-        let Params::Gcm { iv, .. } = &mut parsed.mechanism.params else {
-            unreachable!("`parse` gives CKM_AES_GCM the parameters of GCM")
-        };
+        let Some(iv) = take_iv(device, operation, &mut parsed.mechanism) else { return Ok(None) };
         if iv.len() != GENERATED_IV {
-            return Err(strongroom_model::Error::new(
+            return Err(Error::new(
                 ReturnCode::MECHANISM_PARAM_INVALID,
                 "the cluster generates an initialization vector of 12 bytes: pIv must have 12 bytes for it",
             ));
         }
-        *iv = Blob::new();
-        // SAFETY: guaranteed by the caller.
-        Ok(Some(Self(unsafe { iv_room(ck)? })))
+
+        // SAFETY: such a device requires that the application keep `pIv` writable until the operation ends.
+        Ok(Some(Self(unsafe { mechanism.gcm_iv_buffer()? })))
     }
 
     /// Writes the initialisation vector to `pIv`, and returns the rest of the result.
@@ -65,8 +52,12 @@ impl IvWriteback {
     }
 }
 
-/// Reports whether the cluster generates the initialisation vectors of a mechanism. The mechanism then accepts its
-/// data in one part only.
-pub(super) fn hsm_generates_iv(profile_settings: ProfileSettings, kind: MechanismType) -> bool {
-    kind == MechanismType::AES_GCM && profile_settings.has(Quirk::DrawnIv)
+/// Takes the application's IV out of a mechanism if the device generates one, which the node then does.
+pub(crate) fn take_iv(device: &dyn Device, operation: Operation, mechanism: &mut Mechanism) -> Option<Blob> {
+    match (mechanism.kind, &mut mechanism.params) {
+        (MechanismType::AES_GCM, Params::Gcm { iv, .. }) if device.generates_iv(operation) => {
+            Some(std::mem::take(iv))
+        }
+        _ => None,
+    }
 }

@@ -1,87 +1,73 @@
 //! The functions behind the entry points that create keys from mechanisms, and wrap, unwrap and derive them.
 
-use cryptoki_sys::{CK_MECHANISM, CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
+use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::algorithm_sizes::GENERATED_IV;
-use strongroom_model::{Blob, Quirk, Result, ReturnCode, limits};
-use strongroom_twin::Operation;
+use strongroom_model::function::Operation;
+use strongroom_model::{Blob, Error, Result, ReturnCode, limits};
 use strongroom_wire::UnexpectedResponse;
 
 use super::authenticated::WrapParams;
 use super::hsm_iv::IvWriteback;
 use super::keys::CreatedKeys;
-use super::{Nodes, authenticated, keys, parsed, parsed_with_outputs};
-use crate::abi::{Dest, In, Out, Src, narrow};
-use crate::cloudhsm::edwards;
-use crate::cloudhsm::parameters::check_iv_buffer;
-use crate::module::Module;
-use crate::params::ParamOutputs;
+use super::{authenticated, keys};
+use crate::abi::params::ParamOutputs;
+use crate::abi::template::Template;
+use crate::abi::{Dest, In, Out, RawMechanism, narrow};
+use crate::session::Session;
 use crate::slot::Slot;
-use crate::template::Template;
 
 /// `C_GenerateKey`.
 pub(crate) fn generate_key(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     template: Template<'_>,
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
     key.check()?;
-    let (mechanism, outputs) = parsed_with_outputs(mechanism.demand()?)?;
-    put_keys(slot, &key, &outputs, keys::generate(&*session, mechanism, template.attributes()?)?)
+    let (mechanism, outputs) = required(mechanism)?.parse_with_outputs()?;
+    put_keys(slot, &key, &outputs, keys::generate(session, mechanism, template.attributes()?)?)
 }
 
 /// `C_GenerateKeyPair`.
 pub(crate) fn generate_key_pair(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     public: Template<'_>,
     private: Template<'_>,
     public_key: Dest<CK_OBJECT_HANDLE>,
     private_key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
     public_key.check()?;
     private_key.check()?;
-    let mechanism = mechanism.demand()?;
-    session.check_mechanism(mechanism)?;
-    let mechanism = parsed(mechanism)?;
-    let mut public = public.attributes()?;
-    let mut private = private.attributes()?;
-    if slot.profile_settings().has(Quirk::VendorEddsa) {
-        edwards::convert_pair(&mut public, &mut private)?;
-    }
-    let (public, private) = keys::generate_pair(&*session, mechanism, public, private)?;
+
+    let mechanism = required(mechanism)?.parse()?;
+    let (public, private) =
+        keys::generate_pair(session, mechanism, public.attributes()?, private.attributes()?)?;
+
     public_key.put(slot.handle_of(public)?)?;
     private_key.put(slot.handle_of(private)?)
 }
 
 /// `C_WrapKey`.
 pub(crate) fn wrap_key(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     wrapping: CK_OBJECT_HANDLE,
     key: CK_OBJECT_HANDLE,
     out: Out,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
     out.capacity()?;
-    let mechanism = mechanism.demand()?;
-    session.check_mechanism(mechanism)?;
-    if let Some(params) = WrapParams::of(&mechanism)? {
-        return params.wrap(&*session, (slot.object(wrapping), slot.object(key)), &out);
+    let mechanism = required(mechanism)?;
+    if let Some(params) = WrapParams::of(mechanism)? {
+        return params.wrap(session, (slot.object(wrapping), slot.object(key)), &out);
     }
-    check_iv_buffer(slot.profile_settings(), mechanism)?;
-    let mut parsed = parsed(mechanism)?;
-    // SAFETY: the parameters were just read. An application of AWS CloudHSM knows that the module writes to pIv.
-    let iv_writeback = unsafe { IvWriteback::of(slot, Operation::Wrap, &mut parsed, mechanism)? };
-    let mut wrapped = keys::wrap(&*session, parsed, slot.object(wrapping), slot.object(key))?;
+
+    let mut parsed = mechanism.parse()?;
+    let iv_writeback = IvWriteback::of(session.device(), Operation::Wrap, &mut parsed, mechanism)?;
+    let mut wrapped = keys::wrap(session, parsed, slot.object(wrapping), slot.object(key))?;
     if let Some(iv_writeback) = iv_writeback {
         // A query for the length leaves the zeros in `pIv`, which the next call needs.
         if !out.size(wrapped.len().saturating_sub(GENERATED_IV))? {
@@ -94,44 +80,39 @@ pub(crate) fn wrap_key(
 
 /// `C_UnwrapKey`.
 pub(crate) fn unwrap_key(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     unwrapping: CK_OBJECT_HANDLE,
     wrapped: In<'_>,
     template: Template<'_>,
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
     key.check()?;
-    let mechanism = mechanism.demand()?;
-    session.check_mechanism(mechanism)?;
-    let mechanism = match WrapParams::of(&mechanism)? {
+    let mechanism = required(mechanism)?;
+    let mechanism = match WrapParams::of(mechanism)? {
         Some(params) => params.to_unwrap()?,
-        None => parsed(mechanism)?,
+        None => mechanism.parse()?,
     };
     let wrapped = wrapped.bytes()?;
     if wrapped.len() > limits::MAX_OBJECT {
         return Err(ReturnCode::WRAPPED_KEY_LEN_RANGE.into());
     }
     let (unwrapping, wrapped) = (slot.object(unwrapping), Blob::from(wrapped));
-    let created = keys::unwrap(&*session, mechanism, unwrapping, wrapped, template.attributes()?)?;
+    let created = keys::unwrap(session, mechanism, unwrapping, wrapped, template.attributes()?)?;
     key.put(slot.handle_of(created)?)
 }
 
 /// `C_DeriveKey`. If it fails, the outputs in the parameters are set to the values that the standard has for that.
 pub(crate) fn derive_key(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     base: CK_OBJECT_HANDLE,
     template: Template<'_>,
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
-    let (mut mechanism, outputs) = parsed_with_outputs(mechanism.demand()?)?;
+    let (mut mechanism, outputs) = required(mechanism)?.parse_with_outputs()?;
     // Only the parameters of derivations contain handles.
     for other in mechanism.mechanism.params.keys_mut() {
         *other = slot.object(narrow(other.0)?);
@@ -141,7 +122,7 @@ pub(crate) fn derive_key(
     }
     let derived = template
         .attributes()
-        .and_then(|template| keys::derive(&*session, mechanism, slot.object(base), template))
+        .and_then(|template| keys::derive(session, mechanism, slot.object(base), template))
         .and_then(|created| put_keys(slot, &key, &outputs, created));
     if derived.is_err() {
         outputs.invalidate()?;
@@ -170,74 +151,70 @@ fn put_keys(
 
 /// `C_WrapKeyAuthenticated`.
 pub(crate) fn wrap_authenticated(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     (wrapping, key): (CK_OBJECT_HANDLE, CK_OBJECT_HANDLE),
     associated: In<'_>,
     out: Out,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
     let keys = (slot.object(wrapping), slot.object(key));
-    authenticated::wrap(&*session, mechanism.demand()?, keys, associated, &out)
+    authenticated::wrap(session, required(mechanism)?, keys, associated, &out)
 }
 
 /// `C_UnwrapKeyAuthenticated`.
 pub(crate) fn unwrap_authenticated(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     unwrapping: CK_OBJECT_HANDLE,
     wrapped_and_associated: [In<'_>; 2],
     template: Template<'_>,
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
     key.check()?;
-    let (mechanism, template) = (mechanism.demand()?, template.attributes()?);
+    let (mechanism, template) = (required(mechanism)?, template.attributes()?);
     let unwrapping = slot.object(unwrapping);
-    let created = authenticated::unwrap(&*session, mechanism, unwrapping, wrapped_and_associated, template)?;
+    let created = authenticated::unwrap(session, mechanism, unwrapping, wrapped_and_associated, template)?;
     key.put(slot.handle_of(created)?)
 }
 
 /// `C_EncapsulateKey`.
 pub(crate) fn encapsulate(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     public: CK_OBJECT_HANDLE,
     template: Template<'_>,
     ciphertext: Out,
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
     if !ciphertext.is_query()? {
         key.check()?;
     }
-    let mechanism = parsed(mechanism.demand()?)?;
+    let mechanism = required(mechanism)?.parse()?;
     let created =
-        keys::encapsulate(&*session, mechanism, slot.object(public), template.attributes()?, &ciphertext)?;
+        keys::encapsulate(session, mechanism, slot.object(public), template.attributes()?, &ciphertext)?;
     created.map_or(Ok(()), |created| key.put(slot.handle_of(created)?))
 }
 
 /// `C_DecapsulateKey`.
 pub(crate) fn decapsulate(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
-    mechanism: Src<CK_MECHANISM>,
+    session: &Session,
+    mechanism: Option<RawMechanism<'_>>,
     private: CK_OBJECT_HANDLE,
     template: Template<'_>,
     ciphertext: In<'_>,
     key: Dest<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let session = module.session(session)?;
     let slot = session.slot();
     key.check()?;
-    let mechanism = parsed(mechanism.demand()?)?;
+    let mechanism = required(mechanism)?.parse()?;
     let (private, ciphertext) = (slot.object(private), Blob::from(ciphertext.at_most(limits::MAX_OBJECT)?));
-    let created = keys::decapsulate(&*session, mechanism, private, ciphertext, template.attributes()?)?;
+    let created = keys::decapsulate(session, mechanism, private, ciphertext, template.attributes()?)?;
     key.put(slot.handle_of(created)?)
+}
+
+fn required(mechanism: Option<RawMechanism<'_>>) -> Result<RawMechanism<'_>> {
+    mechanism.ok_or_else(|| Error::new(ReturnCode::ARGUMENTS_BAD, "pMechanism must not be NULL"))
 }

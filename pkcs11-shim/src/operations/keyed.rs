@@ -6,14 +6,15 @@ use std::sync::Arc;
 use strongroom_model::ck::{
     CKF_DECRYPT, CKF_ENCRYPT, CKF_SIGN, CKF_SIGN_RECOVER, CKF_VERIFY, CKF_VERIFY_RECOVER,
 };
+use strongroom_model::function::Stage;
 use strongroom_model::{
-    AttributeType, Blob, Error, Handle, Mechanism, MechanismSpec, MechanismType, ObjectClass, ObjectInfo,
-    Result, ReturnCode,
+    AttributeType, Blob, Error, Function, Handle, Mechanism, MechanismSpec, ObjectClass, ObjectInfo, Result,
+    ReturnCode,
 };
 use strongroom_wire::{Operation, StreamKind};
 
-use super::{Nodes, sizes};
-use crate::params::Parsed;
+use super::{Nodes, Uses, sizes};
+use crate::abi::params::Parsed;
 
 /// A key with a mechanism that it supports.
 #[derive(Clone, Debug)]
@@ -69,7 +70,6 @@ impl Keyed {
             },
         };
         sizes::check_key(purpose, spec, &mechanism.params, &key)?;
-        nodes.validate_key(purpose, &key, mechanism.kind)?;
         Ok(Self { key, mechanism })
     }
 
@@ -97,8 +97,8 @@ impl Keyed {
     }
 
     /// Returns the mechanism and the key.
-    pub(super) fn uses(&self) -> (MechanismType, Option<Handle>) {
-        (self.mechanism.kind, Some(self.key.handle))
+    pub(super) fn uses(&self) -> Uses {
+        Uses { mechanism: self.mechanism.kind, key: Some(self.key.handle), signs_unhashed: false }
     }
 
     /// Returns the operation for a request. The mechanism's parameters move into it.
@@ -110,7 +110,7 @@ impl Keyed {
 }
 
 /// Checks that a key fits the mechanism and allows this use.
-fn check_use(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo) -> Result<()> {
+pub(crate) fn check_use(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo) -> Result<()> {
     let (_, usage, verb) = purpose.row();
     if !key.class.is_key() {
         return Err(ReturnCode::KEY_HANDLE_INVALID.into());
@@ -137,6 +137,18 @@ fn check_use(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo) -> Result
 }
 
 impl Purpose {
+    /// Returns the use that an `Init` function makes of its key.
+    pub(crate) fn begun_by(function: Function) -> Option<Self> {
+        if function.stage() != Stage::Init {
+            return None;
+        }
+
+        let flag = function.operation()?.flag();
+        let all =
+            [Self::Encrypt, Self::Decrypt, Self::Sign, Self::Verify, Self::SignRecover, Self::VerifyRecover];
+        all.into_iter().find(|purpose| purpose.row().0 == flag)
+    }
+
     /// Returns the mechanism's flag, the key's attribute, and the verb for messages.
     const fn row(self) -> (u64, AttributeType, &'static str) {
         match self {
@@ -152,7 +164,7 @@ impl Purpose {
     }
 
     /// Returns the kind of multi-part operation for this use, if there is one.
-    pub(super) const fn stream_kind(self) -> Option<StreamKind> {
+    pub(crate) const fn stream_kind(self) -> Option<StreamKind> {
         match self {
             Self::Encrypt => Some(StreamKind::Encrypt),
             Self::Decrypt => Some(StreamKind::Decrypt),

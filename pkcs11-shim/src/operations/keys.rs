@@ -15,7 +15,7 @@ use strongroom_wire::{Request, Response, UnexpectedResponse};
 use super::stream::bytes;
 use super::{Nodes, Route};
 use crate::abi::Out;
-use crate::params::Parsed;
+use crate::abi::params::Parsed;
 
 /// The result of generating or deriving keys.
 pub(super) struct CreatedKeys {

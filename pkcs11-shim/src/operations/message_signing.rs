@@ -1,12 +1,12 @@
 //! Signatures of several messages with one key: PKCS#11 3.2, sections 5.14 and 5.16.
 
-use strongroom_model::{Error, Handle, MechanismType, Result, ReturnCode};
+use strongroom_model::{Error, Handle, Result, ReturnCode};
 use strongroom_wire::StreamKind;
 
 use super::signing::Signing;
-use super::{After, Nodes, Running};
+use super::{After, Nodes, Running, Uses};
+use crate::abi::params::Parsed;
 use crate::abi::{Block, In, Out};
-use crate::params::Parsed;
 
 /// The creation or verification of several signatures with one key and mechanism.
 #[derive(Clone)]
@@ -124,7 +124,7 @@ impl Signers {
 }
 
 impl Running for Signers {
-    fn uses(&self) -> (MechanismType, Option<Handle>) {
+    fn uses(&self) -> Uses {
         self.fresh.uses()
     }
 

@@ -1,19 +1,16 @@
 //! Encryption and decryption of several messages with one key: PKCS#11 3.2, sections 5.9 and 5.11. Each message has
 //! its own nonce, associated data and tag.
 
-use cryptoki_sys::{CK_MECHANISM, CK_MECHANISM_TYPE};
-use strongroom_model::{
-    Algorithm, Blob, Error, Handle, Mechanism, MechanismType, Params, Result, ReturnCode,
-};
+use strongroom_model::{Algorithm, Blob, Error, Handle, Mechanism, Result, ReturnCode};
 
 use super::ciphering::{Ciphering, kind};
 use super::keyed::Keyed;
 use super::lengths::Direction;
 use super::nonces::Nonces;
-use super::{After, Nodes, Running};
-use crate::abi::{Block, In, Out, widen};
-use crate::params::message::{Aead, MessageParams, refusal};
-use crate::params::{MAX_AAD, Parsed};
+use super::{After, Nodes, Running, Uses};
+use crate::abi::params::message::{Aead, MessageParams, refusal};
+use crate::abi::params::{MAX_AAD, Parsed};
+use crate::abi::{Block, In, Out, RawMechanism};
 
 /// The encryption or decryption of several messages with one key.
 #[derive(Clone)]
@@ -44,12 +41,12 @@ impl Messages {
     pub(crate) fn new(
         nodes: &dyn Nodes,
         direction: Direction,
-        mechanism: CK_MECHANISM,
+        mechanism: RawMechanism<'_>,
         key: Handle,
     ) -> Result<Self> {
-        let (kind_, aead) = aead(mechanism.mechanism)?;
-        let spec = kind_.spec().ok_or(ReturnCode::MECHANISM_INVALID)?;
-        let parsed = Parsed { mechanism: Mechanism { kind: kind_, params: Params::None }, spec };
+        let aead = mechanism.aead()?;
+        let spec = mechanism.kind().spec().ok_or(ReturnCode::MECHANISM_INVALID)?;
+        let parsed = Parsed { mechanism: Mechanism::plain(spec.kind), spec };
         let keyed = Keyed::new(nodes, kind(direction), parsed, key)?;
         let algorithm = spec.algorithm;
         Ok(Self { direction, keyed, algorithm, aead, nonces: Nonces::default(), current: None })
@@ -211,7 +208,7 @@ impl Current {
 }
 
 impl Running for Messages {
-    fn uses(&self) -> (MechanismType, Option<Handle>) {
+    fn uses(&self) -> Uses {
         self.keyed.uses()
     }
 
@@ -229,21 +226,13 @@ impl Running for Messages {
 }
 
 impl Running for Current {
-    fn uses(&self) -> (MechanismType, Option<Handle>) {
+    fn uses(&self) -> Uses {
         self.ciphering.uses()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
         self.ciphering.abandon(nodes);
     }
-}
-
-/// Returns the mechanism and its cipher if it has parameters for each message.
-pub(super) fn aead(mechanism: CK_MECHANISM_TYPE) -> Result<(MechanismType, Aead)> {
-    let kind = MechanismType(widen(mechanism));
-    Aead::of(kind).map(|aead| (kind, aead)).ok_or_else(|| {
-        Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} has no parameters for each message"))
-    })
 }
 
 /// Writes a ciphertext, and the tag after it.

@@ -30,26 +30,25 @@ mod verify_signature;
 
 use std::sync::Arc;
 
-use cryptoki_sys::{CK_FLAGS, CK_MECHANISM, CK_OBJECT_HANDLE};
-use strongroom_client::{NodeResponse, Route, SendOptions};
+use cryptoki_sys::{CK_FLAGS, CK_OBJECT_HANDLE};
+use strongroom_client::{NodeResponse, Route};
+use strongroom_model::function::Stage;
 use strongroom_model::{
-    Attributes, Blob, Handle, Mechanism, MechanismType, ObjectInfo, Profile, ProfileSettings, Quirk, Result,
-    ReturnCode, ck,
+    Attributes, Function, Handle, MechanismType, ObjectInfo, Profile, Result, ReturnCode,
 };
-use strongroom_wire::{Destination, MechanismEntry, Operation, Request, Response};
+use strongroom_wire::{Destination, Request, Response};
 
-use crate::abi::{Src, widen};
-use crate::cloudhsm::parameters;
-use crate::params::{self, ParamOutputs, Parsed};
+use crate::abi::{Call, RawMechanism, widen};
 use crate::session::Session;
 use crate::sync::lock;
 
 pub(crate) use asynchronous::*;
-pub(crate) use authenticated::WrapParams;
 pub(crate) use calls::*;
+pub(crate) use ciphering::Ciphering;
 pub(crate) use dual::*;
+pub(crate) use hsm_iv::take_iv;
 pub(crate) use key_calls::*;
-pub(crate) use keyed::Purpose;
+pub(crate) use keyed::{Purpose, check_use};
 pub(crate) use lengths::Direction;
 pub(crate) use message_signing::Signers;
 pub(crate) use messages::Messages;
@@ -59,12 +58,11 @@ pub(crate) use saved::*;
 pub(crate) use signing::Signing;
 pub(crate) use verify_signature::SignatureVerifier;
 
-use ciphering::Ciphering;
 use digesting::Digesting;
 
-/// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and the functions that continue it.
+/// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and its `Init` function.
 macro_rules! operations {
-    ($($kind:ident: $type:ty = $flag:ident, $($function:ident)*;)*) => {
+    ($($kind:ident: $type:ty = $flag:ident, $init:ident;)*) => {
         /// The active operations of a session: at most one of each kind.
         #[derive(Default)]
         pub(crate) struct Operations {
@@ -94,20 +92,25 @@ macro_rules! operations {
                 [$(self.$kind.as_ref().and_then(Running::wants_login),)*].into_iter().flatten().next()
             }
 
-            /// Returns the mechanism and the key of the operation that a function continues.
-            pub(crate) fn used_by(&self, function: &str) -> Option<(MechanismType, Option<Handle>)> {
-                match function {
-                    $($(stringify!($function))|* => self.$kind.as_ref().map(Running::uses),)*
+            /// Describes the active operation that an `Init` function has begun.
+            pub(crate) fn begun_by(&self, init: Function) -> Option<Uses> {
+                match init {
+                    $(Function::$init => self.$kind.as_ref().map(Running::uses),)*
                     _ => None,
                 }
             }
 
-            /// Ends what an error of a function ends.
-            fn fail(&mut self, nodes: &dyn Nodes, function: &str) {
-                match function {
-                    $($(stringify!($function))|* => fail(&mut self.$kind, nodes, function),)*
+            /// Ends what an error of `function` ends of the operation that `init` has begun.
+            pub(crate) fn fail(&mut self, nodes: &dyn Nodes, init: Function, function: Function) {
+                match init {
+                    $(Function::$init => fail(&mut self.$kind, nodes, function),)*
                     _ => {}
                 }
+            }
+
+            /// Reports whether any operation except a digest is active.
+            fn uses_a_key(&self) -> bool {
+                $((Function::$init.uses_key() && self.$kind.is_some()))||*
             }
 
             /// Cancels the operations in `flags`.
@@ -122,23 +125,19 @@ macro_rules! operations {
     };
 }
 
-// A function for two operations counts with the cipher, which it runs first.
 operations! {
-    encrypt: Ciphering = CKF_ENCRYPT, C_Encrypt C_EncryptUpdate C_EncryptFinal C_DigestEncryptUpdate C_SignEncryptUpdate;
-    decrypt: Ciphering = CKF_DECRYPT, C_Decrypt C_DecryptUpdate C_DecryptFinal C_DecryptDigestUpdate C_DecryptVerifyUpdate;
-    digest: Digesting = CKF_DIGEST, C_Digest C_DigestUpdate C_DigestKey C_DigestFinal;
-    sign: Signing = CKF_SIGN, C_Sign C_SignUpdate C_SignFinal;
-    sign_recover: Recovering = CKF_SIGN_RECOVER, C_SignRecover;
-    verify: Signing = CKF_VERIFY, C_Verify C_VerifyUpdate C_VerifyFinal;
-    verify_recover: Recovering = CKF_VERIFY_RECOVER, C_VerifyRecover;
-    verify_signature: SignatureVerifier = CKF_VERIFY, C_VerifySignature C_VerifySignatureUpdate C_VerifySignatureFinal;
-    message_encrypt: Messages = CKF_MESSAGE_ENCRYPT,
-        C_EncryptMessage C_EncryptMessageBegin C_EncryptMessageNext C_MessageEncryptFinal;
-    message_decrypt: Messages = CKF_MESSAGE_DECRYPT,
-        C_DecryptMessage C_DecryptMessageBegin C_DecryptMessageNext C_MessageDecryptFinal;
-    message_sign: Signers = CKF_MESSAGE_SIGN, C_SignMessage C_SignMessageBegin C_SignMessageNext C_MessageSignFinal;
-    message_verify: Signers = CKF_MESSAGE_VERIFY,
-        C_VerifyMessage C_VerifyMessageBegin C_VerifyMessageNext C_MessageVerifyFinal;
+    encrypt: Ciphering = CKF_ENCRYPT, C_EncryptInit;
+    decrypt: Ciphering = CKF_DECRYPT, C_DecryptInit;
+    digest: Digesting = CKF_DIGEST, C_DigestInit;
+    sign: Signing = CKF_SIGN, C_SignInit;
+    sign_recover: Recovering = CKF_SIGN_RECOVER, C_SignRecoverInit;
+    verify: Signing = CKF_VERIFY, C_VerifyInit;
+    verify_recover: Recovering = CKF_VERIFY_RECOVER, C_VerifyRecoverInit;
+    verify_signature: SignatureVerifier = CKF_VERIFY, C_VerifySignatureInit;
+    message_encrypt: Messages = CKF_MESSAGE_ENCRYPT, C_MessageEncryptInit;
+    message_decrypt: Messages = CKF_MESSAGE_DECRYPT, C_MessageDecryptInit;
+    message_sign: Signers = CKF_MESSAGE_SIGN, C_MessageSignInit;
+    message_verify: Signers = CKF_MESSAGE_VERIFY, C_MessageVerifyInit;
 }
 
 /// A function that selects one operation of a session, such as [`Operations::sign`].
@@ -148,24 +147,6 @@ impl Operations {
     /// Cancels all operations.
     fn abandon(&mut self, nodes: &dyn Nodes) {
         self.cancel(nodes, CK_FLAGS::MAX);
-    }
-
-    /// Reports whether any operation except a digest is active.
-    fn uses_a_key(&self) -> bool {
-        let Self { digest: _, encrypt, decrypt, sign, sign_recover, verify, verify_recover, .. } = self;
-        let Self { verify_signature, message_encrypt, message_decrypt, message_sign, message_verify, .. } =
-            self;
-        encrypt.is_some()
-            || decrypt.is_some()
-            || sign.is_some()
-            || sign_recover.is_some()
-            || verify.is_some()
-            || verify_recover.is_some()
-            || verify_signature.is_some()
-            || message_encrypt.is_some()
-            || message_decrypt.is_some()
-            || message_sign.is_some()
-            || message_verify.is_some()
     }
 }
 
@@ -189,29 +170,6 @@ pub(crate) trait Nodes {
     /// Reports whether the cluster's profile is known to exclude a mechanism for this purpose. A node would reject it
     /// only when it's used.
     fn lacks(&self, _mechanism: MechanismType, _purpose: u64) -> bool {
-        false
-    }
-
-    /// Checks a mechanism by the rules of AWS's library, where they apply.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`parameters::check`].
-    fn check_mechanism(&self, _mechanism: CK_MECHANISM) -> Result<()> {
-        Ok(())
-    }
-
-    /// Checks that a token key is on enough nodes, if the profile does that when an operation begins.
-    ///
-    /// # Errors
-    ///
-    /// `CKR_FUNCTION_FAILED`.
-    fn validate_key(&self, _purpose: Purpose, _key: &ObjectInfo, _mechanism: MechanismType) -> Result<()> {
-        Ok(())
-    }
-
-    /// Reports whether mechanisms that sign digests accept them in one part only.
-    fn wants_one_part(&self) -> bool {
         false
     }
 
@@ -262,23 +220,39 @@ pub(crate) trait Running {
         None
     }
 
-    /// Returns the mechanism, and the key if there is one.
-    fn uses(&self) -> (MechanismType, Option<Handle>);
+    /// Returns what it works with.
+    fn uses(&self) -> Uses;
 }
 
-/// Ends the operation that a function continues, since the function failed before it began.
-pub(crate) fn end_after_failure(session: &Session, function: &str) {
-    lock(&session.ops).fail(session, function);
+/// What an active operation works with.
+#[derive(Clone, Copy)]
+pub(crate) struct Uses {
+    pub(crate) mechanism: MechanismType,
+    pub(crate) key: Option<Handle>,
+    /// True if it signs or verifies its data without hashing that first.
+    pub(crate) signs_unhashed: bool,
+}
+
+/// Ends the operation that a call continues, since the call failed before its body began.
+pub(crate) fn end_after_failure(session: &Session, call: &Call<'_>) {
+    let function = call.function();
+    let init = match function.continues() {
+        [init, ..] => *init,
+        // Without a mechanism, an `Init` function cancels its operation.
+        [] if call.mechanism().is_none() => function,
+        [] => return,
+    };
+    lock(&session.ops).fail(session, init, function);
 }
 
 /// Ends an operation after an error (PKCS#11 3.2, section 5.2). One for messages goes on, and loses only the message that comes in
 /// parts (section 5.9).
-fn fail<T: Running>(slot: &mut Option<T>, nodes: &dyn Nodes, function: &str) {
+fn fail<T: Running>(slot: &mut Option<T>, nodes: &dyn Nodes, function: Function) {
     let Some(running) = slot else { return };
-    if !function.contains("Message") || function.ends_with("Final") {
+    if !function.is_for_messages() || matches!(function.stage(), Stage::Init | Stage::Final) {
         running.abandon(nodes);
         *slot = None;
-    } else if function.ends_with("Next") {
+    } else if function.stage() == Stage::Update {
         running.abandon(nodes);
     }
 }
@@ -287,24 +261,11 @@ fn fail<T: Running>(slot: &mut Option<T>, nodes: &dyn Nodes, function: &str) {
 fn begin<T: Running>(
     slot: &mut Option<T>,
     nodes: &dyn Nodes,
-    mechanism: Src<CK_MECHANISM>,
-    new: impl FnOnce(Parsed) -> Result<T>,
+    mechanism: Option<RawMechanism<'_>>,
+    new: impl FnOnce(RawMechanism<'_>) -> Result<T>,
 ) -> Result<()> {
-    begin_unparsed(slot, nodes, mechanism, |mechanism| new(parsed(mechanism)?))
-}
-
-/// Runs an `Init` function that reads the mechanism's parameters itself, or ignores them.
-fn begin_unparsed<T: Running>(
-    slot: &mut Option<T>,
-    nodes: &dyn Nodes,
-    mechanism: Src<CK_MECHANISM>,
-    new: impl FnOnce(CK_MECHANISM) -> Result<T>,
-) -> Result<()> {
-    match (mechanism.get(), slot.as_mut()) {
-        (Some(mechanism), None) => {
-            nodes.check_mechanism(mechanism)?;
-            *slot = Some(new(mechanism)?);
-        }
+    match (mechanism, slot.as_mut()) {
+        (Some(mechanism), None) => *slot = Some(new(mechanism)?),
         (Some(_), Some(_)) => return Err(ReturnCode::OPERATION_ACTIVE.into()),
         (None, Some(running)) => {
             running.abandon(nodes);
@@ -350,26 +311,6 @@ fn end_message<T: Running>(
     result
 }
 
-/// Reads a mechanism with its parameters.
-fn parsed(mechanism: CK_MECHANISM) -> Result<Parsed> {
-    // SAFETY: by the contract of the entry points, the application has filled it in as the standard says.
-    unsafe { params::parse(mechanism) }
-}
-
-/// As [`parsed`], to verify signatures.
-pub(crate) fn parsed_to_verify(mechanism: CK_MECHANISM) -> Result<Parsed> {
-    // SAFETY: as above.
-    unsafe { params::parse_to_verify(mechanism) }
-}
-
-/// Reads a mechanism with its parameters and the outputs in them.
-fn parsed_with_outputs(mechanism: CK_MECHANISM) -> Result<(Parsed, ParamOutputs)> {
-    let known = parsed(mechanism)?;
-    // SAFETY: as above.
-    let outputs = unsafe { ParamOutputs::of(mechanism, &known)? };
-    Ok((known, outputs))
-}
-
 impl Nodes for Session {
     fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
         self.slot().object(handle)
@@ -385,44 +326,8 @@ impl Nodes for Session {
 
     fn lacks(&self, mechanism: MechanismType, purpose: u64) -> bool {
         // `standard` has all mechanisms of this module, so there's no need to ask.
-        let profile_settings = self.slot().profile_settings();
-        if profile_settings.profile == Profile::Standard {
-            return false;
-        }
-        // In FIPS mode, CloudHSM refuses this only in `C_Decrypt`.
-        if (mechanism, purpose) == (MechanismType::RSA_PKCS, ck::CKF_DECRYPT)
-            && profile_settings.has_vendor_codes()
-        {
-            return false;
-        }
-        let has = |entry: &MechanismEntry| entry.kind == mechanism.0 && entry.flags & purpose != 0;
-        self.slot().mechanisms().is_ok_and(|known| !known.iter().any(has))
-    }
-
-    fn check_mechanism(&self, mechanism: CK_MECHANISM) -> Result<()> {
-        parameters::check(self.slot().profile_settings(), mechanism)?;
-        self.note_cloudhsm(|| {
-            parameters::check(ProfileSettings::of(Profile::CloudHsm), mechanism).err().map(|error| error.code)
-        });
-        Ok(())
-    }
-
-    fn validate_key(&self, purpose: Purpose, key: &ObjectInfo, mechanism: MechanismType) -> Result<()> {
-        let applies = key.token && self.slot().profile_settings().has(Quirk::ValidateKeyAtInit);
-        let Some(kind) = purpose.stream_kind().filter(|_| applies) else { return Ok(()) };
-        let operation =
-            Operation { key: key.handle, mechanism: Mechanism::plain(mechanism), data: Blob::new() };
-        let options =
-            SendOptions { route: Route::Of(key.handle), session: self.handle(), ..SendOptions::default() };
-        let refusal = self.client().refusal_of(&Request::Open { kind, operation }, options);
-        // Nodes don't list a rehearsal among their failed calls, so the module must report this one.
-        strongroom_client::take_request_failure();
-        // The operation itself reports any other refusal.
-        refusal.filter(|error| error.code == ReturnCode::FUNCTION_FAILED).map_or(Ok(()), Err)
-    }
-
-    fn wants_one_part(&self) -> bool {
-        self.slot().profile_settings().has(Quirk::OnePart)
+        self.slot().profile_settings().profile != Profile::Standard
+            && self.slot().mechanisms().is_ok_and(|known| self.device().lacks(&known, mechanism, purpose))
     }
 
     fn is_authenticated_for(&self, key: Handle) -> bool {

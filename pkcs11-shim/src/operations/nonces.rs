@@ -4,7 +4,7 @@ use strongroom_model::{Blob, Result};
 
 use super::Nodes;
 use super::random::random_bytes;
-use crate::params::message::{Generator, MessageParams, refusal};
+use crate::abi::params::message::{Generator, MessageParams, refusal};
 
 /// The fewest random bits in a nonce. With 64 bits, 2^32 messages have two equal nonces with a probability of about a
 /// half. NIST SP 800-38D, section 8.2.2, requires 96 for GCM; a nonce of 12 bytes without fixed bits has that.

@@ -3,14 +3,13 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use cryptoki_sys::CK_SESSION_HANDLE;
 use strongroom_client::Route;
 use strongroom_model::{Blob, Result, limits};
 use strongroom_wire::{Request, UnexpectedResponse};
 
 use super::{Nodes, stream};
 use crate::abi::{In, OutBuffer};
-use crate::module::Module;
+use crate::session::Session;
 use crate::sync::lock;
 
 /// The bytes in a block. A node can still answer a request for so many in a batch.
@@ -23,15 +22,13 @@ const LIFETIME: Duration = Duration::from_millis(1);
 
 /// `C_SeedRandom`: accepts the seed and ignores it, since nodes take random numbers from their operating system. An
 /// error would make some applications use a weaker generator of their own.
-pub(crate) fn seed_random(module: &Module, session: CK_SESSION_HANDLE, seed: In<'_>) -> Result<()> {
-    module.session(session)?;
+pub(crate) fn seed_random(seed: In<'_>) -> Result<()> {
     seed.bytes().map(|_| ())
 }
 
 /// `C_GenerateRandom`.
-pub(crate) fn generate_random(module: &Module, session: CK_SESSION_HANDLE, room: OutBuffer) -> Result<()> {
-    let session = module.session(session)?;
-    random(&*session, &session.random, &room)
+pub(crate) fn generate_random(session: &Session, room: OutBuffer) -> Result<()> {
+    random(session, &session.random, &room)
 }
 
 fn random(nodes: &dyn Nodes, block: &Mutex<RandomBlock>, room: &OutBuffer) -> Result<()> {

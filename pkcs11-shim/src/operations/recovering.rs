@@ -1,13 +1,13 @@
 //! Signatures with data recovery: PKCS#11 3.2, sections 5.13 and 5.15.
 
-use strongroom_model::{Algorithm, Blob, Error, Handle, MechanismType, Result, ReturnCode};
+use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
 use strongroom_wire::Request;
 
 use super::keyed::{Keyed, Purpose};
 use super::stream::bytes;
-use super::{After, Nodes, Route, Running, sizes};
+use super::{After, Nodes, Route, Running, Uses, sizes};
+use crate::abi::params::Parsed;
 use crate::abi::{In, Out};
-use crate::params::Parsed;
 
 /// The creation or verification of a signature that contains the signed data.
 #[derive(Clone)]
@@ -79,7 +79,7 @@ impl Recovering {
 }
 
 impl Running for Recovering {
-    fn uses(&self) -> (MechanismType, Option<Handle>) {
+    fn uses(&self) -> Uses {
         self.keyed.uses()
     }
 

@@ -2,13 +2,13 @@
 //!
 //! Only the state of a digest can be saved. It needs no key, so its state reveals nothing that the application doesn't know.
 
-use cryptoki_sys::{CK_OBJECT_HANDLE, CK_SESSION_HANDLE};
+use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::{Blob, Error, Hash, MechanismType, Result, ReturnCode};
 
 use super::digesting::Digesting;
 use super::hasher::Hasher;
 use crate::abi::{In, Out};
-use crate::module::Module;
+use crate::session::Session;
 use crate::sync::lock;
 
 /// The beginning of each saved state. The digit is the version.
@@ -19,8 +19,7 @@ const CHECKSUM: usize = 8;
 const MAX_STATE: usize = 4096;
 
 /// `C_GetOperationState`.
-pub(crate) fn get_state(module: &Module, session: CK_SESSION_HANDLE, out: Out) -> Result<()> {
-    let session = module.session(session)?;
+pub(crate) fn get_state(session: &Session, out: Out) -> Result<()> {
     let ops = lock(&session.ops);
     if ops.uses_a_key() {
         let message = "only the state of a digest can be saved, and an operation with a key is active";
@@ -32,13 +31,11 @@ pub(crate) fn get_state(module: &Module, session: CK_SESSION_HANDLE, out: Out) -
 
 /// `C_SetOperationState`. Cancels the session's active operations.
 pub(crate) fn set_state(
-    module: &Module,
-    session: CK_SESSION_HANDLE,
+    session: &Session,
     state: In<'_>,
     encryption: CK_OBJECT_HANDLE,
     authentication: CK_OBJECT_HANDLE,
 ) -> Result<()> {
-    let session = module.session(session)?;
     if state.is_null() {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pOperationState must not be NULL"));
     }
@@ -49,7 +46,7 @@ pub(crate) fn set_state(
         return Err(Error::new(ReturnCode::KEY_NOT_NEEDED, "restoring a digest needs no keys"));
     }
     let mut ops = lock(&session.ops);
-    ops.abandon(&*session);
+    ops.abandon(session);
     ops.digest = Some(digest);
     Ok(())
 }

@@ -1,16 +1,14 @@
 //! Signatures and MACs. If the mechanism hashes the data, the module does that, and sends only the digest to a node.
 
-use strongroom_model::{
-    Algorithm, Blob, Error, Handle, Hash, KeyType, MechanismType, Params, Result, ReturnCode,
-};
+use strongroom_model::{Algorithm, Blob, Error, Handle, Hash, KeyType, Params, Result, ReturnCode};
 use strongroom_wire::{Request, StreamKind};
 
 use super::hasher::Hasher;
 use super::keyed::Keyed;
 use super::stream::{CHUNK, Stream, bytes};
-use super::{After, Nodes, Route, Running, lengths, sizes};
+use super::{After, Nodes, Route, Running, Uses, lengths, sizes};
+use crate::abi::params::Parsed;
 use crate::abi::{In, Out};
-use crate::params::Parsed;
 
 /// The most bytes that the module collects from several parts. It sends a longer message to a node in parts, or
 /// rejects it if the mechanism doesn't support parts.
@@ -22,8 +20,8 @@ pub(crate) struct Signing {
     kind: StreamKind,
     keyed: Keyed,
     takes: Takes,
-    /// True if the data must come in one call.
-    one_part: bool,
+    /// True if the mechanism or its parameters hash the data before it's signed.
+    prehashes: bool,
     algorithm: Algorithm,
     /// The signature's length in bytes.
     len: usize,
@@ -80,20 +78,9 @@ impl Signing {
             ) => Takes::Parts,
             (_, None) => Takes::Whole,
         };
-        let one_part = match spec.algorithm {
-            // PKCS#11 3.2, sections 6.67 and 6.69.
-            Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest => true,
-            // AWS CloudHSM accepts the digests for these mechanisms in one part only. Its rule doesn't include CKM_RSA_X_509.
-            Algorithm::Ecdsa | Algorithm::RsaPkcs | Algorithm::RsaPss => {
-                matches!(takes, Takes::Whole) && nodes.wants_one_part()
-            }
-            Algorithm::Eddsa if spec.kind == MechanismType::CLOUDHSM_EDDSA => {
-                !matches!(keyed.mechanism.params, Params::Eddsa { prehash: true, .. })
-                    && nodes.wants_one_part()
-            }
-            _ => false,
-        };
-        Ok(Self { kind, keyed, takes, one_part, algorithm: spec.algorithm, len, state: State::Fresh })
+        let prehashes =
+            spec.hash.is_some() || matches!(keyed.mechanism.params, Params::Eddsa { prehash: true, .. });
+        Ok(Self { kind, keyed, takes, prehashes, algorithm: spec.algorithm, len, state: State::Fresh })
     }
 
     /// `C_Sign`: PKCS#11 3.2, section 5.13.
@@ -116,7 +103,8 @@ impl Signing {
 
     /// `C_SignUpdate` and `C_VerifyUpdate`.
     pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
-        if self.one_part {
+        // PKCS#11 3.2, sections 6.67 and 6.69.
+        if matches!(self.algorithm, Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest) {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
                 format!("{} takes its data in one part", self.keyed.mechanism.kind),
@@ -242,8 +230,8 @@ impl Signing {
 }
 
 impl Running for Signing {
-    fn uses(&self) -> (MechanismType, Option<Handle>) {
-        self.keyed.uses()
+    fn uses(&self) -> Uses {
+        Uses { signs_unhashed: !self.prehashes, ..self.keyed.uses() }
     }
 
     fn wants_login(&self) -> Option<Handle> {

@@ -1,12 +1,12 @@
 //! Verification with the signature before the data: PKCS#11 3.2, section 5.15, `C_VerifySignatureInit`.
 
-use strongroom_model::{Blob, Handle, MechanismType, Result, limits};
+use strongroom_model::{Blob, Handle, Result, limits};
 use strongroom_wire::StreamKind;
 
 use super::signing::Signing;
-use super::{After, Nodes, Running};
+use super::{After, Nodes, Running, Uses};
 use crate::abi::In;
-use crate::params::Parsed;
+use crate::abi::params::Parsed;
 
 /// The verification of a message against a signature.
 #[derive(Clone)]
@@ -43,7 +43,7 @@ impl SignatureVerifier {
 }
 
 impl Running for SignatureVerifier {
-    fn uses(&self) -> (MechanismType, Option<Handle>) {
+    fn uses(&self) -> Uses {
         self.signing.uses()
     }
 

@@ -48,9 +48,7 @@ impl Slot {
         match self.client()?.send(&Request::Object { handle }, options).map(|answer| answer.response) {
             Ok(Response::Object(info)) => Ok(info),
             Ok(_) => Err(UnexpectedResponse.into()),
-            Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => {
-                Err(self.rotation.explain(handle, no_key(error.message)))
-            }
+            Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => Err(no_key(error.message)),
             Err(error) => Err(error),
         }
     }

@@ -150,7 +150,7 @@ pub(crate) const FOLDERS: &[Row] = &[
         needs: &[BASICS, Python, PythonSuite, SOFTHSM],
         paths: &[
             "crates/probe/", "crates/strongroom/src/commands/probe/", "crates/strongroom/src/twin.rs",
-            "crates/twin/", "pkcs11-shim/",
+            "crates/twin/", "pkcs11-shim/", "tests/cloudhsm/",
         ],
     },
     Row { tests: &["windows"], needs: &[BASICS, Python], paths: &["tests/support/wine.py"] },

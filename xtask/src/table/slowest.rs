@@ -135,7 +135,7 @@ pub(super) const LARGER: &[Row] = &[
             Debian(&["dbus-daemon", "libnss3-tools", "libtpm2-pkcs11-1", "libtss2-tcti-swtpm0"]),
             Debian(&["libtss2-tcti-tabrmd0", "opencryptoki", "swtpm", "tpm2-abrmd"]),
         ],
-        paths: &["crates/probe/", "crates/twin/", "pkcs11-shim/src/twin/", "tests/twin/"],
+        paths: &["crates/probe/", "crates/twin/", "pkcs11-shim/src/device/twin/", "tests/twin/"],
     },
 ];
 
@@ -192,7 +192,7 @@ pub(super) const ONLY_FULL: &[Row] = &[
     Row {
         tests: &["manual::testing_for_cloudhsm"],
         needs: &[Packages],
-        paths: &["docs/guides/testing-for-cloudhsm.md", "kits/java/", "kits/python/", "pkcs11-shim/src/cloudhsm/"],
+        paths: &["docs/guides/testing-for-cloudhsm.md", "kits/java/", "kits/python/", "pkcs11-shim/src/device/cloudhsm/"],
     },
     Row {
         tests: &["manual::twins"],

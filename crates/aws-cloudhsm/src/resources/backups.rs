@@ -1,5 +1,7 @@
 //! DescribeBackups, ModifyBackupAttributes, DeleteBackup and RestoreBackup.
 
+use std::sync::Arc;
+
 use strongroom_aws::{Caller, Exception};
 use strongroom_model::BackupInfo;
 
@@ -124,7 +126,7 @@ impl ResourceManager {
                 && resources.owner_of(image).as_ref() == Some(&me)
                 && self.backup_state(image, now) != BackupState::Deleted
         });
-        own.ok_or_else(|| {
+        own.map(Arc::unwrap_or_clone).ok_or_else(|| {
             errors::not_found(format!("there is no backup {id} in region {} of your account", caller.region))
         })
     }

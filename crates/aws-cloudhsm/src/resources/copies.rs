@@ -1,5 +1,7 @@
 //! Copies of backups, for other regions and for new clusters.
 
+use std::sync::Arc;
+
 use strongroom_aws::{Caller, Exception};
 use strongroom_model::{BackupInfo, BackupOrigin};
 
@@ -136,7 +138,7 @@ impl ResourceManager {
                         && self.is_shared(resources, caller, &owner, image, now, &SharedAction::Restore)
                 })
         });
-        shared.ok_or_else(|| {
+        shared.map(Arc::unwrap_or_clone).ok_or_else(|| {
             errors::not_found(format!("there is no backup {arn} that is READY and shared with your account"))
         })
     }

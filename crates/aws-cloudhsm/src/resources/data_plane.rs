@@ -6,6 +6,7 @@
 
 use std::fmt;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, CloudHsmOptions, NodeId};
 
@@ -128,7 +129,7 @@ pub trait DataPlane: Send + Sync {
     fn back_up(&self, cluster: &str, reason: BackupReason) -> Result<BackupInfo, DataPlaneError>;
 
     /// Returns all images, the oldest first; a copy has the position of its source, or a later one.
-    fn images(&self) -> Vec<BackupInfo>;
+    fn images(&self) -> Vec<Arc<BackupInfo>>;
 
     /// Returns the certificate of the cluster in an image as PEM, or `None` if the cluster had none.
     ///

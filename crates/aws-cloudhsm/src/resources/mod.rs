@@ -96,7 +96,7 @@ impl ResourceManager {
         config: ResourceConfig,
     ) -> Result<Self, RecordsError> {
         let records = Records::open(store, Resources::new(&plane))?;
-        let known_images = plane.images().into_iter().map(|image| image.id).collect();
+        let known_images = plane.images().into_iter().map(|image| image.id.clone()).collect();
         let progress = Mutex::new(Progress { known_images, ..Progress::default() });
         let (reconciling, worker, calls) = Default::default();
         let manager = Self { config, plane, clock, records, progress, reconciling, worker, calls };

@@ -2,6 +2,7 @@
 //! and backups that expire.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use strongroom_aws::{DAY, lasts};
 use strongroom_model::BackupInfo;
@@ -149,7 +150,7 @@ impl ResourceManager {
     fn expired<'a>(
         &self,
         resources: &Resources,
-        images: &'a [BackupInfo],
+        images: &'a [Arc<BackupInfo>],
         now: Timestamp,
     ) -> Vec<(&'a BackupInfo, u64)> {
         // The data plane lists the oldest first.
@@ -157,7 +158,7 @@ impl ResourceManager {
         let last: BTreeMap<&str, &str> =
             good.map(|image| (image.cluster.as_str(), image.id.as_str())).collect();
         let mut expired = Vec::new();
-        for image in images.iter().filter(|image| image.delete_at.is_none()) {
+        for image in images.iter().map(Arc::as_ref).filter(|image| image.delete_at.is_none()) {
             if let Some(cluster) = image.origin.as_ref().and_then(|origin| origin.seed_of.as_ref()) {
                 let record = resources.clusters.get(cluster);
                 // Other machines don't know for which clusters this one copies a backup.

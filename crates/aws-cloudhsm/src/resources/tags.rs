@@ -43,10 +43,10 @@ impl ResourceManager {
             let notes = BackupNotes { tags: record.tags.clone(), policy: None };
             is_due.then(|| Entry::Backup(image.id.clone(), notes))
         };
-        let tagged = images.iter().filter(is_new).filter_map(tags_for).collect();
+        let tagged = images.iter().map(AsRef::as_ref).filter(is_new).filter_map(tags_for).collect();
         // `save` has logged an error. The next call tries again.
         if save(resources, tagged).is_ok() {
-            self.progress.lock().known_images = images.into_iter().map(|image| image.id).collect();
+            self.progress.lock().known_images = images.iter().map(|image| image.id.clone()).collect();
         }
     }
 

@@ -368,8 +368,8 @@ impl DataPlane for MemoryPlane {
         Ok(world.add_image(image, content))
     }
 
-    fn images(&self) -> Vec<BackupInfo> {
-        self.world.lock().images.iter().map(|(image, _)| image.clone()).collect()
+    fn images(&self) -> Vec<Arc<BackupInfo>> {
+        self.world.lock().images.iter().map(|(image, _)| Arc::new(image.clone())).collect()
     }
 
     fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError> {

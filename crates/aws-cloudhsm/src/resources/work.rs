@@ -6,6 +6,7 @@
 //! is left as it is.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use strongroom_aws::lasts;
 use strongroom_model::{BackupInfo, BackupReason};
@@ -234,7 +235,7 @@ impl ResourceManager {
             .into_iter()
             .filter(|image| is_own(image) || seed_of(image).as_deref() == Some(id))
             .partition(|image| image.delete_at.is_some());
-        good.into_iter().next_back().ok_or_else(|| {
+        good.into_iter().next_back().map(Arc::unwrap_or_clone).ok_or_else(|| {
             DataPlaneError::Refused(if deleted.is_empty() {
                 format!("cluster {id} has no HSMs and no backup to restore it from: create another cluster")
             } else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use strongroom_model::ReturnCode;
-use strongroom_wire::{Attach, Readiness, Reply, Request, Response};
+use strongroom_wire::{Attach, Readiness, Reply, Request};
 
 use super::PendingRequest;
 use crate::batching::Batch;
@@ -32,6 +32,9 @@ impl Client {
             node_pool.give(conn);
             return Err(SendError::Fatal(error));
         }
+        let downgraded = extras.and_then(|extras| extras.downgraded(conn.protocol));
+        let extras = downgraded.as_ref().or(extras);
+
         let mut logged_in_again = false;
         let reply = loop {
             let (generation, attach) = self.attach(&conn);
@@ -66,7 +69,7 @@ impl Client {
             if reply.readiness != Readiness::Ready {
                 self.note_readiness(reply.readiness, node_pool);
             }
-            if detached && matches!(request, Request::Announce(_) | Request::Record(_)) {
+            if detached && self.only_observes(request, extras) {
                 // The application's next request sends the ticket again, and gets the answer that it would
                 // get without an observer.
                 conn.attached_login = UNKNOWN;
@@ -78,7 +81,7 @@ impl Client {
                 conn.attached_login = generation;
             }
             // A new revision empties the module's cache, so a recording would cause requests.
-            if !self.only_records(request) {
+            if !self.only_records(request, extras) {
                 self.note_revision(reply.revision);
             }
             if detached || logged_in_again || !needs_login_again(&reply, generation, attach.is_some()) {
@@ -166,13 +169,16 @@ impl Client {
             return true;
         }
         let answer = conn.exchange(Outgoing::plain(0, &Request::Info), in_flight, &mut Batch::empty());
-        if let Ok(Reply { result: Ok(Response::Cluster(info)), .. }) = answer {
+        let is_usable = answer.is_ok();
+        if let Ok(Reply { result: Ok(response), .. }) = answer
+            && let Ok(info) = response.into_cluster()
+        {
             self.learn(info);
             self.epoch.fetch_max(epoch, Ordering::AcqRel);
             return true;
         }
         // The next thread that sees the new epoch asks again.
         let _ = self.epoch.compare_exchange(epoch, before, Ordering::AcqRel, Ordering::Relaxed);
-        answer.is_ok()
+        is_usable
     }
 }

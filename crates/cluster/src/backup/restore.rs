@@ -196,10 +196,10 @@ fn write(
 fn renewed(record: Record, options: &RestoreOptions) -> Record {
     match record {
         Record::Policy(policy) => {
-            // Slots and verdicts depend on the quirks, so they stay when the HSM type changes.
+            // Slots and verdicts depend on the quirks, so only those of the HSM type change with it.
             let CloudHsmOptions { hsm, mode, .. } =
                 options.cloudhsm_options.unwrap_or(policy.cloudhsm_options);
-            let cloudhsm_options = CloudHsmOptions { hsm, mode, ..policy.cloudhsm_options };
+            let cloudhsm_options = policy.cloudhsm_options.moved_to(hsm, mode);
             let label = options.label.as_ref().unwrap_or(&policy.label).clone();
             Record::Policy(Arc::new(Policy { label, cloudhsm_options, ..(*policy).clone() }))
         }

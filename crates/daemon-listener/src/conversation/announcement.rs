@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use strongroom_faults::{Forgotten, InterceptedCall, MODULE_FUNCTIONS, Outcome, Verdict, can_fail};
+use strongroom_faults::{Forgotten, InterceptedCall, Outcome, Verdict, can_fail, is_of_module};
 use strongroom_model::{Error, Handle, ReturnCode};
 use strongroom_monitor::ListedCall;
 use strongroom_node::Connection;
@@ -174,7 +174,7 @@ impl Conversation<'_> {
     /// Returns the error of a call that needs the token, if that isn't in its slot.
     fn removed_token(&self, call: &InterceptedCall<'_>) -> Option<Error> {
         let is_removed = self.interceptor.cluster.is_removed.load(Ordering::Relaxed);
-        (is_removed && !MODULE_FUNCTIONS.contains(&call.function)).then(|| {
+        (is_removed && !is_of_module(call.function)).then(|| {
             let code =
                 if call.session == 0 { ReturnCode::TOKEN_NOT_PRESENT } else { ReturnCode::DEVICE_REMOVED };
             Error::new(code, "the token was removed from its slot (fault plan)")

@@ -263,6 +263,9 @@ impl Conversation<'_> {
         if self.channel.is_remote() {
             self.prepare_for_remote(&mut answer.message);
         }
+        if let Ok(response) = &mut answer.message.result {
+            response.adapt_to(self.protocol);
+        }
         match long_data::encode(&mut answer, self.channel, &mut self.out) {
             Ok(long_data) => self.long_data = long_data,
             Err(_) => encode(&Numbered { number, message: too_long(&answer.message) }, &mut self.out)?,

@@ -121,8 +121,8 @@ impl DataPlane for RealPlane {
     }
 
     fn change_kind(&self, cluster: &str, options: CloudHsmOptions) -> Result<(), DataPlaneError> {
-        let quirks = self.0.status_of(cluster).map(|status: ClusterStatus| status.cloudhsm_options.quirks);
-        let cloudhsm_options = CloudHsmOptions { quirks: quirks.unwrap_or_default(), ..options };
+        let present = self.0.status_of(cluster).map(|status: ClusterStatus| status.cloudhsm_options);
+        let cloudhsm_options = present.unwrap_or_default().moved_to(options.hsm, options.mode);
         self.0.set_cloudhsm_options(cluster, cloudhsm_options).map_err(failed)
     }
 
@@ -130,8 +130,8 @@ impl DataPlane for RealPlane {
         self.0.back_up(cluster, reason).map_err(failed)
     }
 
-    fn images(&self) -> Vec<BackupInfo> {
-        self.backups().list(None).into_iter().map(Arc::unwrap_or_clone).collect()
+    fn images(&self) -> Vec<Arc<BackupInfo>> {
+        self.backups().list(None)
     }
 
     fn certificate_in(&self, image: &str) -> Result<Option<String>, DataPlaneError> {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use strongroom_model::function::Stage;
+
 use crate::recording::RecordedCall;
 use crate::{Recording, functions};
 
@@ -29,7 +31,7 @@ impl Sites {
                     running.remove(&key);
                 }
                 last = *running.entry(key).or_insert(call);
-                if call.function.ends_with("Init") || call.arguments.session.is_none() {
+                if functions::stage(&call.function) == Stage::Init || call.arguments.session.is_none() {
                     running.remove(&key);
                 }
             }

@@ -66,7 +66,7 @@ impl Case<'_> {
                 .recording
                 .calls
                 .iter()
-                .any(|call| call.has_failed() && call.function.ends_with("Update"))
+                .any(|call| call.has_failed() && functions::takes_part(&call.function))
     }
 
     /// Returns the call whose failure the program has probably mishandled.

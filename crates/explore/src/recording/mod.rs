@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use strongroom_model::AwsService;
+use strongroom_model::function::Stage;
 
 use self::call::Outline;
 pub(crate) use self::call::{RecordedCall, is_failure};
-use crate::{Plan, Stack};
+use crate::{Plan, Stack, functions};
 
 /// The longest recording from which plans are made, in bytes.
 pub const MAX_RECORDING: u64 = 128 << 20;
@@ -122,7 +123,7 @@ impl Recording {
 
     /// Reports whether an AWS call may have changed something.
     pub fn changes_aws(&self) -> bool {
-        self.calls.iter().any(|call| call.service().is_some() && crate::functions::changes(&call.function))
+        self.calls.iter().any(|call| call.service().is_some() && functions::changes(&call.function))
     }
 
     /// Returns the calls of `Final` functions that only cancel an operation: it got no data, or they return
@@ -131,9 +132,15 @@ impl Recording {
         let mut latest = HashMap::new();
         let cancellations = self.counted().filter(|call| {
             let before = latest.insert((call.process, call.arguments.session), call.function.clone());
-            call.function.strip_suffix("Final").is_some_and(|operation| {
-                call.arguments.returned_len == Some(0) || before == Some(format!("{operation}Init"))
-            })
+            if functions::stage(&call.function) != Stage::Final {
+                return false;
+            }
+
+            let follows_init = before.is_some_and(|before| {
+                functions::stage(&before) == Stage::Init
+                    && functions::operation(&before) == functions::operation(&call.function)
+            });
+            follows_init || call.arguments.returned_len == Some(0)
         });
         cancellations.map(|call| (call.function.clone(), call.nth)).collect()
     }

@@ -100,28 +100,38 @@ macro_rules! quirks {
         pub struct Quirks {
             $(#[n($number)] pub $field: bool,)*
             $(#[n($later_number)] pub $later_field: Option<bool>,)*
+            /// The names of the quirks without a field that are on; `None` if there are none.
+            #[n(31)] pub others: Option<Vec<String>>,
         }
 
         impl Quirks {
-            fn get(&self, quirk: Quirk) -> bool {
-                match quirk {
-                    $(Quirk::$quirk => self.$field,)*
-                    $(Quirk::$later => self.$later_field.unwrap_or(false),)*
-                }
+            /// Returns the value of a quirk that has a field.
+            fn field(&self, quirk: Quirk) -> Option<bool> {
+                let fields = [$((Quirk::$quirk, self.$field),)* $((Quirk::$later, self.$later_field == Some(true)),)*];
+                fields.into_iter().find(|(other, _)| *other == quirk).map(|(_, is_on)| is_on)
             }
         }
 
         impl From<model::Quirks> for Quirks {
             fn from(quirks: model::Quirks) -> Self {
-                Self {
+                let mut stored = Self {
                     $($field: quirks.has(Quirk::$quirk),)*
                     $($later_field: quirks.has(Quirk::$later).then_some(true),)*
+                    others: None,
+                };
+
+                for &quirk in Quirk::ALL {
+                    if quirks.has(quirk) && stored.field(quirk).is_none() {
+                        stored.others.get_or_insert_default().push(quirk.word().to_owned());
+                    }
                 }
+                stored
             }
         }
     };
 }
 
+// This list is closed: a new quirk is stored by its name.
 quirks! {
     0 vendor_templates = VendorTemplates,
     1 missing_functions = MissingFunctions,
@@ -158,6 +168,12 @@ quirks! {
 
 impl From<&Quirks> for model::Quirks {
     fn from(quirks: &Quirks) -> Self {
-        Quirk::ALL.iter().fold(Self::default(), |all, quirk| all.with(*quirk, quirks.get(*quirk)))
+        let mut all = Self::from_words(quirks.others.iter().flatten().map(String::as_str));
+        for &quirk in Quirk::ALL {
+            if let Some(is_on) = quirks.field(quirk) {
+                all = all.with(quirk, is_on);
+            }
+        }
+        all
     }
 }

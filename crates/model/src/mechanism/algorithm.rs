@@ -280,6 +280,20 @@ algorithms! {
 }
 
 impl Algorithm {
+    /// Returns the length of the IV, if that is the whole parameter.
+    pub const fn iv_len(self) -> Option<usize> {
+        use Algorithm::*;
+        match self {
+            AesCbc | AesCbcPad | AesCts | AesXts | AesOfb | AesCfb1 | AesCfb8 | AesCfb64 | AesCfb128 => {
+                Some(AES_BLOCK)
+            }
+            DesCbc | DesCbcPad | DesOfb64 | DesOfb8 | DesCfb64 | DesCfb8 => Some(DES_BLOCK),
+            AesKw | AesKwPkcs7 => Some(8),
+            AesKwp => Some(4),
+            _ => None,
+        }
+    }
+
     /// Returns whether it derives from secret keys of any type.
     pub const fn takes_any_secret(self) -> bool {
         matches!(

@@ -27,7 +27,12 @@ pub use hash::Hash;
 pub use params::Params;
 pub use result_length::ResultLength;
 pub use signing::{Hedge, SignContext};
-pub use table::{CLOUDHSM_ALIASES, MECHANISMS};
+pub use table::MECHANISMS;
+
+/// Returns [`MECHANISMS`], and then CloudHSM's own numbers for some of them.
+pub fn mechanisms_and_aliases() -> impl Iterator<Item = &'static MechanismSpec> {
+    MECHANISMS.iter().chain(table::CLOUDHSM_ALIASES)
+}
 
 /// The type of a mechanism (`CK_MECHANISM_TYPE`).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -149,7 +154,7 @@ mod tests {
 
     #[test]
     fn every_row_finds_itself() {
-        for row in MECHANISMS.iter().chain(CLOUDHSM_ALIASES) {
+        for row in mechanisms_and_aliases() {
             assert!(std::ptr::eq(row.kind.spec().unwrap(), row), "{}", row.name);
         }
         assert!(MechanismType(0xdead).spec().is_none());

@@ -20,7 +20,7 @@ const NAMED: u64 = ck::CKF_EC_F_P | ck::CKF_EC_OID | ck::CKF_EC_CURVENAME | ck::
 
 macro_rules! mechanisms {
     (
-        $(#[$doc:meta])* $table:ident, $find:ident;
+        $(#[$doc:meta])* $visibility:vis $table:ident, $find:ident;
         $($name:ident = $source:ident: $algorithm:ident, $hash:expr, $key:expr, $min:literal..=$max:literal, $flags:expr;)*
     ) => {
         impl MechanismType {
@@ -28,7 +28,7 @@ macro_rules! mechanisms {
         }
 
         $(#[$doc])*
-        pub static $table: &[MechanismSpec] = &[$(MechanismSpec {
+        $visibility static $table: &[MechanismSpec] = &[$(MechanismSpec {
             kind: MechanismType::$name,
             name: stringify!($source),
             algorithm: Algorithm::$algorithm,
@@ -106,7 +106,7 @@ const HMAC_SHA3_512: Option<KeyType> = Some(KeyType::Hmac(Hash::Sha3_512));
 
 mechanisms! {
     /// AWS's numbers for mechanisms of [`MECHANISMS`]. Only the profile `cloudhsm` has them.
-    CLOUDHSM_ALIASES, find_alias;
+    pub(super) CLOUDHSM_ALIASES, find_alias;
     CLOUDHSM_EDDSA = CKM_CLOUDHSM_EDDSA: Eddsa, None, EDW, 255..=255, SIGN;
     CLOUDHSM_ML_DSA_KEY_PAIR_GEN = CKM_CLOUDHSM_ML_DSA_KEY_PAIR_GEN: MlDsaKeyPairGen, None, MLDSA, 1312..=2592, PAIR;
     CLOUDHSM_ML_DSA = CKM_CLOUDHSM_ML_DSA: MlDsa, None, MLDSA, 1312..=2592, SIGN;
@@ -115,7 +115,7 @@ mechanisms! {
 
 mechanisms! {
     /// The mechanism table, in the order of `C_GetMechanismList`.
-    MECHANISMS, find_mechanism;
+    pub MECHANISMS, find_mechanism;
     RSA_PKCS_KEY_PAIR_GEN = CKM_RSA_PKCS_KEY_PAIR_GEN: RsaKeyPairGen, None, RSA, 1024..=8192, PAIR;
     RSA_X9_31_KEY_PAIR_GEN = CKM_RSA_X9_31_KEY_PAIR_GEN: RsaKeyPairGen, None, RSA, 1024..=8192, PAIR;
     RSA_PKCS = CKM_RSA_PKCS: RsaPkcs, None, RSA, 1024..=8192, ENCRYPT | SIGN | RECOVER | WRAP;

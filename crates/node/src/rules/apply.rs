@@ -350,7 +350,7 @@ fn is_computed(subject: Subject, attribute: A) -> bool {
     subject.class.is_key() && matches!(attribute, A::CHECK_VALUE | A::PUBLIC_KEY_INFO)
 }
 
-fn default_value(cell: Cell) -> Option<Value> {
+pub(super) fn default_value(cell: Cell) -> Option<Value> {
     match cell.fallback {
         Fallback::Absent => None,
         Fallback::False | Fallback::Able => Some(Value::Bool(false)),

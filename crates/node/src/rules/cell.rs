@@ -1,4 +1,4 @@
-//! Applies a profile to the table of attributes. Only this file has the differences between profiles.
+//! Applies a profile to the table of attributes.
 
 use strongroom_model::{
     AttributeType, Attributes, HsmType, KeyType, Library, ObjectClass, Profile, ProfileSettings, Quirk,

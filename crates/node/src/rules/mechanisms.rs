@@ -9,9 +9,9 @@ mod cloudhsm;
 use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::limits::{CLOUDHSM_RSA_BITS, CLOUDHSM_SECRET_LENGTHS};
 use strongroom_model::{
-    CLOUDHSM_ALIASES, CloudHsmOptions, Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, Library, MECHANISMS,
-    Mechanism, MechanismSpec, MechanismType, Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes,
-    Quirk, Result, ReturnCode, ck,
+    CloudHsmOptions, Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, Library, Mechanism, MechanismSpec,
+    MechanismType, Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes, Quirk, Result, ReturnCode,
+    ck, mechanisms_and_aliases,
 };
 
 use self::cloudhsm::{CLOUDHSM, CLOUDHSM_JCE};
@@ -79,7 +79,7 @@ pub fn allowed(profile_settings: ProfileSettings, kind: MechanismType) -> Option
 
 /// Returns all mechanisms of a profile, in the order of the mechanism table.
 pub fn all_allowed(profile_settings: ProfileSettings) -> impl Iterator<Item = Allowed> {
-    MECHANISMS.iter().chain(CLOUDHSM_ALIASES).filter_map(move |spec| allowed_row(profile_settings, spec))
+    mechanisms_and_aliases().filter_map(move |spec| allowed_row(profile_settings, spec))
 }
 
 /// Checks that a profile allows a mechanism with its parameters for a purpose.
@@ -104,8 +104,10 @@ pub(crate) fn check_mechanism(
         {
             "CloudHSM's KDF derives one key from a counter of 16 or 32 bits, bytes, and the key's length in 8 to 64 bits"
         }
-        // Clients have an option for this.
-        Params::Ecdh { kdf: None, .. } if profile_settings.has(Quirk::KdfRequired) && !is_jce => {
+        // The Java provider checks its own option for this.
+        Params::Ecdh { kdf: None, .. }
+            if profile_settings.has(Quirk::KdfRequired) && profile_settings.library == Library::Pkcs11 =>
+        {
             return by_quirk(
                 Quirk::KdfRequired,
                 "CloudHSM needs an X9.63 KDF, or the client's option --enable-ecdh-without-kdf for CKD_NULL",
@@ -318,7 +320,7 @@ mod tests {
 
     #[test]
     fn cloudhsm_has_only_listed_mechanisms() {
-        for spec in MECHANISMS {
+        for spec in strongroom_model::MECHANISMS {
             assert!(allowed(ProfileSettings::of(Profile::Standard), spec.kind).is_some(), "{}", spec.name);
             let listed = CLOUDHSM.iter().any(|row| row.kind == spec.kind.0);
             for profile_settings in

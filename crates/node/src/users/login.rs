@@ -70,7 +70,7 @@ impl Caller<'_> {
             return Ok(name.clone());
         }
         let info = self.node.info();
-        if info.profile == Profile::CloudHsm {
+        if self.profile == Profile::CloudHsm {
             return Err(Error::new(ReturnCode::PIN_INCORRECT, "the PIN must be user:password"));
         }
         if role == Role::CryptoUser {

@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use strongroom_wire::Extras;
+
 use super::*;
 
 /// All requests about a key with this handle.
@@ -82,6 +84,35 @@ fn hidden_handle_looks_invalid() {
             assert_eq!(code, expected, "{attempt}");
         }
     }
+}
+
+/// A rehearsal runs under `cloudhsm`, which shows more public keys and has other defaults.
+#[test]
+fn rehearsal_reveals_and_changes_nothing() {
+    let rehearsal = || Extras { is_rehearsal: true, ..Extras::default() };
+    let world = world_of_people(Profile::Standard);
+    let (mut ann, mut ben) = (world.person("ann"), world.person("ben"));
+    let hidden_public = on_token().with(A::EC_PARAMS, P256).with(A::PRIVATE, true);
+    let (public, private) =
+        ann.pair(Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN), hidden_public, on_token());
+    let own = ben.aes(on_token().with(A::WRAP, true).with(A::SENSITIVE, false));
+
+    for key in [public, private, ann.aes(on_token())] {
+        for (hidden, absent) in requests(key, own).into_iter().zip(requests(Handle(987_654_321), own)) {
+            let [hidden, absent] = [hidden, absent].map(|request| ben.ask_with(rehearsal(), request));
+            assert_eq!(format!("{hidden:?}"), format!("{absent:?}"));
+        }
+    }
+
+    // On CloudHSM, this key would be extractable.
+    assert_eq!(ben.attribute(own, A::VALUE), AttributeResult::Sensitive);
+    for request in requests(own, own) {
+        let result = ben.ask_with(rehearsal(), request);
+        assert!(matches!(result, Ok(Response::Done | Response::Object(_)) | Err(_)), "{result:?}");
+    }
+    assert_eq!(ben.attribute(own, A::VALUE), AttributeResult::Sensitive);
+    assert_eq!(ben.find(Attributes::new()), [own]);
+    assert_eq!(ben.find(named("x")), []);
 }
 
 /// It takes the same time, however many users the key is shared with (docs/reference/attacks.md, A28).

@@ -9,8 +9,8 @@ mod limits;
 use std::fmt::Write as _;
 
 use strongroom_model::{
-    CLOUDHSM_ALIASES, CloudHsmOptions, MECHANISMS, MechanismType, Mode, Profile, ProfileSettings, Purposes,
-    Quirk, ck,
+    CloudHsmOptions, MechanismType, Mode, Profile, ProfileSettings, Purposes, Quirk, ck,
+    mechanisms_and_aliases,
 };
 use strongroom_node::audit::{LogType, opcode};
 use strongroom_node::rules::allowed;
@@ -70,7 +70,7 @@ fn mechanisms() -> String {
     let cloudhsm = |mode| {
         ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { mode, ..CloudHsmOptions::default() })
     };
-    for spec in MECHANISMS.iter().chain(CLOUDHSM_ALIASES) {
+    for spec in mechanisms_and_aliases() {
         let standard = if spec.kind.is_cloudhsm_alias() { "-".to_owned() } else { uses(spec.purposes) };
         let under = |profile_settings| match allowed(profile_settings, spec.kind) {
             None => "-".to_owned(),

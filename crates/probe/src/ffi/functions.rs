@@ -6,13 +6,13 @@ use std::ptr::null_mut;
 use cryptoki_sys::{
     CK_ATTRIBUTE, CK_INVALID_HANDLE, CK_ULONG, CKF_DIGEST, CKF_DONT_BLOCK, CKS_LAST_VALIDATION_OK,
 };
-use strongroom_model::{AttributeType, Attributes, MechanismType as M};
+use strongroom_model::{AttributeType, Attributes, Function, MechanismType as M};
 
 use super::memory::Arena;
 use super::{Rv, Session};
 
-/// A function's name, and a call of it.
-pub(crate) type FunctionCall = (&'static str, fn(&Session<'_>) -> Rv<()>);
+/// A function, and a call of it.
+pub(crate) type FunctionCall = (Function, fn(&Session<'_>) -> Rv<()>);
 
 /// The handle of a deleted object won't do here: by now, it could be that of another application's new key.
 const NONE: CK_ULONG = CK_INVALID_HANDLE;
@@ -21,7 +21,7 @@ const LEN: CK_ULONG = 32;
 
 macro_rules! calls {
     (|$session:ident, $arena:ident| $($function:ident $arguments:tt;)*) => {
-        &[$((stringify!($function), |session| {
+        &[$((Function::$function, |session| {
             #[allow(unused_variables, reason = "not each function needs a session")]
             let $session = session.handle;
             #[allow(unused_variables, reason = "not each function needs an arena")]

@@ -5,8 +5,7 @@ use cryptoki_sys::{
     CKF_SERIAL_SESSION,
 };
 use strongroom_crypto::random;
-use strongroom_model::{AttributeType as A, Attributes, KeyType, ReturnCode};
-use strongroom_twin::Subject::Function;
+use strongroom_model::{AttributeType as A, Attributes, Function, KeyType, ReturnCode};
 use strongroom_twin::{Answer, Kind, MechanismInfo, Origin, Question, Storage, Subject, Word};
 
 use crate::ffi::{
@@ -15,9 +14,9 @@ use crate::ffi::{
 use crate::prober::Prober;
 
 const MISSING: ReturnCode = ReturnCode::FUNCTION_NOT_SUPPORTED;
-const DIGEST: FunctionCall = ("C_DigestInit", |session| session.begin_digest());
-const RANDOM: FunctionCall = ("C_GenerateRandom", |session| session.generate_random());
-const SEARCH: FunctionCall = ("C_FindObjectsInit", |session| {
+const DIGEST: FunctionCall = (Function::C_DigestInit, |session| session.begin_digest());
+const RANDOM: FunctionCall = (Function::C_GenerateRandom, |session| session.generate_random());
+const SEARCH: FunctionCall = (Function::C_FindObjectsInit, |session| {
     session.begin_search(&Attributes::new().with(A::LABEL, &b"strongroom-probe"[..]))
 });
 
@@ -40,7 +39,7 @@ pub(super) fn ask(prober: &mut Prober<'_>) {
         (Word::NotSerial, CKF_RW_SESSION),
         (Word::Callback, CKF_SERIAL_SESSION | CKF_RW_SESSION),
     ] {
-        prober.ask(Function("C_OpenSession"), word, |prober| {
+        prober.ask(Subject::Function(Function::C_OpenSession), word, |prober| {
             Some(Answer::of(&prober.call(|_| token.open_with(flags, word == Word::Callback))))
         });
     }
@@ -63,10 +62,13 @@ pub(super) fn ask_logged_out(prober: &mut Prober<'_>) {
         wanted.into_iter().filter_map(|(origin, kind)| prober.recipe(origin, kind)).collect();
     // Without a login, the probe might be unable to delete a stored object.
     recipes.retain(|recipe| !prober.is_stored(recipe.template()));
-    if prober.during(Function("C_Logout"), Question::PLAIN, |prober| prober.log_out().ok()).is_none() {
+    if prober
+        .during(Subject::Function(Function::C_Logout), Question::PLAIN, |prober| prober.log_out().ok())
+        .is_none()
+    {
         return;
     }
-    ask_call(prober, ("C_Logout", |session| session.logout()), Word::Twice, |_| Ok(()));
+    ask_call(prober, (Function::C_Logout, |session| session.logout()), Word::Twice, |_| Ok(()));
     for call in [DIGEST, RANDOM, SEARCH] {
         ask_call(prober, call, Word::LoggedOut, |_| Ok(()));
     }
@@ -135,7 +137,7 @@ fn ask_functions(prober: &mut Prober<'_>) {
         (OPTIONAL, None),
     ] {
         for &(name, call) in calls {
-            let exists = prober.ask(Function(name), Word::Plain, |prober| {
+            let exists = prober.ask(Subject::Function(name), Word::Plain, |prober| {
                 Some(if prober.call_in_new_session(call) == Err(MISSING) {
                     Answer::Refused(MISSING)
                 } else {
@@ -148,18 +150,23 @@ fn ask_functions(prober: &mut Prober<'_>) {
         }
     }
     // A call could count as a failed login.
-    prober.ask(Function("C_LoginUser"), Word::Plain, |prober| {
+    prober.ask(Subject::Function(Function::C_LoginUser), Word::Plain, |prober| {
         (!prober.token.module().has_login_user()).then_some(Answer::Refused(MISSING))
     });
     ask_call(prober, RANDOM, Word::Plain, |_| Ok(()));
     // The seed is secret, in case a device relies on it.
     ask_call(
         prober,
-        ("C_SeedRandom", |session| session.seed_random(&mut random::blob(32))),
+        (Function::C_SeedRandom, |session| session.seed_random(&mut random::blob(32))),
         Word::Plain,
         |_| Ok(()),
     );
-    ask_call(prober, ("C_GetOperationState", |session| session.operation_state()), Word::Plain, DIGEST.1);
+    ask_call(
+        prober,
+        (Function::C_GetOperationState, |session| session.operation_state()),
+        Word::Plain,
+        DIGEST.1,
+    );
     ask_call(prober, DIGEST, Word::Twice, DIGEST.1);
     ask_call(prober, DIGEST, Word::DuringSearch, SEARCH.1);
     ask_call(prober, SEARCH, Word::Twice, SEARCH.1);
@@ -173,7 +180,7 @@ fn ask_call(
     word: Word,
     prepare: fn(&Session<'_>) -> Rv<()>,
 ) {
-    prober.ask(Function(name), word, |prober| {
+    prober.ask(Subject::Function(name), word, |prober| {
         let result =
             prober.call_in_new_session(|session| prepare(session).ok().map(|()| call(session)).transpose());
         result.transpose().as_ref().map(Answer::of)

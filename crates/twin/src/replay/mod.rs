@@ -4,6 +4,7 @@
 //! Each check returns all refusals of a call, the one that takes effect first.
 
 mod attribute_values;
+mod ineffective;
 mod operations;
 mod protection;
 mod standard;
@@ -11,7 +12,7 @@ mod templates;
 
 use std::fmt;
 
-use strongroom_model::ReturnCode;
+use strongroom_model::{Function, ReturnCode};
 
 pub use self::attribute_values::{Object, Provenance, Reading};
 use self::standard::Standard;
@@ -84,7 +85,7 @@ impl Twin {
     }
 
     /// Checks a function. `holds` says whether the call is in a situation such as [`Word::LoggedOut`].
-    pub fn check_function(&self, function: &'static str, holds: impl Fn(Word) -> bool) -> Vec<Refusal> {
+    pub fn check_function(&self, function: Function, holds: impl Fn(Word) -> bool) -> Vec<Refusal> {
         let applies = |refusal: &Refusal| matches!(refusal.question, Question::Word(word) if word == Word::Plain || holds(word));
         self.refusals(Subject::Function(function)).filter(applies).collect()
     }

@@ -9,7 +9,7 @@ use strongroom_model::{Handle, Result, ReturnCode};
 
 use super::{After, Nodes, Running, step};
 use crate::abi::Out;
-use crate::params::Parsed;
+use crate::abi::params::Parsed;
 use world::{Buffer, World};
 
 /// One operation and what it runs on.

@@ -1,7 +1,7 @@
 //! Calls that fail, and the state of the operation after that.
 
 use cryptoki_sys::{CK_MECHANISM, CKM_SHA256};
-use strongroom_model::{AttributeType, Attributes, Handle, Hash, MechanismType, Params, Value, ck};
+use strongroom_model::{AttributeType, Attributes, Function, Handle, Hash, MechanismType, Params, Value, ck};
 use strongroom_wire::StreamKind;
 
 use super::super::ciphering::Ciphering;
@@ -13,7 +13,7 @@ use super::super::signing::Signing;
 use super::super::{Operations, begin};
 use super::world::{Buffer, World, input, mechanism, plain};
 use super::*;
-use crate::abi::{Out, Src};
+use crate::abi::{Out, RawMechanism};
 
 fn init(world: &World, kind: StreamKind, how: Parsed, key: Handle) -> ReturnCode {
     match kind {
@@ -249,8 +249,10 @@ fn null_mechanism_cancels_active_operation() {
     let mut slot: Option<Digesting> = None;
     let ck = CK_MECHANISM { mechanism: CKM_SHA256, pParameter: std::ptr::null_mut(), ulParameterLen: 0 };
     // SAFETY: NULL, or a mechanism that lives.
-    let (null, sha256) = unsafe { (Src::new(std::ptr::null()), Src::new(&raw const ck)) };
-    let mut digest = |mechanism| code(begin(&mut slot, &world, mechanism, |parsed| Digesting::new(&parsed)));
+    let (null, sha256) = (None, unsafe { RawMechanism::read(Function::C_DigestInit, &raw const ck) });
+    let mut digest = |mechanism| {
+        code(begin(&mut slot, &world, mechanism, |mechanism| Digesting::new(&mechanism.parse()?)))
+    };
     assert_eq!(digest(null), ReturnCode::ARGUMENTS_BAD);
     assert_eq!(digest(sha256), ReturnCode::OK);
     assert_eq!(digest(sha256), ReturnCode::OPERATION_ACTIVE);
@@ -267,9 +269,7 @@ fn giving_up_ends_the_stream_on_the_node() {
     let mut room = Buffer::of(16);
     step(&mut slot, &world, |running| running.update(&world, input(&[0; 16]), &room.out())).unwrap();
     let mut copy = slot.clone();
-    // SAFETY: NULL is allowed.
-    let null = unsafe { Src::new(std::ptr::null()) };
-    begin(&mut slot, &world, null, |_| unreachable!()).unwrap();
+    begin(&mut slot, &world, None, |_| unreachable!()).unwrap();
     assert!(slot.is_none());
     let late = step(&mut copy, &world, |running| running.update(&world, input(&[0; 16]), &room.out()));
     assert_eq!(code(late), ReturnCode::OPERATION_NOT_INITIALIZED);

@@ -16,8 +16,8 @@ use strongroom_store::MemoryStore;
 use strongroom_wire::{Destination, Envelope, Hello, InstanceId, Login, Request, Response};
 
 use super::super::{NodeResponse, Nodes, Route};
+use crate::abi::params::Parsed;
 use crate::abi::{In, Out, ulong};
-use crate::params::Parsed;
 use crate::sync::lock;
 
 /// The OID of P-256, in DER.

@@ -19,7 +19,9 @@ const MAX_NAMES: usize = 4;
 pub(super) fn run(devices: [&ProfileArg; 2], shows_all: bool) -> Result<Output, CliError> {
     let [first, second] = devices.map(|device| match device {
         ProfileArg::BuiltIn(profile) => Ok(Answers::of_profile(*profile)),
-        ProfileArg::Twin(path) => twin::load(path, false).map(|twin| twin.answers().clone()),
+        ProfileArg::Twin(path) => twin::load(path, false)
+            .inspect(|twin| twin::warn_of_ineffective_rules(path, twin))
+            .map(|twin| twin.answers().clone()),
     });
     let comparison = compare(&first?, &second?);
     let [one, other] = devices;

@@ -146,6 +146,7 @@ mod tests {
         assert_eq!(codes(&good), [""; 0]);
         let bad = [("C_Login", 10), ("C_FindObjectsInit", 10), ("C_OpenSession", 10), ("C_Sign", 10)];
         assert_eq!(codes(&bad), ["login-per-operation", "search-per-operation", "session-per-operation"]);
+        assert_eq!(codes(&[("C_FindObjectsInit", 3), ("C_Encrypt", 1), ("C_EncryptMessage", 49)]), [""; 0]);
         assert_eq!(codes(&[("C_Sign", 100)]), ["one-thread"]);
         assert_eq!(codes(&[("C_FindObjects", 10), ("C_Sign", 10)]), ["search-per-operation"]);
         assert_eq!(codes(&[("C_FindObjectsInit", 1), ("C_FindObjects", 10), ("C_Sign", 10)]), [""; 0]);

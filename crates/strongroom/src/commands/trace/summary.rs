@@ -5,7 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
-use strongroom_model::{AWS_OK, Handle, ObjectLocation};
+use strongroom_explore::report::count;
+use strongroom_model::ck::CKF_END_OF_MESSAGE;
+use strongroom_model::function::Stage;
+use strongroom_model::{AWS_OK, Function, Handle, ObjectLocation};
+use strongroom_wire::NoForecast;
 
 use super::advice::advice;
 use crate::output::Column::{Extra, Prose, Whole};
@@ -23,8 +27,33 @@ struct Line {
     result: String,
     duration_us: u64,
     cloudhsm: Option<String>,
+    no_forecast: Option<String>,
     #[serde(default)]
     twin: Vec<String>,
+}
+
+impl Line {
+    /// Reports whether the call completes an operation with a key. Other calls prepare that.
+    fn is_operation(&self) -> bool {
+        let Some(function) = Function::named(&self.function) else { return false };
+
+        // Only the last part of a message completes it.
+        let flags = self.arguments.get("flags").and_then(Value::as_u64);
+        function.uses_key()
+            && function.gives_result()
+            && flags.is_none_or(|flags| flags & CKF_END_OF_MESSAGE != 0)
+    }
+
+    /// Returns the session key with which the call begins an operation.
+    fn session_key(&self) -> Option<Handle> {
+        // The provider for Java calls no `Init` function, and names the key in the operation itself.
+        if !matches!(Function::named(&self.function)?.stage(), Stage::Init | Stage::Single) {
+            return None;
+        }
+
+        let key = Handle(self.arguments.get("key")?.as_u64()?);
+        matches!(key.location(), ObjectLocation::Node(_)).then_some(key)
+    }
 }
 
 /// The calls of one function.
@@ -54,6 +83,9 @@ pub(super) struct Summary {
     pub(super) threads: BTreeSet<u64>,
     /// The first line and the number of calls of each kind that AWS CloudHSM would refuse.
     pub(super) refused: BTreeMap<Refused, (u64, u64)>,
+    /// The number of calls without a forecast, by the reason.
+    no_forecast: BTreeMap<String, usize>,
+    operations: u64,
     /// How often a twin has noted each refusal.
     pub(super) twin_refusals: BTreeMap<String, usize>,
     /// How often session keys were used, by their handles.
@@ -64,29 +96,8 @@ pub(super) struct Summary {
     last: String,
 }
 
-/// The functions that do something with a key. The others prepare that.
-pub(super) const OPERATIONS: [&str; 14] = [
-    "C_Sign",
-    "C_SignFinal",
-    "C_SignRecover",
-    "C_Verify",
-    "C_VerifyFinal",
-    "C_VerifyRecover",
-    "C_Encrypt",
-    "C_EncryptFinal",
-    "C_Decrypt",
-    "C_DecryptFinal",
-    "C_WrapKey",
-    "C_UnwrapKey",
-    "C_DeriveKey",
-    "C_SignMessage",
-];
-
-/// The functions that use a key on a whole message.
-const SINGLE_PART: [&str; 4] = ["C_Sign", "C_Verify", "C_Encrypt", "C_Decrypt"];
-
 /// The names of outputs. A call with NULL there only asks for the length, which is no use of a key.
-const OUTPUTS: [&str; 4] = ["signature", "output", "wrapped", "digest"];
+const OUTPUTS: [&str; 5] = ["ciphertext", "signature", "output", "wrapped", "digest"];
 
 impl Summary {
     /// Adds a line. Blank lines count for nothing.
@@ -98,37 +109,43 @@ impl Summary {
         }
         let line: Line = serde_json::from_str(&text)
             .map_err(|error| format!("isn't from `strongroom trace record`: {error}"))?;
-        for refusal in line.twin {
-            *self.twin_refusals.entry(refusal).or_default() += 1;
+
+        for refusal in &line.twin {
+            *self.twin_refusals.entry(refusal.clone()).or_default() += 1;
         }
-        let is_null = |name: &str| line.arguments.get(name).is_some_and(Value::is_null);
-        if OUTPUTS.into_iter().any(is_null) {
+        if OUTPUTS.into_iter().any(|name| line.arguments.get(name).is_some_and(Value::is_null)) {
             return Ok(());
         }
+
+        let has_succeeded = line.result == "CKR_OK" || line.result == AWS_OK;
         let function = self.functions.entry(line.function.clone()).or_default();
         function.calls += 1;
         function.micros += line.duration_us;
-        if line.result != "CKR_OK" && line.result != AWS_OK {
-            *function.errors.entry(line.result).or_default() += 1;
+        if !has_succeeded {
+            *function.errors.entry(line.result.clone()).or_default() += 1;
         }
+
         // AWS calls have no process.
-        self.processes.extend((line.process != 0).then_some(line.process));
-        if OPERATIONS.contains(&line.function.as_str()) {
+        if line.process != 0 {
+            self.processes.insert(line.process);
+        }
+        if line.is_operation() {
             self.threads.insert(line.thread);
+            self.operations += u64::from(has_succeeded);
         }
-        if let Some(code) = line.cloudhsm {
-            let mechanism = line.arguments.get("mechanism").and_then(Value::as_str).map(str::to_owned);
-            let refused = Refused { function: line.function.clone(), code, mechanism };
-            self.refused.entry(refused).or_insert((number, 0)).1 += 1;
-        }
-        let key = line.arguments.get("key").and_then(Value::as_u64).map(Handle);
-        // The provider for Java calls no `Init` function, and names the key in the operation itself.
-        let uses_key = line.function.ends_with("Init") || SINGLE_PART.contains(&line.function.as_str());
-        if let Some(key) = key.filter(|key| matches!(key.location(), ObjectLocation::Node(_)))
-            && uses_key
-        {
+        if let Some(key) = line.session_key() {
             *self.session_keys.entry(key.0).or_default() += 1;
         }
+
+        if let Some(code) = line.cloudhsm {
+            let mechanism = line.arguments.get("mechanism").and_then(Value::as_str).map(str::to_owned);
+            let refused = Refused { function: line.function, code, mechanism };
+            self.refused.entry(refused).or_insert((number, 0)).1 += 1;
+        }
+        if let Some(reason) = line.no_forecast {
+            *self.no_forecast.entry(reason).or_default() += 1;
+        }
+
         if self.first.is_empty() {
             self.first.clone_from(&line.time);
         }
@@ -149,7 +166,7 @@ impl Summary {
 
     /// Returns how many operations succeeded.
     pub(super) fn operations(&self) -> u64 {
-        OPERATIONS.iter().map(|function| self.successes(function)).sum()
+        self.operations
     }
 
     pub(super) fn json(&self) -> Value {
@@ -167,6 +184,7 @@ impl Summary {
             "processes": self.processes.len(),
             "threads": self.threads.len(),
             "operations": self.operations(),
+            "no_forecast": self.no_forecast,
             "unfinished": self.unfinished,
             "functions": functions.collect::<Vec<_>>(),
             "advice": advice(self).iter().map(|advice| json!({
@@ -189,6 +207,13 @@ impl Summary {
         for alike in advice(self).chunk_by(|one, next| one.instead == next.instead) {
             text = alike.iter().fold(text.gap(), |text, advice| text.say(&advice.finding));
             text = text.explain(format!("Instead: {}", alike[0].instead));
+        }
+        if !self.no_forecast.is_empty() {
+            text = text.gap();
+        }
+        for (reason, calls) in &self.no_forecast {
+            let calls = count(*calls, "call");
+            text = text.say(format!("No forecast for CloudHSM for {calls} {}.", NoForecast::explain(reason)));
         }
         if self.unfinished {
             text = text.gap().say("The last line of the recording is incomplete, so its call isn't counted.");

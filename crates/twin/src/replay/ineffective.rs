@@ -1,0 +1,145 @@
+//! Finds the rules that no call can meet. Released versions load files that have them, so they're no errors.
+
+use strongroom_model::function::{Scope, Stage};
+use strongroom_model::{Algorithm, Family, Function, MechanismSpec, MechanismType};
+
+use super::MISTAKES;
+use crate::{Answer, Measure, Operation, Question, Subject, Twin, Word};
+
+impl Twin {
+    /// Returns the line and a message for each rule that can't apply to its subject, in the file's order.
+    pub fn ineffective_rules(&self) -> Vec<(u32, String)> {
+        let mut found = Vec::new();
+        for (&subject, table) in &self.device.tables {
+            for entry in table {
+                if !matches!(entry.answer, Answer::Ok | Answer::Bool(false))
+                    && let Some(why) = self.obstacle(subject, entry.question)
+                {
+                    let message = format!("\"{}\" has no effect in \"{subject}\": {why}", entry.question);
+                    found.push((entry.line, message));
+                }
+            }
+        }
+
+        found.sort();
+        found
+    }
+
+    /// Returns why no call of a subject asks a question.
+    fn obstacle(&self, subject: Subject, question: Question) -> Option<&'static str> {
+        let (applies, why) = match (subject, question) {
+            (Subject::Function(_) | Subject::Use(..), Question::Word(word)) if MISTAKES.contains(&word) => {
+                // A probed file also serves comparisons, so it says what its device did in any case.
+                let is_known = self.standard.get(subject, word).and_then(Answer::code).is_some();
+                (is_known || self.device.is_probed(), "a twin can't recognize that mistake there")
+            }
+            (Subject::Function(function), Question::Word(word)) => {
+                (can_be_in(function, word), "the function is never in that situation")
+            }
+            (Subject::Use(operation, mechanism), _) => requirement(operation, mechanism.spec()?, question),
+            _ => return None,
+        };
+
+        (!applies).then_some(why)
+    }
+}
+
+fn can_be_in(function: Function, situation: Word) -> bool {
+    let has_session = function.scope() == Scope::Session;
+    match situation {
+        Word::Callback => function == Function::C_OpenSession,
+        Word::ReadOnly => has_session || function == Function::C_OpenSession,
+        Word::DuringSearch | Word::DuringDigest => has_session,
+        _ => true,
+    }
+}
+
+/// Returns whether an operation has what a question is about, and what to say if it doesn't.
+fn requirement(operation: Operation, spec: &MechanismSpec, question: Question) -> (bool, &'static str) {
+    match question {
+        Question::PLAIN => (true, ""),
+        Question::Word(Word::MultiPart) => (has_stage(operation, Stage::Update), "it takes no data in parts"),
+        Question::Word(Word::MaxData | Word::TooLong) | Question::Number(Measure::Length, _) => {
+            (has_stage(operation, Stage::Single), "it takes no data")
+        }
+        Question::Key(_) | Question::Number(Measure::KeyLength, _) => {
+            (operation.uses_key(), "it uses no key; a subject such as \"size generate aes\" limits new keys")
+        }
+        Question::Target(_) => {
+            (matches!(operation, Operation::Wrap | Operation::Unwrap), "only wrap and unwrap have a target")
+        }
+        Question::Word(Word::GeneratesIv) => (
+            spec.kind == MechanismType::AES_GCM && matches!(operation, Operation::Encrypt | Operation::Wrap),
+            "a twin generates IVs only when AES_GCM encrypts or wraps",
+        ),
+        _ => (has_parameter(spec, question), "a twin checks no such parameter of this mechanism"),
+    }
+}
+
+fn has_stage(operation: Operation, stage: Stage) -> bool {
+    Function::ALL.iter().any(|function| (function.operation(), function.stage()) == (Some(operation), stage))
+}
+
+/// Reports whether [`Twin::check_parameters`] can ask a question about a mechanism.
+fn has_parameter(spec: &MechanismSpec, question: Question) -> bool {
+    use Algorithm::{AesCtr, AesGcm, AesGmac, Ecdh, Eddsa, RsaAesKeyWrap, RsaOaep, RsaPss};
+    use Word::*;
+
+    let algorithm = spec.algorithm;
+    let is_gcm = matches!(algorithm, AesGcm | AesGmac);
+    match question {
+        Question::Hash(_) => matches!(algorithm, RsaPss | RsaOaep | RsaAesKeyWrap | Ecdh),
+        Question::Word(OtherMgf) => matches!(algorithm, RsaPss | RsaOaep | RsaAesKeyWrap),
+        Question::Word(Label) => matches!(algorithm, RsaOaep | RsaAesKeyWrap),
+        Question::Word(NoSource) => algorithm == RsaOaep,
+        Question::Word(NoSalt | ShortSalt | LongSalt) => algorithm == RsaPss,
+        Question::Word(Aad | ZeroIv) | Question::Number(Measure::Iv | Measure::Tag, _) => is_gcm,
+        Question::Word(OwnIv) => is_gcm || algorithm.iv_len().is_some(),
+        Question::Number(Measure::Counter, _) => algorithm == AesCtr,
+        Question::Word(Parameters | Prehash) => algorithm == Eddsa,
+        Question::Word(Context) => {
+            algorithm == Eddsa || matches!(algorithm.family(), Family::MlDsa | Family::SlhDsa)
+        }
+        Question::Word(NoKdf | DerPoint) => algorithm == Ecdh,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_model::Profile;
+
+    use super::*;
+    use crate::Answers;
+
+    #[test]
+    fn probed_files_have_no_ineffective_rule() {
+        for profile in [Profile::Standard, Profile::CloudHsm, Profile::Strict] {
+            assert_eq!(Twin::new(Answers::of_profile(profile), false).unwrap().ineffective_rules(), []);
+        }
+    }
+
+    #[test]
+    fn rule_that_cannot_apply_is_named_with_its_line() {
+        for (question, effective, ineffective) in [
+            ("key-length=16", "unwrap AES_KEY_WRAP", "generate AES_KEY_GEN"),
+            ("multi-part", "digest SHA256", "sign-recover RSA_PKCS"),
+            ("length=8", "verify-recover RSA_PKCS", "wrap AES_KEY_WRAP"),
+            ("target=aes", "wrap AES_GCM", "encrypt AES_GCM"),
+            ("tag=96", "encrypt AES_GCM", "encrypt AES_CBC"),
+            ("own-iv", "encrypt AES_CBC", "encrypt AES_ECB"),
+            ("unextractable", "wrap AES_GCM", "sign ECDSA"),
+            ("callback", "C_OpenSession", "C_Sign"),
+        ] {
+            let tables = [effective, ineffective]
+                .map(|subject| format!("['{subject}']\nDEVICE_ERROR = ['{question}']\n"));
+
+            let found = Twin::new(tables.concat().parse().unwrap(), false).unwrap().ineffective_rules();
+
+            assert!(
+                matches!(&found[..], [(4, message)] if message.contains(question)),
+                "{question}: {found:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! Chooses the device of a slot, and the one that speaks for the whole module.
+
+use std::sync::{Arc, OnceLock, RwLock};
+
+use cryptoki_sys::{CK_INFO, CK_SLOT_ID, CK_VERSION};
+use strongroom_client::ClusterConfig;
+use strongroom_model::{Error, Profile, ProfileSettings, Quirk, Result, ReturnCode};
+
+use super::cloudhsm::forecast::Forecaster;
+use super::cloudhsm::{self, CloudHsm};
+use super::softhsm::{self, SoftHsm};
+use super::twin::{self, TwinDevice};
+use super::{Device, Plain};
+use crate::module::Module;
+use crate::slot::Slot;
+use crate::sync::{read, write};
+use crate::{slots, state, token_directory};
+
+/// A slot's device. It changes only with the profile: when the client first reaches a remote cluster, or
+/// another cluster replaces that. A session keeps the device that opened it.
+#[derive(Default)]
+pub(crate) struct DeviceChoice {
+    twin: OnceLock<Arc<TwinDevice>>,
+    chosen: RwLock<Option<(ProfileSettings, Arc<dyn Device>)>>,
+    pub(super) forecaster: Forecaster,
+}
+
+impl DeviceChoice {
+    /// Loads what a cluster's configuration names. Call this before the slot gets its client.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`TwinDevice::load`].
+    pub(crate) fn configure(&self, cluster: &ClusterConfig) -> Result<()> {
+        if let Some(twin) = TwinDevice::load(cluster)? {
+            let _changing = state::changing();
+            self.twin.get_or_init(|| Arc::new(twin));
+            *write(&self.chosen) = None;
+        }
+        Ok(())
+    }
+
+    /// Returns the choice for a forked child.
+    pub(crate) fn in_child(&self) -> Self {
+        let twin = self.twin.get().map(|twin| OnceLock::from(Arc::new(twin.in_child())));
+        Self { twin: twin.unwrap_or_default(), ..Self::default() }
+    }
+
+    pub(super) fn twin(&self) -> Option<&Arc<TwinDevice>> {
+        self.twin.get()
+    }
+}
+
+impl Slot {
+    /// Returns the device that the slot imitates.
+    pub(crate) fn device(&self) -> Arc<dyn Device> {
+        let settings = self.profile_settings();
+        if let Some((chosen_for, device)) = &*read(&self.device_choice.chosen)
+            && *chosen_for == settings
+        {
+            return device.clone();
+        }
+
+        let mut chosen = write(&self.device_choice.chosen);
+        let device: Arc<dyn Device> = match (&self.directory, self.device_choice.twin().cloned()) {
+            (Some(directory), twin) => Arc::new(SoftHsm { directory: directory.clone(), twin }),
+            (None, Some(twin)) => twin,
+            (None, None) if settings.profile == Profile::CloudHsm => Arc::new(CloudHsm(settings)),
+            (None, None) => Arc::new(Plain),
+        };
+
+        self.rotation.set(settings.has(Quirk::PerProcessHandles));
+        *chosen = Some((settings, device.clone()));
+        device
+    }
+}
+
+/// Returns the result of `C_GetInfo`.
+pub(crate) fn library_info() -> CK_INFO {
+    let (major, minor) = cryptoki_version();
+    let cryptoki = CK_VERSION { major, minor };
+
+    if cloudhsm::identity::is_for_module() {
+        cloudhsm::identity::library()
+    } else if token_directory::is_on() {
+        softhsm::identity::library(cryptoki)
+    } else {
+        slots::library(cryptoki)
+    }
+}
+
+/// Returns the version of PKCS#11 that the module claims.
+pub(crate) fn cryptoki_version() -> (u8, u8) {
+    if cloudhsm::identity::is_for_module() {
+        return cloudhsm::identity::CRYPTOKI;
+    }
+    twin::cryptoki_version().unwrap_or((3, 2))
+}
+
+/// Returns the error for a slot that doesn't exist, which says how the others are numbered.
+pub(crate) fn unknown_slot(module: &Module, id: CK_SLOT_ID) -> Error {
+    let code = ReturnCode::SLOT_ID_INVALID;
+    if token_directory::is_on() {
+        return Error::new(code, format!("there is no slot {id}; `softhsm2-util --show-slots` lists them"));
+    }
+
+    if let Some(slot) = module.slots().iter().find(|slot| slot.id() != slot.index() as u64) {
+        let why = format!("there is no slot {id}: CloudHSM's IDs have 64 bits, such as {:#x}", slot.id());
+        return Quirk::VendorSlotIds.refusal(code, why);
+    }
+
+    Error::new(
+        code,
+        format!("there is no slot {id}; slots are numbered from 0 in the order of the configuration"),
+    )
+}

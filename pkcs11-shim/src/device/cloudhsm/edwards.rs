@@ -1,0 +1,104 @@
+//! Ed25519 keys as AWS's library presents them: of the type `CKK_EC`, with their `SubjectPublicKeyInfo` as
+//! point. The nodes store them as the standard says.
+
+use strongroom_model::{AttributeType as A, Attributes, KeyType, Quirk, Result, ReturnCode, Value};
+use strongroom_twin::{Word, point};
+use strongroom_wire::AttributeResult;
+
+/// The curve's OID in DER (RFC 8410, section 3).
+const ED25519: &[u8] = &[0x06, 0x03, 0x2b, 0x65, 0x70];
+/// What precedes the point in a `SubjectPublicKeyInfo` (RFC 8410, section 4).
+const SPKI_PREFIX: &[u8] = &[0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
+/// The length of a point in bytes.
+const POINT: usize = 32;
+
+/// Converts the attributes of a key. `is_edwards` is only asked if they have a point.
+pub(crate) fn present<'a>(
+    answers: impl Iterator<Item = (A, &'a mut AttributeResult)>,
+    is_edwards: impl Fn() -> bool,
+) {
+    for (attribute, answer) in answers {
+        match (attribute, answer) {
+            (A::KEY_TYPE, AttributeResult::Value(Value::Ulong(key_type)))
+                if *key_type == KeyType::EcEdwards.to_ck() =>
+            {
+                *key_type = KeyType::Ec.to_ck();
+            }
+            (A::EC_POINT, AttributeResult::Value(Value::Bytes(stored))) if is_edwards() => {
+                let raw = point::convert(stored, Word::RawPoint);
+                if raw.len() == POINT {
+                    *stored = [SPKI_PREFIX, &raw].concat().into();
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Converts the templates of a new key pair.
+///
+/// # Errors
+///
+/// `CKR_ATTRIBUTE_VALUE_INVALID` for `CKK_EC_EDWARDS`, which AWS's library doesn't know.
+pub(crate) fn convert_pair(public: &mut Attributes, private: &mut Attributes) -> Result<()> {
+    if public.bytes(A::EC_PARAMS) != Some(ED25519) {
+        return Ok(());
+    }
+    for template in [public, private] {
+        if has_type(template, KeyType::EcEdwards) {
+            let why = "on CloudHSM, Ed25519 keys have the type CKK_EC";
+            return Err(Quirk::VendorEddsa.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, why));
+        }
+        if has_type(template, KeyType::Ec) {
+            template.set(A::KEY_TYPE, KeyType::EcEdwards.to_ck());
+        }
+    }
+    Ok(())
+}
+
+/// Returns the templates that together find what an application's template means.
+pub(crate) fn searches(mut template: Attributes) -> Vec<Attributes> {
+    if let Some(raw) = template.bytes(A::EC_POINT).and_then(|point| point.strip_prefix(SPKI_PREFIX)) {
+        template.set(A::EC_POINT, raw.to_vec());
+    }
+    if has_type(&template, KeyType::EcEdwards) {
+        return Vec::new();
+    }
+    if has_type(&template, KeyType::Ec) {
+        return vec![template.clone(), template.with(A::KEY_TYPE, KeyType::EcEdwards.to_ck())];
+    }
+    vec![template]
+}
+
+fn has_type(template: &Attributes, key_type: KeyType) -> bool {
+    template.ulong(A::KEY_TYPE) == Some(key_type.to_ck())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_by_presented_attributes_finds_the_stored_key() {
+        let stored_point = [&[4, 32][..], &[7; POINT]].concat();
+        let mut answers = [
+            (A::KEY_TYPE, AttributeResult::Value(KeyType::EcEdwards.to_ck().into())),
+            (A::EC_POINT, AttributeResult::Value(stored_point.into())),
+        ];
+        present(answers.iter_mut().map(|(attribute, answer)| (*attribute, answer)), || true);
+        let presented: Attributes = answers
+            .into_iter()
+            .filter_map(|(attribute, answer)| match answer {
+                AttributeResult::Value(value) => Some((attribute, value)),
+                _ => None,
+            })
+            .collect();
+        assert!(has_type(&presented, KeyType::Ec));
+        assert_eq!(presented.bytes(A::EC_POINT).unwrap().len(), 44);
+        let stored = Attributes::new()
+            .with(A::KEY_TYPE, KeyType::EcEdwards.to_ck())
+            .with(A::EC_POINT, &[7; POINT][..]);
+        assert!(searches(presented).contains(&stored));
+        assert_eq!(searches(stored), []);
+    }
+}

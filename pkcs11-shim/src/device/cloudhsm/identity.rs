@@ -1,0 +1,99 @@
+//! The names, versions and flags of Client SDK 5.18 with an `hsm2m.medium`.
+
+use cryptoki_sys::{
+    CK_FLAGS, CK_INFO, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS,
+    CKF_RESTORE_KEY_NOT_NEEDED, CKF_TOKEN_INITIALIZED, CKF_USER_PIN_INITIALIZED,
+};
+use strongroom_model::{CLOUDHSM_TOKEN_LABEL, ProfileSettings, Quirk};
+use strongroom_wire::ClusterInfo;
+
+use crate::module::Module;
+use crate::slot::Slot;
+use crate::slots::padded;
+use crate::state;
+
+/// The version of PKCS#11 that the library claims.
+pub(crate) const CRYPTOKI: (u8, u8) = (2, 40);
+const MANUFACTURER: &str = "CloudHSM";
+
+/// Reports whether the module has the identity of AWS's library, which needs the quirk in all slots.
+/// Applications choose their interface before `C_Initialize`, so this may have to read the configuration.
+pub(crate) fn is_for_module() -> bool {
+    match state::module() {
+        Ok(module) => module.slots().iter().all(|slot| slot.profile_settings().has(Quirk::VendorIdentity)),
+        Err(_) if crate::token_directory::is_on() => false,
+        Err(_) => crate::bound_copy::load_config().is_ok_and(|config| {
+            config.clusters.iter().all(|cluster| cluster.local_profile().has(Quirk::VendorIdentity))
+        }),
+    }
+}
+
+/// Returns the result of `C_GetInfo`.
+pub(crate) fn library() -> CK_INFO {
+    CK_INFO {
+        cryptokiVersion: CK_VERSION { major: CRYPTOKI.0, minor: CRYPTOKI.1 },
+        manufacturerID: padded(MANUFACTURER),
+        flags: 0,
+        libraryDescription: padded("CloudHSM PKCS#11"),
+        libraryVersion: CK_VERSION { major: 5, minor: 18 },
+    }
+}
+
+/// Names a slot for its token.
+pub(crate) fn describe_slot(module: &Module, slot: &Slot, info: &mut CK_SLOT_INFO) {
+    if let Some(cluster) = slot.connected().and_then(|client| client.cluster()) {
+        info.slotDescription = padded(label(module, slot, &cluster));
+    }
+    info.manufacturerID = padded(MANUFACTURER);
+}
+
+/// Replaces what a token says about its kind. The lengths are those of a password, although a PIN also has
+/// the user's name.
+pub(crate) fn describe_token(module: &Module, slot: &Slot, info: &mut CK_TOKEN_INFO) {
+    if let Some(cluster) = slot.connected().and_then(|client| client.cluster()) {
+        info.label = padded(label(module, slot, &cluster));
+    }
+    info.manufacturerID = padded(MANUFACTURER);
+    info.model = padded("LS2");
+    info.firmwareVersion = CK_VERSION { major: 10, minor: 23 };
+    info.ulMinPinLen = 8;
+    info.ulMaxPinLen = 32;
+    info.flags &= !CKF_USER_PIN_INITIALIZED;
+}
+
+/// Corrects a token's flags, whatever its identity is.
+pub(super) fn token_flags(settings: ProfileSettings, mut flags: CK_FLAGS) -> CK_FLAGS {
+    // Each PIN names its user, so there's no default user.
+    if flags & CKF_TOKEN_INITIALIZED != 0 {
+        flags |= CKF_USER_PIN_INITIALIZED;
+    }
+    if settings.has(Quirk::MissingFunctions) {
+        flags &= !(CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED);
+    }
+    flags
+}
+
+/// Returns the token's label. A cluster that the CloudHSM API has created has its ID as label, but an
+/// application that is configured as for AWS looks for AWS's.
+fn label<'a>(module: &Module, slot: &Slot, cluster: &'a ClusterInfo) -> &'a str {
+    let is_configured_for_aws = slot.connected().is_some_and(|client| client.config().connect_at_initialize);
+    if is_configured_for_aws && module.slots().len() == 1 && cluster.label == cluster.name {
+        CLOUDHSM_TOKEN_LABEL
+    } else {
+        &cluster.label
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_model::Profile;
+
+    use super::*;
+
+    #[test]
+    fn flags_announce_no_missing_function() {
+        let plain = CKF_TOKEN_INITIALIZED | CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED;
+        let flags = token_flags(ProfileSettings::of(Profile::CloudHsm), plain);
+        assert_eq!(flags, CKF_TOKEN_INITIALIZED | CKF_USER_PIN_INITIALIZED);
+    }
+}

@@ -1,0 +1,40 @@
+//! SoftHSM's names, which scripts have in their URIs. Only the library's description tells who answers.
+
+use cryptoki_sys::{CK_INFO, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_REMOVABLE_DEVICE};
+
+use crate::slots::padded;
+use crate::token_directory::DirectorySlot;
+
+const MANUFACTURER: &str = "SoftHSM project";
+const VERSION: CK_VERSION = CK_VERSION { major: 2, minor: 6 };
+
+/// Returns the result of `C_GetInfo`.
+pub(crate) fn library(cryptoki: CK_VERSION) -> CK_INFO {
+    CK_INFO {
+        cryptokiVersion: cryptoki,
+        manufacturerID: padded("SoftHSM"),
+        flags: 0,
+        libraryDescription: padded("Strongroom in place of SoftHSM"),
+        libraryVersion: VERSION,
+    }
+}
+
+pub(super) fn describe_slot(slot: &DirectorySlot, info: &mut CK_SLOT_INFO) {
+    info.slotDescription = padded(&format!("SoftHSM slot ID {:#x}", slot.id));
+    info.manufacturerID = padded(MANUFACTURER);
+    info.hardwareVersion = VERSION;
+    info.firmwareVersion = VERSION;
+    if slot.config().is_removable {
+        info.flags |= CKF_REMOVABLE_DEVICE;
+    }
+}
+
+/// Gives a token SoftHSM's versions, which `describe_twin` may replace, and its names, which stay.
+pub(super) fn describe_token(info: &mut CK_TOKEN_INFO, describe_twin: impl FnOnce(&mut CK_TOKEN_INFO)) {
+    info.hardwareVersion = VERSION;
+    info.firmwareVersion = VERSION;
+
+    describe_twin(info);
+    info.manufacturerID = padded(MANUFACTURER);
+    info.model = padded("SoftHSM v2");
+}

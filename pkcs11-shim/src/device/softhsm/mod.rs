@@ -1,0 +1,109 @@
+//! What SoftHSM's library does differently, for the module in its place. `token_directory` has its storage.
+
+pub(super) mod identity;
+mod requests;
+
+use std::sync::Arc;
+
+use cryptoki_sys::{CK_SLOT_INFO, CK_TOKEN_INFO};
+use strongroom_client::{NodeResponse, SendOptions};
+use strongroom_model::function::Operation;
+use strongroom_model::{Error, Family, Function, MechanismType, Result, ReturnCode};
+use strongroom_wire::{MechanismEntry, Request};
+
+use super::twin::TwinDevice;
+use super::{Body, Device, Plain, Target};
+use crate::abi::Call;
+use crate::module::Module;
+use crate::session::Session;
+use crate::slot::Slot;
+use crate::token_directory::DirectorySlot;
+
+/// SoftHSM. With a twin, only its names and `slots.mechanisms` remain.
+pub(super) struct SoftHsm {
+    pub(super) directory: DirectorySlot,
+    pub(super) twin: Option<Arc<TwinDevice>>,
+}
+
+impl Device for SoftHsm {
+    fn describe_slot(&self, module: &Module, slot: &Slot, info: &mut CK_SLOT_INFO) {
+        self.inner().describe_slot(module, slot, info);
+        identity::describe_slot(&self.directory, info);
+    }
+
+    fn describe_token(&self, module: &Module, slot: &Slot, info: &mut CK_TOKEN_INFO) {
+        identity::describe_token(info, |info| self.inner().describe_token(module, slot, info));
+    }
+
+    fn mechanisms(&self, of_nodes: &[MechanismEntry]) -> Vec<MechanismEntry> {
+        let mut listed = self.inner().mechanisms(of_nodes);
+        listed.retain(|entry| self.lists(MechanismType(entry.kind)));
+        listed
+    }
+
+    fn mechanism(&self, of_nodes: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
+        self.inner().mechanism(of_nodes, kind)
+    }
+
+    /// As in SoftHSM, `slots.mechanisms` only concerns the use of keys.
+    fn check(&self, call: &Call<'_>, _target: Target<'_>) -> Result<()> {
+        if let Some(filter) = &self.directory.config().mechanisms
+            && let Some(mechanism) = call.mechanism()
+            && call.function().uses_key()
+            && !filter.allows(mechanism.kind())
+        {
+            let message = format!("slots.mechanisms in softhsm2.conf excludes {}", mechanism.kind());
+            return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
+        }
+        Ok(())
+    }
+
+    fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
+        self.check(call, target)?;
+        let result = self.inner().run(call, target, body);
+
+        // Its only error is that nobody is logged in, which SoftHSM accepts.
+        if call.function() == Function::C_Logout && self.twin.is_none() { Ok(()) } else { result }
+    }
+
+    fn send(&self, session: &Session, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
+        if self.twin.is_none()
+            && let Some(request) = requests::adapt(request)
+        {
+            return session
+                .send_unchanged(&request, options)
+                .map_err(|error| requests::recode(&request, error));
+        }
+        self.inner().send(session, request, options)
+    }
+
+    fn generates_iv(&self, operation: Operation) -> bool {
+        self.inner().generates_iv(operation)
+    }
+}
+
+impl SoftHsm {
+    fn inner(&self) -> &dyn Device {
+        match &self.twin {
+            Some(twin) => &**twin,
+            None => &Plain,
+        }
+    }
+
+    fn lists(&self, kind: MechanismType) -> bool {
+        let filter = self.directory.config().mechanisms.as_ref();
+        if filter.is_some_and(|filter| !filter.allows(kind)) {
+            return false;
+        }
+
+        // Test suites take these for the sign of a later SoftHSM, and then need keys that their setup hasn't
+        // made.
+        let is_post_quantum = kind.spec().is_some_and(|spec| {
+            matches!(
+                spec.algorithm.family(),
+                Family::MlKem | Family::MlDsa | Family::SlhDsa | Family::HashBased
+            )
+        });
+        !is_post_quantum || self.twin.is_some() || filter.is_some_and(|filter| filter.names(kind))
+    }
+}

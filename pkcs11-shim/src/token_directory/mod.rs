@@ -1,0 +1,140 @@
+//! The module in SoftHSM's place, after `strongroom softhsm on`: its slots come from SoftHSM's token
+//! directory. `docs/internals/softhsm-mode.md` explains the whole mode.
+
+pub(crate) mod token;
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock};
+
+use strongroom_client::{TokenDaemon, process_log};
+use strongroom_model::{Error, MECHANISMS, Result, ReturnCode};
+use strongroom_os::on_demand::library_path;
+use strongroom_softhsm_files::{Config, Header, Switch, TokenDirectory, TokenError};
+use strongroom_wire::MechanismEntry;
+
+use crate::log::{self, Level};
+use crate::slot::Slot;
+use crate::state;
+
+/// What a slot has in SoftHSM's place.
+#[derive(Clone)]
+pub(crate) struct DirectorySlot {
+    pub(crate) id: u64,
+    settings: Arc<Settings>,
+    /// The token's first header, for the time after its directory was moved or deleted.
+    header: OnceLock<Header>,
+}
+
+/// What `C_Initialize` has read.
+struct Settings {
+    config: Config,
+    /// The absolute path of the tokens, since the application may change its working directory.
+    tokens: PathBuf,
+    command: &'static Path,
+}
+
+impl DirectorySlot {
+    /// Returns the content of `softhsm2.conf`.
+    pub(crate) fn config(&self) -> &Config {
+        &self.settings.config
+    }
+}
+
+/// Returns the command that serves tokens, if `strongroom softhsm on` has put this library into its place.
+pub(crate) fn command() -> Option<&'static Path> {
+    static COMMAND: OnceLock<Option<PathBuf>> = OnceLock::new();
+    if COMMAND.get().is_none() {
+        let found = library_path().and_then(|library| Switch { library }.command());
+        let _changing = state::changing();
+        let _ = COMMAND.set(found);
+    }
+    COMMAND.get()?.as_deref()
+}
+
+/// Reports whether the module is in SoftHSM's place.
+pub(crate) fn is_on() -> bool {
+    command().is_some()
+}
+
+/// Returns a slot for each token, and a spare one.
+///
+/// # Errors
+///
+/// `GENERAL_ERROR` if the configuration or the directory of the tokens can't be read.
+pub(crate) fn slots(command: &'static Path) -> Result<Vec<Slot>> {
+    let file = Config::path();
+    let config = Config::read(&file).map_err(|error| failure(error.to_string()))?;
+    let settings = Arc::new(Settings { tokens: config.tokens(), config, command });
+    let tokens = TokenDirectory::list(&settings.tokens, skip).map_err(|error| {
+        failure(format!("{error}; create it, or change directories.tokendir in {}", file.display()))
+    })?;
+    let mut slots = Vec::new();
+    let mut lowest_free = 0;
+    for (directory, header) in tokens {
+        // Somebody has just deleted it.
+        let Ok(daemon) = TokenDaemon::new(directory, header.slot(), command) else { continue };
+        // A copy of a token has the same serial number.
+        let id = header.slot().max(lowest_free);
+        lowest_free = id + 1;
+        let slot = Slot::of_directory(
+            slots.len(),
+            DirectorySlot { id, settings: settings.clone(), header: header.into() },
+        );
+        slot.connect(daemon.client_config()?)?;
+        slots.push(slot);
+    }
+    slots.push(spare(&slots.iter().map(Slot::id).collect::<Vec<_>>(), settings));
+    Ok(slots)
+}
+
+/// Returns a new spare slot if the last one has got a token.
+pub(crate) fn next_spare(slots: &[Arc<Slot>]) -> Option<Slot> {
+    let last = slots.last().filter(|slot| !slot.is_spare())?.directory.as_ref()?;
+    Some(spare(&slots.iter().map(|slot| slot.id()).collect::<Vec<_>>(), last.settings.clone()))
+}
+
+/// Returns the mechanisms of a spare slot, which has no node to ask.
+pub(crate) fn spare_mechanisms() -> Arc<[MechanismEntry]> {
+    let entries = MECHANISMS.iter().map(|spec| MechanismEntry {
+        kind: spec.kind.0,
+        min_key: spec.min_key,
+        max_key: spec.max_key,
+        flags: spec.purposes.0,
+    });
+    entries.collect()
+}
+
+/// Returns the slot after those with these IDs. Its ID is their number.
+fn spare(taken: &[u64], settings: Arc<Settings>) -> Slot {
+    let mut id = taken.len() as u64;
+    while taken.contains(&id) {
+        id += 1;
+    }
+    Slot::of_directory(taken.len(), DirectorySlot { id, settings, header: OnceLock::new() })
+}
+
+fn skip(error: TokenError) {
+    match &error {
+        // Users share the system's directory, and each sees only their own tokens.
+        TokenError::Io { error: cause, .. } if cause.kind() == ErrorKind::PermissionDenied => {
+            log::write(Level::Warn, format_args!("a token is skipped: {error}"));
+        }
+        _ => tell_once(&format!("a token is skipped: {error}")),
+    }
+}
+
+fn failure(message: String) -> Error {
+    tell_once(&message);
+    Error::new(ReturnCode::GENERAL_ERROR, message)
+}
+
+/// Prints a line unless this process has. Many programs call `C_Initialize` several times.
+fn tell_once(message: &str) {
+    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    // After a fork the lock may stay taken.
+    if TOLD.try_lock().map_or(true, |mut told| told.insert(message.to_owned())) {
+        process_log::tell_user(format_args!("{message}"));
+    }
+}

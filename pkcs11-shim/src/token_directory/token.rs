@@ -1,0 +1,133 @@
+//! Creates tokens, and keeps their headers up to date.
+
+use std::{fs, io};
+
+use cryptoki_sys::CK_TOKEN_INFO;
+use strongroom_client::{Client, SendOptions, TokenDaemon};
+use strongroom_model::ck::{
+    CKF_LOGIN_REQUIRED, CKF_RESTORE_KEY_NOT_NEEDED, CKF_RNG, CKF_SO_PIN_COUNT_LOW, CKF_SO_PIN_LOCKED,
+    CKF_SO_PIN_TO_BE_CHANGED, CKF_TOKEN_INITIALIZED, CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_INITIALIZED,
+};
+use strongroom_model::{Blob, Error, Result, ReturnCode, Role, limits};
+use strongroom_softhsm_files::{Header, TokenDirectory};
+use strongroom_wire::Request;
+
+use super::{DirectorySlot, tell_once};
+use crate::abi::narrow;
+use crate::slot::Slot;
+use crate::{slots, state};
+
+const COMMON_FLAGS: u64 = CKF_RNG | CKF_LOGIN_REQUIRED | CKF_RESTORE_KEY_NOT_NEEDED;
+/// What SoftHSM reports for the spare slot.
+const BLANK: Header = Header {
+    label: [b' '; 32],
+    serial: [b' '; 16],
+    flags: COMMON_FLAGS | CKF_SO_PIN_LOCKED | CKF_SO_PIN_TO_BE_CHANGED,
+};
+
+/// Returns the result of `C_GetTokenInfo`. Programs stop searching for their token at the first error, so
+/// this also works for a token whose daemon can't start.
+pub(crate) fn info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
+    if !slot.is_always_present() {
+        slot.find()?;
+    }
+
+    let header = header(slot);
+    Ok(CK_TOKEN_INFO {
+        label: header.label,
+        serialNumber: header.serial,
+        flags: narrow(header.flags)?,
+        ulMaxPinLen: narrow(limits::MAX_PASSWORD)?,
+        ulMinPinLen: narrow(limits::MIN_PASSWORD)?,
+        ..slots::blank_token()
+    })
+}
+
+/// Returns the present header of a slot's token.
+fn header(slot: &Slot) -> Header {
+    let read = daemon(slot).and_then(|daemon| daemon.directory().header().ok()?);
+    read.or_else(|| slot.directory.as_ref()?.header.get().copied()).unwrap_or(BLANK)
+}
+
+/// `C_InitToken`. The caller holds the slot's `login_lock`.
+pub(crate) fn initialize(slot: &Slot, softhsm: &DirectorySlot, pin: &Blob, label: &[u8]) -> Result<()> {
+    if !(limits::MIN_PASSWORD..=limits::MAX_PASSWORD).contains(&pin.len()) {
+        let message =
+            format!("the SO PIN must have {} to {} bytes", limits::MIN_PASSWORD, limits::MAX_PASSWORD);
+        return Err(Error::new(ReturnCode::PIN_INCORRECT, message));
+    }
+    let header = Header { flags: COMMON_FLAGS | CKF_TOKEN_INITIALIZED, ..header(slot) }.with_label(label);
+    let request = Request::InitToken { password: pin.clone(), label: header.name() };
+    let Some(daemon) = daemon(slot) else { return create(slot, softhsm, header, &request) };
+    with_pin(slot, Role::Admin, pin, || slot.client()?.send(&request, SendOptions::default()).map(drop))?;
+    slot.forget_all();
+    daemon.directory().write_header(&header).map_err(|error| unwritable(daemon.directory().path(), &error))
+}
+
+/// Makes a call that checks a PIN. In SoftHSM's place, this also sets the flag for a wrong PIN, and lets the
+/// daemon decrypt a token that SoftHSM wrote.
+pub(crate) fn with_pin(slot: &Slot, role: Role, pin: &[u8], call: impl Fn() -> Result<()>) -> Result<()> {
+    let Some(daemon) = daemon(slot) else { return call() };
+    let is_wrong =
+        |result: &Result<()>| result.as_ref().is_err_and(|error| error.code == ReturnCode::PIN_INCORRECT);
+    let mut result = call();
+    if is_wrong(&result) && daemon.directory().is_of_softhsm() {
+        daemon.reach(Some((role, pin)))?;
+        result = call();
+    }
+    let count_low = if role == Role::Admin { CKF_SO_PIN_COUNT_LOW } else { CKF_USER_PIN_COUNT_LOW };
+    // A read-only token does without the flag.
+    let _ = match &result {
+        Ok(()) => change_flags(daemon, 0, count_low),
+        _ if is_wrong(&result) => change_flags(daemon, count_low, 0),
+        _ => Ok(()),
+    };
+    result
+}
+
+/// Records that `C_InitPIN` has succeeded, if the module is in SoftHSM's place.
+pub(crate) fn note_user_pin(slot: &Slot) -> Result<()> {
+    let Some(daemon) = daemon(slot) else { return Ok(()) };
+    change_flags(daemon, CKF_USER_PIN_INITIALIZED, CKF_USER_PIN_COUNT_LOW)
+        .map_err(|error| unwritable(daemon.directory().path(), &error))
+}
+
+/// Creates the token of a spare slot. Other processes see it only when it's complete.
+fn create(slot: &Slot, softhsm: &DirectorySlot, header: Header, request: &Request) -> Result<()> {
+    let settings = &softhsm.settings;
+    let failed = |error| unwritable(&settings.tokens, &error);
+    let (directory, serial) =
+        TokenDirectory::create(&settings.tokens, settings.config.umask).map_err(failed)?;
+    let header = Header { serial, ..header };
+    let fill = || {
+        let config = TokenDaemon::new(directory.clone(), header.slot(), settings.command)
+            .map_err(failed)?
+            .client_config()?;
+        // The slot must stay a spare one if this fails. The connection keeps the daemon until there is a
+        // header.
+        let client = Client::new(config.clone());
+        client.send(request, SendOptions::default())?;
+        directory.write_header(&header).map_err(failed)?;
+        slot.connect(config)
+    };
+    fill().inspect_err(|_| _ = fs::remove_dir_all(directory.path()))?;
+    let _changing = state::changing();
+    let _ = softhsm.header.set(header);
+    Ok(())
+}
+
+fn change_flags(daemon: &TokenDaemon, set: u64, cleared: u64) -> io::Result<()> {
+    let header = daemon.directory().header().map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
+    let flags = (header.flags | set) & !cleared;
+    if flags == header.flags { Ok(()) } else { daemon.directory().write_header(&Header { flags, ..header }) }
+}
+
+fn daemon(slot: &Slot) -> Option<&TokenDaemon> {
+    slot.connected()?.config().token.as_deref()
+}
+
+fn unwritable(directory: &std::path::Path, error: &io::Error) -> Error {
+    let message = format!("a token can't be written in {}: {error}", directory.display());
+    tell_once(&message);
+    Error::new(ReturnCode::DEVICE_ERROR, message)
+}

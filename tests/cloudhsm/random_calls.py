@@ -32,7 +32,11 @@ class Program:
     def flags(self, *names):
         chosen = {name: self.pick(True, True, True, None, None) for name in names}
         label = self.pick(b"x" * 128, *[b"short"] * 20)
-        return chosen | {"TOKEN": self.pick(True, None, None), "PRIVATE": self.pick(False, *[None] * 20), "LABEL": label}
+        return chosen | {
+            "TOKEN": self.pick(True, None, None),
+            "PRIVATE": self.pick(False, *[None] * 20),
+            "LABEL": label,
+        }
 
     def protection(self):
         return {"SENSITIVE": self.pick(None, None, True, False), "EXTRACTABLE": self.pick(None, True, True, False)}

@@ -18,7 +18,6 @@ from outcome import Refusal, attempt
 from random_calls import Program
 from samples import generate_ec
 
-SEEDS = range(int(os.environ.get("SEEDS", "150")))
 OK = "CKR_OK"
 
 
@@ -106,6 +105,12 @@ class Comparison(unittest.TestCase):
                 call = f"{record['function']} {record.get('mechanism', '')}"
                 self.wrong.append(f"{name}: {call} is {answer}, but the forecast {forecast}")
 
+    def check_programs(self, seeds):
+        for seed in seeds:
+            self.compare(f"seed {seed}", lambda session, _, seed=seed: attempt(Program(session.library, seed).run))
+
+        self.check_counts(least_refused=len(seeds))
+
     def check_counts(self, least_refused):
         print(dict(self.counts))
         self.assertEqual(len(self.wrong), 0, "\n" + "\n".join(self.wrong[:40]))
@@ -116,20 +121,20 @@ class Comparison(unittest.TestCase):
         self.assertGreater(self.counts["accepted"] + self.counts["refused"], 0.99 * succeeded)
 
 
-class Observations(Comparison):
+class Thorough(Comparison):
     def test_observations_get_the_answers_of_the_profile(self):
         for (name, has_option), case in replays().items():
             self.compare(name, replay_of(case, name), f"ecdh_without_kdf = {json.dumps(has_option)}")
 
         self.check_counts(least_refused=150)
 
+    def test_many_random_programs_get_the_answers_of_the_profile(self):
+        self.check_programs(range(1000))
 
-class Programs(Comparison):
+
+class Quick(Comparison):
     def test_random_programs_get_the_answers_of_the_profile(self):
-        for seed in SEEDS:
-            self.compare(f"seed {seed}", lambda session, _, seed=seed: attempt(Program(session.library, seed).run))
-
-        self.check_counts(least_refused=len(SEEDS))
+        self.check_programs(range(30))
 
     def test_summary_names_keys_whose_templates_are_unknown(self):
         library = cryptoki.Library()

@@ -9,8 +9,8 @@ use std::time::Duration;
 use strongroom_model::{Blob, Role};
 use strongroom_testkit::wait_until;
 use strongroom_wire::{
-    CAPACITY, Envelope, Frames, Login, Numbered, Rejection, Reply, Request, Response, SharedMemoryChannel,
-    Stream, Welcome, decode, encode,
+    CAPACITY, Envelope, Frames, Login, Numbered, PROTOCOL, Reply, Request, Response, SharedMemoryChannel,
+    Stream, decode, decode_welcome, encode,
 };
 
 use common::{Client, LONG, PASSWORD, TestHome, hello_with};
@@ -101,9 +101,9 @@ fn offered(home: &TestHome, instance: u8) -> (Stream, Option<File>) {
     let mut bytes = vec![0; 64 * 1024];
     let (len, memory) = socket.receive_with(&mut bytes).unwrap();
     let mut frames = Frames::new();
-    let welcome: Result<Welcome, Rejection> =
-        decode(frames.next(&mut &bytes[..len], usize::MAX).unwrap().unwrap()).unwrap();
-    assert_eq!(welcome.unwrap().memory_channel, memory.is_some());
+    let body = frames.next(&mut &bytes[..len], usize::MAX).unwrap().unwrap();
+    let (welcome, _) = decode_welcome(PROTOCOL, body).unwrap().unwrap();
+    assert_eq!(welcome.memory_channel, memory.is_some());
     (socket, memory)
 }
 

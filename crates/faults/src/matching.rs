@@ -122,9 +122,10 @@ impl<'a> InterceptedCall<'a> {
 
     /// Returns the code for a key that doesn't exist.
     pub(crate) fn no_key(&self) -> ReturnCode {
-        match Function::named(self.function).is_some_and(Function::manages_object) {
-            true => ReturnCode::OBJECT_HANDLE_INVALID,
-            false => ReturnCode::KEY_HANDLE_INVALID,
+        if Function::named(self.function).is_some_and(Function::manages_object) {
+            ReturnCode::OBJECT_HANDLE_INVALID
+        } else {
+            ReturnCode::KEY_HANDLE_INVALID
         }
     }
 }

@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn limits_of_a_chain_do_not_apply_to_a_trust_store() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        for (comment, why) in [(10, "more than 64"), (8000, "at most")] {
+        for (comment, why) in [(10, "more than 64"), (8000, "more than 1 MiB")] {
             fs::write(&file, format!("# {}\n{CA}", "x".repeat(comment)).repeat(150)).unwrap();
             assert_eq!(trust_store(file.path()).unwrap().len(), 150);
             assert!(certificates(file.path()).unwrap_err().to_string().contains(why));

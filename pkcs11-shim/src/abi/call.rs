@@ -217,7 +217,7 @@ pub(super) enum Meaning {
 /// Makes a [`RawArgument`]. It goes by the type's name, since all of these numbers have the same type.
 #[rustfmt::skip]
 macro_rules! argument {
-    (wrap $function:ident, $value:ident: CK_MECHANISM) => { super::RawMechanism::read($function, $value) };
+    (wrap $function:ident, $value:ident: CK_MECHANISM) => { super::RawMechanism::new($function, $value) };
     (wrap $function:ident, $value:ident: $other:ident) => { $value };
 
     ($value:ident: CK_SLOT_ID)             => { RawArgument::Number(Meaning::Slot, $value) };

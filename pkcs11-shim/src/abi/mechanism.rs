@@ -8,40 +8,38 @@ use strongroom_model::{Blob, Error, Function, MechanismType, Result, ReturnCode}
 
 use super::params::message::{Aead, MessageParams};
 use super::params::{self, ParamOutputs, Parsed};
-use super::{Block, OutBuffer, Src, length, widen};
+use super::{Block, OutBuffer, length, widen};
 
-/// A mechanism whose parameter is still the application's. The mechanism and the function decide which
-/// structure that is, and no method follows the pointers of another one.
+/// A mechanism that is still the application's. Its type and the function decide which structure its
+/// parameter is, and no method follows the pointers of another one.
 #[derive(Clone, Copy)]
 pub(crate) struct RawMechanism<'a> {
     function: Function,
-    ck: CK_MECHANISM,
+    pointer: *const CK_MECHANISM,
     life: PhantomData<&'a [u8]>,
 }
 
 impl RawMechanism<'_> {
-    /// Copies a function's argument. Returns `None` for a null pointer.
+    /// Wraps a function's argument, without reading it. Returns `None` for a null pointer.
     ///
     /// # Safety
     ///
     /// The mechanism, its parameter and the pointers in that are valid as PKCS#11 requires for this function,
     /// as long as the result lives.
-    pub(crate) unsafe fn read(function: Function, mechanism: *const CK_MECHANISM) -> Option<Self> {
-        // SAFETY: guaranteed by the caller.
-        let ck = unsafe { Src::new(mechanism) }.get()?;
-        Some(Self { function, ck, life: PhantomData })
+    pub(crate) unsafe fn new(function: Function, pointer: *const CK_MECHANISM) -> Option<Self> {
+        (!pointer.is_null()).then_some(Self { function, pointer, life: PhantomData })
     }
 
     pub(crate) fn kind(self) -> MechanismType {
-        MechanismType(widen(self.ck.mechanism))
+        MechanismType(widen(self.ck().mechanism))
     }
 
     pub(crate) fn has_parameter(self) -> bool {
-        !self.ck.pParameter.is_null()
+        !self.ck().pParameter.is_null()
     }
 
     pub(crate) fn parameter_len(self) -> usize {
-        length(self.ck.ulParameterLen)
+        length(self.ck().ulParameterLen)
     }
 
     /// Copies the mechanism with its parameters.
@@ -60,7 +58,7 @@ impl RawMechanism<'_> {
     pub(crate) fn parse_with_outputs(self) -> Result<(Parsed, ParamOutputs)> {
         let parsed = self.parse()?;
         // SAFETY: `parse` has accepted the structure.
-        let outputs = unsafe { ParamOutputs::of(self.ck, &parsed)? };
+        let outputs = unsafe { ParamOutputs::of(self.ck(), &parsed)? };
         Ok((parsed, outputs))
     }
 
@@ -115,6 +113,11 @@ impl RawMechanism<'_> {
         unsafe { params::iv_room(self.gcm()?) }
     }
 
+    fn ck(self) -> CK_MECHANISM {
+        // SAFETY: it isn't null, and the constructor's caller guarantees the rest.
+        unsafe { self.pointer.read_unaligned() }
+    }
+
     fn gcm(self) -> Result<CK_MECHANISM> {
         if self.kind() != MechanismType::AES_GCM {
             return Err(ReturnCode::MECHANISM_INVALID.into());
@@ -128,11 +131,11 @@ impl RawMechanism<'_> {
         if self.function.is_for_messages() && is_cipher {
             return Err(ReturnCode::MECHANISM_PARAM_INVALID.into());
         }
-        Ok(self.ck)
+        Ok(self.ck())
     }
 
     fn block(self) -> Block {
         // SAFETY: guaranteed by the constructor's caller.
-        unsafe { Block::new(self.ck.pParameter, self.ck.ulParameterLen) }
+        unsafe { Block::new(self.ck().pParameter, self.ck().ulParameterLen) }
     }
 }

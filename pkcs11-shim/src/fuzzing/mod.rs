@@ -72,7 +72,7 @@ pub fn parameters(input: &[u8]) {
     let ck = CK_MECHANISM { mechanism: row.kind.0, pParameter: start.cast(), ulParameterLen: len };
     // SAFETY: the memory is as its own documentation says.
     let mechanism =
-        unsafe { RawMechanism::read(Function::C_DeriveKey, &raw const ck) }.expect("it isn't null");
+        unsafe { RawMechanism::new(Function::C_DeriveKey, &raw const ck) }.expect("it isn't null");
     match mechanism.parse_with_outputs() {
         Ok((_, outputs)) => _ = black_box(outputs.gives_key()),
         Err(error) => {

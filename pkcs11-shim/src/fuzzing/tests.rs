@@ -38,7 +38,7 @@ fn structures(mechanism: CK_MECHANISM_TYPE) -> Vec<usize> {
             CK_MECHANISM { mechanism, pParameter: zeros.as_mut_ptr().cast(), ulParameterLen: len as u64 };
         // SAFETY: as many bytes are readable, and each pointer in them is NULL.
         let mechanism =
-            unsafe { crate::abi::RawMechanism::read(strongroom_model::Function::C_SignInit, &raw const ck) };
+            unsafe { crate::abi::RawMechanism::new(strongroom_model::Function::C_SignInit, &raw const ck) };
         mechanism.unwrap().parse().map_or_else(|error| error.message, |_| String::new())
     };
     let refusals: Vec<String> = (1..=LONGEST).map(refusal).collect();

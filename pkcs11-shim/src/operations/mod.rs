@@ -60,7 +60,8 @@ pub(crate) use verify_signature::SignatureVerifier;
 
 use digesting::Digesting;
 
-/// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and its `Init` function.
+/// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and its `Init`
+/// function.
 macro_rules! operations {
     ($($kind:ident: $type:ty = $flag:ident, $init:ident;)*) => {
         /// The active operations of a session: at most one of each kind.

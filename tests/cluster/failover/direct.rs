@@ -9,8 +9,8 @@ use strongroom_model::{
     ReturnCode, Role, limits,
 };
 use strongroom_wire::{
-    Envelope, Frames, Hello, InstanceId, Login, Numbered, Operation, Readiness, Rejection, Reply, Request,
-    Response, Stream, Welcome, decode, encode,
+    Envelope, Frames, Hello, InstanceId, Login, Numbered, Operation, PROTOCOL, Readiness, Reply, Request,
+    Response, Stream, decode, decode_welcome, encode,
 };
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -28,7 +28,9 @@ impl Direct {
         let mut direct = Self { stream, frames: Frames::new() };
         let instance = InstanceId(*b"speaks with one ");
         direct.send(&Hello::new(instance));
-        let _: Welcome = direct.receive::<Result<_, Rejection>>().expect("a welcome");
+        let body = direct.frames.next(&mut direct.stream, 1 << 20).expect("an answer").expect("an answer");
+        decode_welcome(PROTOCOL, body).expect("an answer that makes sense").expect("a welcome");
+        direct.frames.wipe();
         direct
     }
 

@@ -12,8 +12,8 @@ use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_testkit::Cluster;
 use strongroom_tests::raw::{Pair, Raw};
 use strongroom_wire::{
-    Attach, Envelope, Frames, Hello, InstanceId, Numbered, Rejection, Reply, Request, Response, Welcome,
-    decode, encode,
+    Attach, Envelope, Frames, Hello, InstanceId, Numbered, PROTOCOL, Reply, Request, Response, decode,
+    decode_welcome, encode,
 };
 
 /// How long a node may take for anything here but the time it grants to slow clients.
@@ -45,8 +45,7 @@ impl Stranger {
     /// Reads the answer to its introduction.
     pub(crate) fn await_welcome(&mut self) -> io::Result<()> {
         let body = self.frames.next(&mut self.stream, 1 << 20)?;
-        let answer: std::result::Result<Welcome, Rejection> =
-            decode(body.ok_or(io::ErrorKind::UnexpectedEof)?)?;
+        let answer = decode_welcome(PROTOCOL, body.ok_or(io::ErrorKind::UnexpectedEof)?)?;
         answer.map_err(|rejection| io::Error::other(Error::from(rejection)))?;
         self.frames.wipe();
         Ok(())

@@ -15,8 +15,8 @@ use strongroom_daemon_home::Home;
 use strongroom_model::{AttributeType as A, Attributes, Blob, NodeId, ObjectClass, Profile, Role};
 use strongroom_testkit::wait_until;
 use strongroom_wire::{
-    Envelope, Frames, Hello, InstanceId, Login, Numbered, Reply, Request, Response, Stream, Welcome, decode,
-    encode,
+    Envelope, Frames, Hello, InstanceId, Login, Numbered, PROTOCOL, Reply, Request, Response, Stream, decode,
+    decode_welcome, encode,
 };
 
 pub(crate) const PASSWORD: &[u8] = b"app-password";
@@ -146,8 +146,9 @@ impl Client {
     pub(crate) fn connect(socket: &Path, instance: u8) -> Self {
         let mut client = Self::dial(socket);
         client.stream.write_all(&hello(instance)).unwrap();
-        let answer: Result<Welcome, strongroom_wire::Rejection> = client.receive().unwrap().unwrap();
-        let welcome = answer.unwrap();
+        let body = client.frames.next(&mut client.stream, usize::MAX).unwrap().unwrap();
+        let (welcome, _) = decode_welcome(PROTOCOL, body).unwrap().unwrap();
+        client.frames.wipe();
         assert_eq!(welcome.cluster.name, "default");
         client
     }

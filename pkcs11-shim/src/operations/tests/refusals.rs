@@ -249,7 +249,7 @@ fn null_mechanism_cancels_active_operation() {
     let mut slot: Option<Digesting> = None;
     let ck = CK_MECHANISM { mechanism: CKM_SHA256, pParameter: std::ptr::null_mut(), ulParameterLen: 0 };
     // SAFETY: NULL, or a mechanism that lives.
-    let (null, sha256) = (None, unsafe { RawMechanism::read(Function::C_DigestInit, &raw const ck) });
+    let (null, sha256) = (None, unsafe { RawMechanism::new(Function::C_DigestInit, &raw const ck) });
     let mut digest = |mechanism| {
         code(begin(&mut slot, &world, mechanism, |mechanism| Digesting::new(&mechanism.parse()?)))
     };

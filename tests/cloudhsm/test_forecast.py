@@ -21,6 +21,12 @@ from samples import generate_ec
 OK = "CKR_OK"
 
 
+def setUpModule():
+    # A process opens its recording only once.
+    Comparison.recording = unittest.enterModuleContext(tempfile.NamedTemporaryFile("r"))
+    os.environ["STRONGROOM_TRACE"] = Comparison.recording.name
+
+
 class Diverged(Exception):
     """A program has chosen another call, because of a result."""
 
@@ -75,8 +81,6 @@ class Comparison(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.recording = cls.enterClassContext(tempfile.NamedTemporaryFile("r"))
-        os.environ["STRONGROOM_TRACE"] = cls.recording.name
         cls.cloudhsm = cls.enterClassContext(replay.Daemon("--mode", "FIPS"))
         # The forecast is for a cluster with enough HSMs, however many this one has.
         cls.standard = cls.enterClassContext(replay.Daemon(profile="standard", nodes=1))

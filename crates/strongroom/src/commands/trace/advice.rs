@@ -153,6 +153,19 @@ mod tests {
     }
 
     #[test]
+    fn walk_through_the_mechanism_list_is_no_refusal() {
+        let line = br#"{"time":"t","process":1,"thread":1,"function":"C_GetMechanismInfo","result":"CKR_OK",
+            "duration_us":1,"cloudhsm":"CKR_MECHANISM_INVALID"}"#;
+
+        for (lists, findings) in [(0, 1), (1, 0)] {
+            let mut summary = summary(&[("C_GetMechanismList", lists)]);
+            summary.add(2, line).unwrap();
+
+            assert_eq!(advice(&summary).len(), findings);
+        }
+    }
+
+    #[test]
     fn advice_names_first_call_that_cloudhsm_refuses() {
         let mut summary = summary(&[("C_Sign", 1)]);
         let line = "{\"time\":\"t\",\"process\":1,\"thread\":1,\"function\":\"C_SetPIN\",\"result\":\"CKR_OK\",\

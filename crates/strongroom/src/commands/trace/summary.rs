@@ -83,6 +83,8 @@ pub(super) struct Summary {
     pub(super) threads: BTreeSet<u64>,
     /// The first line and the number of calls of each kind that AWS CloudHSM would refuse.
     pub(super) refused: BTreeMap<Refused, (u64, u64)>,
+    /// The processes that have called `C_GetMechanismList`.
+    mechanism_listers: BTreeSet<u64>,
     /// The number of calls without a forecast, by the reason.
     no_forecast: BTreeMap<String, usize>,
     operations: u64,
@@ -137,7 +139,15 @@ impl Summary {
             *self.session_keys.entry(key.0).or_default() += 1;
         }
 
-        if let Some(code) = line.cloudhsm {
+        if line.function == Function::C_GetMechanismList.name() {
+            self.mechanism_listers.insert(line.process);
+        }
+        // Many programs ask about each listed mechanism. On CloudHSM, their list would be shorter.
+        let walks_list = line.function == Function::C_GetMechanismInfo.name()
+            && self.mechanism_listers.contains(&line.process);
+        if let Some(code) = line.cloudhsm
+            && !walks_list
+        {
             let mechanism = line.arguments.get("mechanism").and_then(Value::as_str).map(str::to_owned);
             let refused = Refused { function: line.function, code, mechanism };
             self.refused.entry(refused).or_insert((number, 0)).1 += 1;

@@ -106,7 +106,8 @@ pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
     let refused: u64 = summary.refused.values().map(|(_, calls)| calls).sum();
     let refused = (refused > 0).then(|| {
         format!(
-            "AWS CloudHSM would refuse {}. `strongroom trace summary` lists them for baseline/calls.jsonl.",
+            "AWS CloudHSM would refuse {}. `strongroom trace summary` lists them for baseline/calls.jsonl, \
+             and `--profile cloudhsm` shows whether the command has a fallback.",
             count(refused as usize, "call")
         )
     });

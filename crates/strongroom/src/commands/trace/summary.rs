@@ -142,11 +142,8 @@ impl Summary {
         if line.function == Function::C_GetMechanismList.name() {
             self.mechanism_listers.insert(line.process);
         }
-        // Many programs ask about each listed mechanism. On CloudHSM, their list would be shorter.
-        let walks_list = line.function == Function::C_GetMechanismInfo.name()
-            && self.mechanism_listers.contains(&line.process);
-        if let Some(code) = line.cloudhsm
-            && !walks_list
+        if !self.expects_refusal(&line)
+            && let Some(code) = line.cloudhsm
         {
             let mechanism = line.arguments.get("mechanism").and_then(Value::as_str).map(str::to_owned);
             let refused = Refused { function: line.function, code, mechanism };
@@ -172,6 +169,19 @@ impl Summary {
         self.functions
             .get(function)
             .map_or(0, |function| function.calls - function.errors.values().sum::<u64>())
+    }
+
+    /// Reports whether a call only asks what the token has, so that CloudHSM's refusal is an answer.
+    fn expects_refusal(&self, line: &Line) -> bool {
+        match Function::named(&line.function) {
+            // Many programs ask about each listed mechanism. On CloudHSM, their list would be shorter.
+            Some(Function::C_GetMechanismInfo) => self.mechanism_listers.contains(&line.process),
+            // The other attributes are returned all the same.
+            Some(Function::C_GetAttributeValue) => {
+                line.cloudhsm.as_deref() == Some("CKR_ATTRIBUTE_TYPE_INVALID")
+            }
+            _ => false,
+        }
     }
 
     /// Returns how many operations succeeded.

@@ -23,8 +23,8 @@ OK = "CKR_OK"
 
 def setUpModule():
     # A process opens its recording only once.
-    Comparison.recording = unittest.enterModuleContext(tempfile.NamedTemporaryFile("r"))
-    os.environ["STRONGROOM_TRACE"] = Comparison.recording.name
+    folder = unittest.enterModuleContext(tempfile.TemporaryDirectory())
+    os.environ["STRONGROOM_TRACE"] = f"{folder}/calls.jsonl"
 
 
 class Diverged(Exception):
@@ -81,6 +81,7 @@ class Comparison(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
+        cls.recording = cls.enterClassContext(open(os.environ["STRONGROOM_TRACE"], "a+"))
         cls.cloudhsm = cls.enterClassContext(replay.Daemon("--mode", "FIPS"))
         # The forecast is for a cluster with enough HSMs, however many this one has.
         cls.standard = cls.enterClassContext(replay.Daemon(profile="standard", nodes=1))

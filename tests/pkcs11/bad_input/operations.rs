@@ -103,6 +103,10 @@ fn an_error_ends_an_operation_so_that_the_next_can_begin() {
             (session.p256(true, "ec").expect("a pair"), session.rsa(true, "rsa").expect("a pair"));
         let aes = session.aes(true, "aes").expect("a key");
         let ecdsa = Mechanism::plain(CKM_ECDSA);
+        // An arbitrary block would have valid padding under one key in 256.
+        session.encrypt_init(&Mechanism::with_bytes(CKM_AES_CBC, &[1; 16]), aes).expect("C_EncryptInit");
+        let unpadded = session.encrypt(&[0; 16]).expect("C_Encrypt");
+
         for _ in 0..3 {
             session.sign_init(&Mechanism::plain(CKM_RSA_PKCS), rsa.private).expect("C_SignInit");
             assert_eq!(session.sign(&[1; 300]).unwrap_err(), ReturnCode::DATA_LEN_RANGE);
@@ -119,7 +123,7 @@ fn an_error_ends_an_operation_so_that_the_next_can_begin() {
             session
                 .decrypt_init(&Mechanism::with_bytes(CKM_AES_CBC_PAD, &[1; 16]), aes)
                 .expect("C_DecryptInit");
-            assert_eq!(session.decrypt(&[1; 16]).unwrap_err(), ReturnCode::ENCRYPTED_DATA_INVALID);
+            assert_eq!(session.decrypt(&unpadded).unwrap_err(), ReturnCode::ENCRYPTED_DATA_INVALID);
             session.decrypt_init(&Mechanism::gcm(&[1; 12], b"", 128), aes).expect("C_DecryptInit");
             assert_eq!(session.decrypt(&[1; 40]).unwrap_err(), ReturnCode::ENCRYPTED_DATA_INVALID);
             session.encrypt_init(&Mechanism::with_bytes(CKM_AES_CBC, &[1; 16]), aes).expect("C_EncryptInit");

@@ -5,14 +5,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cryptoki_sys::{CK_SLOT_ID, CKF_DONT_BLOCK};
-use strongroom_model::{Error, Result, ReturnCode};
+use strongroom_model::{Error, Result, ReturnCode, leniency};
 
 use crate::abi::{Call, Dest, narrow};
 use crate::device::Target;
 use crate::module::Module;
 use crate::slot::Slot;
-use crate::state;
 use crate::sync::lock;
+use crate::{state, token_directory};
 
 /// The time between two requests to the clusters.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -29,10 +29,19 @@ type Presence = Option<Arc<str>>;
 /// `C_WaitForSlotEvent` (PKCS#11 3.2, section 5.5). If it blocks, it returns at the next event or after
 /// `C_Finalize`. The module has no threads, so the calling thread polls the clusters.
 pub(crate) fn wait(module: &Module, call: &Call<'_>, output: Dest<CK_SLOT_ID>, reserved: bool) -> Result<()> {
+    if token_directory::is_strict() && call.flags() & CKF_DONT_BLOCK == 0 {
+        return Err(Error::new(
+            ReturnCode::FUNCTION_NOT_SUPPORTED,
+            "`softhsm on --strict` needs CKF_DONT_BLOCK",
+        ));
+    }
     if reserved {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pReserved must be NULL"));
     }
-    output.check()?;
+    // SoftHSM has no events, and ignores the pointer.
+    if !(leniency::is_enabled() && call.flags() & CKF_DONT_BLOCK != 0) {
+        output.check()?;
+    }
     loop {
         if let Some(slot) =
             module.slots().iter().find(|slot| !slot.is_always_present() && slot.reported.update(slot))

@@ -68,12 +68,13 @@ fn log_in(
         slot.login_state.begin_officer_login()?;
     }
 
-    let result = token::with_pin(slot, role, &password, || {
+    let result = token::with_pin(slot, role, || {
         session
             .client()
             .login(session.handle(), Login { role, user: name.clone(), password: password.clone() })
     });
     if result.is_ok() {
+        token::note_login(slot, Some((role, &password)));
         let login = Login { role, user: name.clone(), password: Blob::new() };
         notes::request(session, &Request::Login(login), &[], None);
     }
@@ -112,6 +113,7 @@ pub(crate) fn logout(session: &Session) -> Result<()> {
     let _login = lock(&slot.login_lock);
     let result = session.client().logout();
     slot.set_user(None);
+    token::note_login(slot, None);
     result
 }
 
@@ -131,6 +133,7 @@ fn log_out_without_sessions(slot: &Slot) -> bool {
         // It fails if no user is logged in any more, which is fine.
         let _ = client.logout();
         slot.set_user(None);
+        token::note_login(slot, None);
     }
     true
 }
@@ -187,10 +190,11 @@ pub(crate) fn set_pin(session: &Session, old: In<'_>, new: In<'_>) -> Result<()>
     let role = slot.role().unwrap_or(Role::CryptoUser);
     let (user, password) = old.into_parts(ReturnCode::PIN_INCORRECT)?;
     let new = new.of(user.as_ref());
-    token::with_pin(slot, role, &password, || {
+    token::with_pin(slot, role, || {
         let login = Login { role, user: user.clone(), password: password.clone() };
         session.client().set_pin(session.handle(), login, new.clone())
     })?;
+    token::note_login(slot, slot.role().map(|role| (role, &*new)));
     refresh(session);
     Ok(())
 }

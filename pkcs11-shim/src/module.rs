@@ -38,8 +38,8 @@ impl Module {
     ///
     /// `GENERAL_ERROR` if a device's file can't be used, or if no cluster can be reached although all must.
     pub(crate) fn new(config: Option<Arc<Path>>) -> Result<Self> {
-        let slots = match token_directory::command() {
-            Some(command) => token_directory::slots(command)?,
+        let slots = match token_directory::mode() {
+            Some(mode) => token_directory::slots(mode)?,
             None => Slot::from_config(config.or_else(|| library_name::config_path().map(Arc::from)))?,
         };
         Ok(Self::with(slots.into_iter().map(Arc::new).collect(), false))

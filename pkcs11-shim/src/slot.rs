@@ -71,6 +71,7 @@ impl Slot {
             Ok(config) => Self::of_clusters(config.clusters, named.as_ref()),
             Err(error) => {
                 log::write(Level::Error, format_args!("no configuration: {error}"));
+                token_directory::explain_copy();
                 Ok(vec![Self::new(0, named, OnceLock::new())])
             }
         }

@@ -34,11 +34,12 @@ use strongroom_client::trace_file;
 use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_os::application::path_from_bytes;
 use strongroom_os::fork::{self, ForkDetector};
+use strongroom_os::unload;
 
 use crate::abi::InitializeArguments;
-use crate::log;
 use crate::module::Module;
 use crate::sync::{lock, read, write};
+use crate::{log, token_directory};
 
 /// The number of references to the module.
 const REFERENCES: usize = 16;
@@ -257,11 +258,18 @@ thread_local! {
     static FORKS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Registers the fork handlers, once. The module is never unloaded.
+/// Registers the fork handlers, once. From then on, the module stays loaded, except in SoftHSM's place:
+/// programs reset that library by unloading it.
 fn register_fork_handlers() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        // SAFETY: the handlers are functions of this module, which is linked with `-z nodelete`.
+        if token_directory::is_on() {
+            unload::register_handler(|| _ = std::panic::catch_unwind(|| finalize(false)));
+        } else {
+            unload::prevent();
+        }
+
+        // SAFETY: the module stays loaded, or its destructor removes the handlers.
         if let Err(error) = unsafe { fork::register_handlers(before_fork, after_in_parent, after_in_child) } {
             log::write(log::Level::Warn, format_args!("can't register fork handlers: {error}"));
         }

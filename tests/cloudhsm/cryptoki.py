@@ -42,8 +42,8 @@ BUFFER_BYTES = 20_000
 class Library:
     """The module. It reads its configuration in `initialize`."""
 
-    def __init__(self):
-        self.functions = ctypes.CDLL(str(replay.BIN / "libstrongroom_pkcs11.so"))
+    def __init__(self, path=replay.BIN / "libstrongroom_pkcs11.so"):
+        self.functions = ctypes.CDLL(str(path))
 
     def call(self, function, *arguments):
         entry = getattr(self.functions, function)

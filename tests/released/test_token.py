@@ -25,6 +25,31 @@ class Token(project.Project):
         self.stop_daemons()
         self.assertEqual(self.keys(), ["01", "02", "05"])
 
+    def test_copies_in_tokens_of_softhsm_get_the_protection_of_the_pin(self):
+        self.sh(f"tar --no-same-owner -xzf {ARCHIVE.with_name('copies.tar.gz')}")
+        self.assertEqual(self.sh("strongroom softhsm status --path $LIB").count("read without the PIN"), 3)
+        self.assertIn("key-03", self.sh("public changed -O"))
+        self.sh("public changed --pin wrong -O", ok=False)
+
+        # The second round reads what the first has left.
+        for _ in range(2):
+            for token, pin, keys in [("listed", 1234, "1 2"), ("read", 1234, "1 2 3"), ("changed", 5678, "2 3")]:
+                tool = f"public {token} --pin {pin}"
+                self.sh(f"{tool} --sign -m SHA256-RSA-PKCS --id 02 -i message -o now && cmp now {token}.sig")
+                listed = self.sh(f"{tool} -O --type privkey | sed -n 's/^ *label: *key-0//p' | sort | xargs")
+                self.assertEqual(listed, f"{keys}\n")
+            self.assertEqual([path.name for path in self.tokens.glob("*/strongroom.*")], ["strongroom.changes"])
+            self.assertIn("CKR_PIN_INCORRECT", self.sh("user changed -O", ok=False))
+            self.stop_daemons()
+
+    def test_so_can_migrate_a_copy_with_a_changed_user_pin(self):
+        self.sh(f"tar --no-same-owner -xzf {ARCHIVE.with_name('copies.tar.gz')}")
+        officer = "public changed --session-rw --login --login-type so --so-pin 123456"
+        for step in (f"{officer} -O", "public changed --pin 5678 -O", f"{officer} --init-pin --new-pin 1234"):
+            self.sh(step)
+            self.stop_daemons()
+        self.assertEqual(self.keys("changed"), ["02", "03"])
+
 
 if __name__ == "__main__":
     project.main()

@@ -114,9 +114,9 @@ class Project(unittest.TestCase):
                 module.unload()
 
     @contextlib.contextmanager
-    def logged_in(self):
+    def logged_in(self, library=None):
         """Yields a session with the first token."""
-        with self.loaded() as module:
+        with self.loaded(library) as module:
             session = module.openSession(module.getSlotList()[0], PyKCS11.CKF_RW_SESSION)
             session.login("1234")
             yield session

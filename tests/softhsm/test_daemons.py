@@ -5,6 +5,7 @@ import random
 import signal
 import subprocess
 import time
+from pathlib import Path
 
 import PyKCS11
 from project import LIMIT, Project, main, wait_until
@@ -89,6 +90,30 @@ class Files(Project):
             self.assertEqual(self.sh(f"cat /proc/{worker}/environ"), "")
         self.wait_for_daemons()
 
+    def test_reading_changes_no_file_and_needs_no_space(self):
+        self.sh("head -c 4000 /dev/zero >data; for n in $(seq 26); do user a -w data -y data; done")
+        self.stop_daemons()
+        before = self.sh("sha256sum tokens/*/*")
+        self.sh("ulimit -f 100; sign a; user a -O")
+        self.assertIn("CKR_DEVICE_MEMORY", self.sh("ulimit -f 100; keygen a 02", ok=False))
+        self.stop_daemons()
+        self.sh("sign a")
+        self.assertEqual(self.sh("sha256sum tokens/*/*"), before)
+
+    def test_cleanup_deletes_only_what_a_daemon_made(self):
+        with self.logged_in():
+            [home] = set(self.daemons().values())
+        self.kill(sorted(self.daemons(), key=self.workers().__contains__))
+        wait_until(lambda: not self.daemons(), self.daemons)
+
+        others = [Path(f"/tmp/strongroom-token-{name}-{os.getpid()}") for name in ("backup", "2027-01")]
+        for other in others:
+            other.mkdir(0o700)
+            self.addCleanup(other.rmdir)
+        self.sh("strongroom softhsm status --path $LIB")
+        wait_until(lambda: not home.exists(), lambda: home)
+        self.assertTrue(all(other.exists() for other in others))
+
     def test_simultaneous_programs_share_one_daemon_for_each_token(self):
         self.stop_daemons()
         self.sh("""for n in 2 3 4 5; do keygen a 0$n & pids="$pids $!"; init b$n & pids="$pids $!"; done
@@ -122,6 +147,16 @@ class BadInput(Project):
                 self.assertRegex(self.complaint("sign a"), f"{token}.*{cause}")
                 self.sh(f"sign b; cd {token}; sha256sum * | cmp ../../sums")
 
+    def test_later_format_is_not_called_damaged(self):
+        self.sh("init a; printf 2 | dd of=$(echo tokens/*/*.store) bs=1 seek=15 conv=notrunc")
+        self.stop_daemons()
+        self.assertRegex(self.complaint("sign a"), "a later version has written it: upgrade Strongroom$")
+
+    def test_banner_on_standard_error_does_not_fail_the_start(self):
+        self.script("wrapper", f'echo "==1== a banner" >&2; exec {self.bin}/strongroom "$@"')
+        self.env["LIB"] = str(self.folder / "libsofthsm2.so")
+        self.sh("strongroom softhsm on --force --path $LIB; echo $PWD/wrapper >.strongroom-*.command; init a")
+
     def test_command_that_cannot_run_is_named(self):
         command = self.copy_binaries() / "strongroom"
         self.env["LIB"] = str(self.folder / "libsofthsm2.so")
@@ -131,6 +166,19 @@ class BadInput(Project):
         self.assertEqual(list(self.tokens.iterdir()), [])
         self.assertIn("is gone", self.data("softhsm status --path $LIB")["problem"])
         self.sh("strongroom softhsm on --path $LIB; init a")
+
+
+class Logs(Project):
+    def test_session_keys_do_not_fill_the_temporary_directory(self):
+        self.sh("init a")
+        sizes = []
+        with self.logged_in() as session:
+            [home] = set(self.daemons().values())
+            for count in (6000, 1000):
+                for _ in range(count):
+                    session.destroyObject(session.generateKey([(PyKCS11.CKA_VALUE_LEN, 16)]))
+                sizes.append(int(self.sh(f"du -bs {home} 2>/dev/null | cut -f1")))
+        self.assertLess(sizes[1] - sizes[0], 100_000)
 
 
 class Kills(Project):

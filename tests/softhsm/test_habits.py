@@ -1,9 +1,28 @@
 """What scripts rely on. Where it can, a test runs with the real SoftHSM too, and compares."""
 
 import re
+import sys
 
 import PyKCS11
 from project import SOFTHSM, Project, main
+
+# Logs in and unloads the library without `C_Finalize`, in a thread that ends afterward. Then it forks.
+RELOAD = """import _ctypes, ctypes, os, sys, threading
+def use():
+    before = len(os.listdir("/proc/self/fd"))
+    library, slots, number = ctypes.CDLL(sys.argv[1]), (ctypes.c_ulong * 2)(), ctypes.c_ulong(2)
+    codes = [library.C_Initialize(None)]
+    library.C_GetSlotList(1, slots, ctypes.byref(number))
+    codes += [library.C_OpenSession(slots[0], 6, None, None, ctypes.byref(number))]
+    codes += [library.C_Login(number, 1, b"1234", 4)]
+    _ctypes.dlclose(library._handle)
+    print(codes, len(os.listdir("/proc/self/fd")) - before, flush=True)
+for _ in range(3):
+    thread = threading.Thread(target=use)
+    thread.start()
+    thread.join()
+os.waitpid(os.fork() or os._exit(0), 0)
+"""
 
 
 def mechanisms(module):
@@ -144,36 +163,13 @@ class Habits(Project):
 
         self.assertEqual(self.same(observe), (["CKM_RSA_PKCS", "CKM_SHA_1"], "CKR_MECHANISM_INVALID", "CKR_OK"))
 
+    def test_listing_has_the_same_lines(self):
+        self.same_output("init a; keygen a 01; user a -O --type privkey")
 
-class OfSoftHsm(Project):
-    """Tokens that the real SoftHSM has written."""
-
-    def test_token_works_with_its_pins_and_its_files_stay(self):
-        self.sh("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
-        self.sh("LIB=$SOFTHSM; init a; util --import key.pem --token a --label k --id 01 --pin 1234")
-        slots = self.sh("LIB=$SOFTHSM util --show-slots")
-        self.sh("sha256sum tokens/*/* >sums; LIB=$SOFTHSM public a -O | grep EC_POINT >point")
-        self.assertEqual(self.sh("util --show-slots"), slots)
-        self.sh("public a -O | grep EC_POINT | cmp point")
-        self.assertIn("CKR_PIN_INCORRECT", self.sh("public a --pin 4321 -O", ok=False))
-        self.sh("user a --sign -m ECDSA-SHA256 -f openssl -d 01 -i sums -o signature; keygen a 02")
-        self.sh("openssl dgst -sha256 -prverify key.pem -signature signature sums")
-        self.stop_daemons()
-        self.assertEqual(self.keys(), ["01", "02"])
-        self.sh("user a --change-pin --new-pin 5678; sha256sum --check sums")
-        self.assertIn("CKR_PIN_INCORRECT", self.sh("sign a", ok=False))
-
-    def test_so_resets_the_user_pin_and_keeps_the_keys(self):
-        self.sh("LIB=$SOFTHSM; init a; keygen a 01; user a --change-pin --new-pin forgotten")
-        self.sh("public a --login --login-type so --so-pin 123456 --init-pin --new-pin 1234; sign a")
-        self.sh("public a --pin forgotten -O", ok=False)
-        self.assertEqual(self.keys(), ["01"])
-
-    def test_later_changes_by_softhsm_are_reported(self):
-        self.sh("(LIB=$SOFTHSM; init a; keygen a 01); sign a")
-        self.stop_daemons()
-        self.assertIn("delete the files strongroom.*", self.complaint("LIB=$SOFTHSM keygen a 02; sign a"))
-        self.sh("rm tokens/*/strongroom.*; sign a 02")
+    def test_unloading_resets_the_library_and_leaks_no_descriptor(self):
+        (self.folder / "reload.py").write_text(RELOAD)
+        printed = self.same_output(f"init a >/dev/null; {sys.executable} reload.py $LIB")
+        self.assertEqual(printed, "[0, 0, 0] 0\n" * 3)
 
 
 if __name__ == "__main__":

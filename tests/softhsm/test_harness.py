@@ -1,6 +1,8 @@
 """Fault plans, recordings, the console, twins and `explore` reach scripts that know nothing of them."""
 
 import json
+import re
+import sys
 import urllib.request
 
 from project import LIMIT, Project, main
@@ -23,6 +25,22 @@ class Run(Project):
         missed = self.sh("sed -i s/2/9/ plan.toml; strongroom run --faults plan.toml -- ./tests")
         self.assertIn("line 1 of plan.toml never fired (matching calls: 3)", missed)
 
+    def test_plan_follows_a_token_through_copies_and_restarts(self):
+        self.sh("init a; keygen a 01; cp -a tokens saved")
+        for step in ("rm -r tokens; cp -a saved tokens", "strongroom softhsm with a down >/dev/null"):
+            self.script("tests", THREE_SIGNATURES.replace("; done", f"; {step}; unset STRONGROOM_SOFTHSM_RUN; done"))
+            self.assertEqual(self.sh("strongroom run --faults plan.toml -- ./tests"), "0\n1\n0\n", step)
+        self.assertEqual(self.sh(f"grep -ls {self.root} /tmp/strongroom-run-of-token-* || true"), "")
+
+    def test_metrics_add_up_the_daemons_of_a_token(self):
+        fetch = "import sys, urllib.request as r; print(r.urlopen(sys.argv[1]).read().decode())"
+        self.sh("init a; keygen a 01; cp -a tokens saved")
+        restore = "rm -r tokens; cp -a saved tokens"
+        self.script("tests", f"sign a; {restore}; sign a; {sys.executable} -c '{fetch}' $(grep -o 'http.*' errors)")
+        printed = self.sh("strongroom run --metrics 127.0.0.1:0 -- ./tests 2>errors")
+        counts = re.findall(r'(?mi)^strongroom_\w+_count\{cluster="softhsm-\d+".*"sign"\} (\d+)', printed)
+        self.assertEqual(sum(map(int, counts)), 2, printed)
+
     def test_plan_ends_with_its_run(self):
         self.script("tests", "sign a")
         self.sh("init a; keygen a 01; strongroom run --faults plan.toml -- ./tests")
@@ -33,7 +51,6 @@ class Run(Project):
         self.assertEqual(self.sh("strongroom run -- ./tests"), "")
         self.assertIn("no program has used the cluster", self.sh("LIB=$SOFTHSM strongroom run -- ./tests"))
         self.assertIn("had no effect", self.sh("strongroom run --profile cloudhsm -- ./tests"))
-        self.assertIn("--metrics didn't include", self.sh("strongroom run --metrics 127.0.0.1:0 -- ./tests"))
         self.assertEqual(self.sh("strongroom run -- strongroom key list >/dev/null"), "")
 
     def test_run_prints_the_console_of_each_token(self):
@@ -75,6 +92,17 @@ class Explore(Project):
         self.script("tests", "rm -rf tokens/*;" + script)
         report = self.explore("--calls C_SignInit --failures error", ok=True)
         self.assertNotRegex(json.dumps(report["notes"]), "leaves processes|strongroom.store")
+
+    def test_suite_is_not_blamed_for_its_setup(self):
+        self.sh("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
+        setup = "init a >/dev/null; util --import key.pem --token a --label k --id 01 --pin 1234 >/dev/null"
+        self.script("tests", f"{setup} || true; for n in $(seq 6); do sign a || failed=1; done; exit ${{failed:-0}}")
+        self.assertEqual(self.explore("--calls C_CreateObject --failures error", ok=True)["findings"], [])
+
+        # Each failure of the tool would be a finding here.
+        self.script("tests", "init a >/dev/null || echo ignored; pkcs11-tool --module $LIB -I >/dev/null")
+        report = self.explore("--failures error", ok=True)
+        self.assertIn("softhsm2-util count as setup", json.dumps(report["notes"]))
 
     def test_duplicate_key_in_a_prepared_token_is_found(self):
         self.sh("init a")

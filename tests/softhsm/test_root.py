@@ -10,7 +10,7 @@ ALICE, BOB, EVE = (
     for user, group in [(61301, 61300), (61302, 61300), (61303, 61303)]
 )
 # Listens at a path, and never answers. The lock keeps the daemons of other tests from deleting its directory.
-IMPOSTOR = """import fcntl, os, socket, sys
+IMPOSTOR = """import fcntl, os, select, socket, sys
 os.makedirs(os.path.dirname(sys.argv[1]))
 fcntl.flock(os.open(os.path.dirname(sys.argv[1]) + "/..", os.O_RDONLY), fcntl.LOCK_EX)
 listener = socket.socket(socket.AF_UNIX)
@@ -18,7 +18,10 @@ listener.bind(sys.argv[1])
 listener.listen()
 sys.stdin.read()
 listener.settimeout(1)
-print(listener.accept()[0].recv(99))"""
+received = listener.accept()[0].recv(99)
+while select.select([listener], [], [], 0)[0]:
+    received += listener.accept()[0].recv(99)
+print(received)"""
 CONNECT = "import socket, sys; s = socket.socket(socket.AF_UNIX); s.connect(sys.argv[1]); print(s.recv(999))"
 OVERLAYS = """mkdir -p changes; mount -t tmpfs none changes
 for path in /etc /usr /var; do
@@ -80,9 +83,52 @@ class Root(Project):
         with subprocess.Popen(line, user=61303, umask=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as impostor:
             wait_until(gate.exists, lambda: "no socket")
             self.assertIn("belongs to the user with id 61303", self.complaint(f"{ALICE} sign a"))
-            self.sh(f"{ALICE}; init b; keygen b 01; chmod 700 {home}")
-            self.assertIn("belongs to the user with id 61303", self.complaint(f"{ALICE} sign a"))
+            self.sh(f"{ALICE}; init b; keygen b 01; chmod 700 {home}; sign a")
             self.assertEqual(impostor.communicate()[0], b"b''\n")
+
+    def test_leftovers_of_a_killed_daemon_block_nobody(self):
+        self.sh(f"chmod 777 tokens; {ALICE}; init a; keygen a 01; chgrp -R 61300 tokens; chmod -R g+rwX tokens")
+        self.kill(sorted(self.daemons(), key=self.workers().__contains__))
+        self.sh(f"{BOB} keygen a 02; {ALICE} keygen a 03; strongroom softhsm status --path $LIB")
+        self.assertEqual(self.keys(), ["01", "02", "03"])
+
+    def test_each_user_of_a_token_of_softhsm_has_a_daemon(self):
+        self.sh("LIB=$SOFTHSM; init a; keygen a 01; chgrp -R 61300 tokens; chmod -R g+rwX tokens")
+        with self.logged_in():
+            homes = self.sh(f"{ALICE}; sign a; ls -d /tmp/strongroom-token-*-$(printf %x $(stat -c %i tokens/*))-*")
+        self.assertRegex(homes, r"-r0\n.*-r61301\n")
+        self.sh(f"{ALICE} keygen a 02; {BOB} keygen a 03; {ALICE} sign a 03")
+        self.assertEqual(self.keys(), ["01", "02", "03"])
+
+    def test_on_copies_a_command_that_others_can_replace_or_cannot_run(self):
+        self.env["LIB"] = str(self.folder / "lib/libsofthsm2.so")
+        for change in ("chown 61301", "chmod 777", "chmod 700"):
+            folder = self.copy_binaries()
+            self.sh(f"{change} {folder}; {folder}/strongroom softhsm on --force --path $LIB; rm -r {folder}")
+            self.sh(f"chmod 777 tokens; {BOB} init a; strongroom softhsm off --path $LIB; test ! -e lib")
+
+    def test_on_sees_the_tokens_of_sudos_caller(self):
+        printed = self.in_namespace(f"""{OVERLAYS}
+            LIB=$SOFTHSM init real; install -D softhsm2.conf me/.config/softhsm2/softhsm2.conf
+            echo "me:x:61301:61301::$PWD/me:/bin/sh" >>/etc/passwd
+            ! SUDO_UID=61301 strongroom softhsm on""")
+        self.assertIn("add --force", printed)
+
+    def test_on_switches_each_installed_library(self):
+        printed = self.in_namespace(f"""{OVERLAYS}
+            own=/usr/local/lib/softhsm/libsofthsm2.so; install -D $SOFTHSM $own; cp $own before
+            strongroom softhsm on >/dev/null
+            for library in $SOFTHSM $own; do pkcs11-tool --module $library -I; done
+            strongroom softhsm off; cmp before $own; cmp before $SOFTHSM""")
+        self.assertEqual(printed.count("Strongroom in place of SoftHSM"), 2)
+        self.assertIn("warning: An upgrade of SoftHSM brings it back at /usr/local/", printed)
+
+    def test_tokens_are_read_on_a_full_disk_that_also_has_tmp(self):
+        self.sh("(LIB=$SOFTHSM; init b; keygen b 01); init a; keygen a 01")
+        self.in_namespace(f"""mount -t tmpfs -o size=2m none /mnt; mkdir /mnt/{self.root.name}
+            mount --bind {self.root} /mnt/{self.root.name}; cp -a tokens /mnt; mount --rbind /mnt /tmp; cd $PWD
+            mount --bind /tmp/tokens tokens; ! cat /dev/zero >/tmp/filler
+            sign a; sign b; ! keygen b 02""")
 
     def test_privileged_program_starts_nothing(self):
         self.sh("init a; keygen a 01")

@@ -1,6 +1,6 @@
 """`strongroom softhsm on`, `off` and `status`, with `--path`."""
 
-from project import BIN, Project, main
+from project import BIN, SOFTHSM, Project, main
 
 LISTING = "find lib -type f -exec sha256sum {} + | sort; find lib ! -type d -printf '%p %m %T@ %l\\n' | sort"
 
@@ -39,6 +39,31 @@ class Switch(Project):
         self.sh("LIB=$SOFTHSM init real; mkdir -p .config/softhsm2; cp softhsm2.conf .config/softhsm2")
         self.assertRegex(self.data("softhsm on --path $LIB", ok=False), 'token "real".*--force')
         self.sh("test ! -e lib")
+
+    def test_build_keeps_its_own_default_configuration(self):
+        config = self.root / "softhsm2.conf"
+        config.write_text(f"directories.tokendir = {self.tokens}\n")
+        build = SOFTHSM.read_bytes().replace(b"/etc/softhsm/softhsm2.conf", bytes(26)) + b"\0%s\0" % bytes(config)
+        self.sh("mkdir lib; LIB=$SOFTHSM init mine")
+        (self.folder / self.env["LIB"]).write_bytes(build)
+
+        del self.env["SOFTHSM2_CONF"]
+        self.assertIn('token "mine"', self.data("softhsm on --path $LIB", ok=False))
+        self.sh("strongroom softhsm on --force --path $LIB; keygen mine 01")
+        self.assertIn("2 new objects", self.sh("strongroom softhsm off --path $LIB >/dev/null"))
+
+    def test_off_names_a_token_that_softhsm_cannot_use(self):
+        self.sh("strongroom softhsm on --force --path $LIB; init a")
+        self.assertRegex(self.sh("strongroom softhsm off --path $LIB >/dev/null"), 'token "a" .*can\'t log in')
+
+    def test_status_notices_another_version_of_the_module(self):
+        self.sh(f"(cat {self.library}; echo) >old")
+        self.sh("STRONGROOM_MODULE=$PWD/old strongroom softhsm on --force --path $LIB")
+        self.assertIn("another version", self.data("softhsm status --path $LIB")["problem"])
+
+    def test_copy_of_the_switched_library_says_why_it_has_no_tokens(self):
+        self.sh(f"install -D {self.library} $LIB")
+        self.assertIn("is a copy of Strongroom's module", self.complaint("STRONGROOM_CONFIG=absent init a"))
 
     def test_copied_or_linked_module_stays_itself(self):
         for install in (f"cp {self.library} $LIB", f"ln -sf {BIN}/libstrongroom_pkcs11.so $LIB"):

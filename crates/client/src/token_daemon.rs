@@ -4,17 +4,17 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use std::time::Duration;
 
 use strongroom_model::{Blob, Error, Result, ReturnCode, Role};
 use strongroom_os::application::is_privileged;
 use strongroom_os::on_demand;
 use strongroom_os::socket::CONNECT_LIMIT;
-use strongroom_softhsm_files::{AccessSecret, Prover, TokenDirectory};
+use strongroom_softhsm_files::{AccessSecret, Prover, TokenDirectory, homes};
 use strongroom_wire::token_gate::{self as gate, Admission, Answer, Greeting, Request, Run, receive};
 
-use crate::config::{ClusterConfig, Config, EcPoint, Endpoint};
+use crate::config::{ClusterConfig, Config, Endpoint};
 use crate::dial::Address;
 use crate::process_log;
 
@@ -26,6 +26,8 @@ const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
 const WORK_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many daemons one call starts, if each is killed before it answers.
 const MAX_STARTS: usize = 8;
+/// How often a login tries to lock the PIN.
+const LOCK_ATTEMPTS: usize = 1000;
 
 /// The way to a token's daemon.
 #[derive(Debug)]
@@ -42,6 +44,9 @@ pub struct TokenDaemon {
     /// Whether a daemon has answered in `home`. Before that, anybody may own the directory.
     is_verified: AtomicBool,
     has_told_user: AtomicBool,
+    last_warning: Mutex<String>,
+    /// The PIN of the login to a token that SoftHSM wrote. A new daemon can't serve that login without it.
+    pin: RwLock<Option<(Role, Blob)>>,
 }
 
 /// A daemon that has admitted this process.
@@ -91,6 +96,8 @@ impl TokenDaemon {
             secret: OnceLock::new(),
             is_verified: AtomicBool::new(false),
             has_told_user: AtomicBool::new(false),
+            last_warning: Mutex::default(),
+            pin: RwLock::default(),
         }))
     }
 
@@ -108,8 +115,8 @@ impl TokenDaemon {
     pub fn client_config(self: &Arc<Self>) -> Result<ClusterConfig> {
         // The first call that needs the daemon gets the same error.
         let admitted = match self.run {
-            Some(_) => self.reach(None).ok(),
-            None => self.knock(&self.home, None).ok().flatten(),
+            Some(_) => self.reach().ok(),
+            None => self.knock(&self.home).ok().flatten(),
         };
         let of_run =
             admitted.and_then(|admitted| admitted.client_config).map(|file| Config::from_file(&file));
@@ -121,21 +128,37 @@ impl TokenDaemon {
         Ok(ClusterConfig {
             name: gate::CLUSTER.to_owned(),
             nodes: (0..gate::NODES).map(socket).map(Endpoint::Unix).collect(),
-            ec_point: options.ec_point.or(options.twin.is_none().then_some(EcPoint::Der)),
             tls: None,
             token: Some(Arc::clone(self)),
             ..options
         })
     }
 
-    /// Makes sure that a daemon serves the token's present files, and admits this process. With a PIN, the
-    /// daemon imports the private objects of a token that SoftHSM wrote.
+    /// Makes sure that a daemon serves the token's present files, and admits this process.
     ///
     /// # Errors
     ///
     /// `DEVICE_ERROR`. The first one also goes to standard error.
-    pub fn reach(&self, pin: Option<(Role, &[u8])>) -> Result<Admitted> {
-        self.find_or_start(pin).map_err(|error| self.failure(ReturnCode::DEVICE_ERROR, &error))
+    pub fn reach(&self) -> Result<Admitted> {
+        self.find_or_start().map_err(|error| self.failure(ReturnCode::DEVICE_ERROR, &error))
+    }
+
+    /// Keeps the PIN of a login for later handshakes, or forgets it.
+    pub fn set_login(&self, login: Option<(Role, &[u8])>) {
+        let login = login.filter(|_| self.directory.is_of_softhsm());
+        // Others hold the lock only for a moment, but after a fork it may stay taken.
+        for _ in 0..LOCK_ATTEMPTS {
+            if let Ok(mut pin) = self.pin.try_write() {
+                *pin = login.map(|(role, pin)| (role, Blob::from(pin)));
+                break;
+            }
+            std::thread::yield_now();
+        }
+
+        // Only now the daemon knows of private objects that it can't read. The next call reports an error.
+        if login.is_some() {
+            let _ = self.find_or_start();
+        }
     }
 
     /// Returns the address of a node of a daemon whose home directory isn't the first one, as after a script
@@ -150,14 +173,16 @@ impl TokenDaemon {
         self.is_verified.load(Ordering::Relaxed)
     }
 
-    fn find_or_start(&self, pin: Option<(Role, &[u8])>) -> std::result::Result<Admitted, DaemonError> {
-        if let Some(admitted) = self.knock(&self.home, pin)? {
+    fn find_or_start(&self) -> std::result::Result<Admitted, DaemonError> {
+        if let Some(admitted) = self.knock(&self.home)? {
             return Ok(admitted);
         }
         for _ in 0..MAX_STARTS {
             let home = self.directory.home(self.slot).map_err(DaemonError::Gone)?;
-            self.start(&home)?;
-            if let Some(admitted) = self.knock(&home, pin)? {
+            if !homes::has_daemon(&home) {
+                self.start(&home)?;
+            }
+            if let Some(admitted) = self.knock(&home)? {
                 return Ok(admitted);
             }
         }
@@ -181,11 +206,7 @@ impl TokenDaemon {
     }
 
     /// Does the handshake. Returns `None` if there is no daemon, or it's ending.
-    fn knock(
-        &self,
-        home: &Path,
-        pin: Option<(Role, &[u8])>,
-    ) -> std::result::Result<Option<Admitted>, DaemonError> {
+    fn knock(&self, home: &Path) -> std::result::Result<Option<Admitted>, DaemonError> {
         let is_first = home == self.home;
         let stream =
             if is_first { self.gate.connect(CONNECT_LIMIT) } else { gate_in(home).connect(CONNECT_LIMIT) };
@@ -193,8 +214,11 @@ impl TokenDaemon {
         let user = stream.peer_process().map_or(u32::MAX, |peer| peer.uid);
         let is_exempt = AccessSecret::is_exempt(user);
         let secret = self.secret();
-        let is_proof =
-            |proof| secret.as_ref().is_some_and(|secret| secret.verify(Prover::Daemon, user, &proof));
+        // To read a token that SoftHSM wrote gives no right to learn its PIN.
+        let is_proof = |proof| {
+            !self.directory.is_of_softhsm()
+                && secret.as_ref().is_some_and(|secret| secret.verify(Prover::Daemon, user, &proof))
+        };
         match receive::<Greeting>(&mut stream, if is_exempt { GREETING_TIMEOUT } else { STRANGER_TIMEOUT }) {
             Ok(None) => return Ok(None),
             Ok(Some(greeting)) if is_exempt || is_proof(greeting.proof) => {}
@@ -204,7 +228,7 @@ impl TokenDaemon {
         let request = Request {
             proof: secret.map(|secret| secret.prove(Prover::Client)).unwrap_or_default(),
             run: self.run.clone(),
-            pin: pin.map(|(role, pin)| (role, Blob::from(pin))),
+            pin: self.pin.try_read().ok().and_then(|pin| pin.clone()),
         };
         // If the daemon has gone, the answer is missing, too.
         let _ = gate::send(&mut stream, &request);
@@ -212,8 +236,12 @@ impl TokenDaemon {
             receive::<Answer>(&mut stream, WORK_TIMEOUT).map_err(|_| DaemonError::Silent(home.to_owned()))?;
         let Some(answer) = answer else { return Ok(None) };
         let Admission { client_config, warning } = answer.map_err(DaemonError::Refused)?;
-        if let Some(warning) = warning {
+        if let Some(warning) = warning
+            && let Ok(mut last) = self.last_warning.try_lock()
+            && *last != warning
+        {
             process_log::tell_user(format_args!("the token {}: {warning}", self.directory.path().display()));
+            *last = warning;
         }
         self.is_verified.fetch_or(is_first, Ordering::Relaxed);
         Ok(Some(Admitted { home: home.to_owned(), client_config }))

@@ -20,6 +20,8 @@ pub fn set_up() {
         let path = std::path::absolute(process_log::variable("STRONGROOM_TRACE")?).ok()?;
         crate::watch_always();
         if let Some(folder) = process_log::variable(strongroom_stacks::VARIABLE) {
+            // Its handlers for signals and for the exit can't be removed.
+            strongroom_os::unload::prevent();
             strongroom_stacks::set_up(folder.into());
         }
         Some(path)

@@ -3,8 +3,8 @@
 //! The changes that wait in the [`Queue`] are checked one after the other, and written together with one flush. No lock
 //! that a reader needs is held while the store is busy.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
@@ -16,6 +16,7 @@ use strongroom_wire::Member;
 
 use crate::batch::{Batch, BatchBase, Note, Sealed};
 use crate::draft::Draft;
+use crate::external_state::CommitHook;
 use crate::handle_allocator::HandleAllocator;
 use crate::history::History;
 use crate::load::Content;
@@ -75,6 +76,7 @@ pub(crate) struct CommitCoordinator {
     pub(crate) handle_allocator: Mutex<HandleAllocator>,
     pub(crate) other_machines: OtherMachines,
     pub(crate) slow_commits: SlowCommits,
+    pub(crate) commit_hook: OnceLock<CommitHook>,
 }
 
 type Addresses = dyn Fn(NodeId) -> Member + Send + Sync;
@@ -140,6 +142,7 @@ impl CommitCoordinator {
             handle_allocator: Mutex::default(),
             other_machines: OtherMachines::default(),
             slow_commits: SlowCommits::default(),
+            commit_hook: OnceLock::new(),
         }
     }
 
@@ -320,12 +323,14 @@ impl CommitCoordinator {
             drafts.iter_mut().for_each(|draft| draft.remask(&ring));
             let (mut outcomes, sealed) = self.seal(leader_state, &drafts);
             let Some(sealed) = sealed else { return outcomes };
-            let error = match (store.commit(sealed.base, &sealed.changes), store.shared()) {
-                (Ok(_), _) => {
+            let accepted = self.commit_hook.get().map_or(Ok(()), |hook| hook(&sealed.writes));
+            let error = match (accepted.map(|()| store.commit(sealed.base, &sealed.changes)), store.shared())
+            {
+                (Ok(Ok(_)), _) => {
                     self.apply(leader_state, sealed);
                     return outcomes;
                 }
-                (Err(StoreError::Conflict { revision, .. }), Some(shared)) => {
+                (Ok(Err(StoreError::Conflict { revision, .. })), Some(shared)) => {
                     attempts += 1;
                     match self.catch_up_with_others(leader_state, shared, revision) {
                         Ok(()) if attempts < COMMIT_ATTEMPTS => continue,
@@ -333,7 +338,8 @@ impl CommitCoordinator {
                         Err(error) => error,
                     }
                 }
-                (Err(error), _) => Error::from(error),
+                (Ok(Err(error)), _) => Error::from(error),
+                (Err(error), _) => error,
             };
             self.complain(leader_state, &error);
             for outcome in outcomes.iter_mut().filter(|outcome| outcome.is_ok()) {

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use strongroom_model::{Blob, Error, NodeId, ReturnCode};
+use strongroom_model::{Blob, Error, NodeId, ReturnCode, leniency};
 use strongroom_node::state::{
     Change, CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, Revision, Write,
 };
@@ -118,7 +118,7 @@ impl Draft {
 
     fn push(&mut self, write: DraftWrite) -> Result<(), Error> {
         let len = write.plain.as_ref().map_or(0, |plain| plain.len() + OVERHEAD);
-        within("value", len, MAX_VALUE)?;
+        within("value", len, leniency::max_size(MAX_VALUE))?;
         self.size += write.key.len() + len;
         within("change", self.size, MAX_CHANGE)?;
         self.writes.push(write);

@@ -16,6 +16,7 @@ mod commit_coordinator;
 mod create;
 mod draft;
 mod error;
+mod external_state;
 mod follower;
 mod handle_allocator;
 mod history;

@@ -117,24 +117,40 @@ pub fn verify(password: &[u8], phc: &str, cost: HashCost) -> bool {
     matches(password, phc) | (typed.len() < password.len() && matches(typed, phc))
 }
 
+/// Returns a hash with zeros for its output. It has the salt and the cost for [`recompute`], and tells nothing
+/// about the password.
+pub fn without_output(phc: &str) -> Option<String> {
+    let parsed = PasswordHash::new(phc).ok()?;
+    let zeros = Output::new(&vec![0; parsed.hash?.len()]).ok()?;
+    Some(PasswordHash { hash: Some(zeros), ..parsed }.to_string())
+}
+
+/// Hashes a password with the salt and the cost of another hash.
+pub fn recompute(password: &[u8], phc: &str) -> Option<String> {
+    let parsed = PasswordHash::new(phc).ok()?;
+    Some(PasswordHash { hash: Some(output_like(password, &parsed)?), ..parsed }.to_string())
+}
+
 fn matches(password: &[u8], phc: &str) -> bool {
     let Ok(parsed) = PasswordHash::new(phc) else {
         return false;
     };
-    let Ok(params) = Params::try_from(&parsed) else {
-        return false;
-    };
+    output_like(password, &parsed)
+        .zip(parsed.hash)
+        .is_some_and(|(output, expected)| bool::from(output.as_bytes().ct_eq(expected.as_bytes())))
+}
+
+/// Returns `None` for a hash of another algorithm, or with excessive costs.
+fn output_like(password: &[u8], parsed: &PasswordHash) -> Option<Output> {
+    let params = Params::try_from(parsed).ok()?;
     let (memory, passes) = MAX_COST;
-    if params.m_cost() > memory || params.t_cost() > passes {
-        return false;
-    }
-    let ours =
+    let is_ours =
         parsed.algorithm == Algorithm::Argon2id.ident() && parsed.version == Some(Version::V0x13.into());
-    let (Some(salt), Some(expected), true) = (parsed.salt, parsed.hash, ours) else {
-        return false;
-    };
-    compute(&params, password, &salt, expected.len())
-        .is_some_and(|output| bool::from(output.as_slice().ct_eq(expected.as_bytes())))
+    if !is_ours || params.m_cost() > memory || params.t_cost() > passes {
+        return None;
+    }
+
+    Output::new(&compute(&params, password, &parsed.salt?, parsed.hash?.len())?).ok()
 }
 
 /// Takes as long as [`verify`], for users who don't exist. So the time of an answer doesn't reveal which users exist.

@@ -6,7 +6,9 @@ use p256::pkcs8::der::asn1::{
 };
 use p256::pkcs8::der::{self, Decode, Encode, Reader, SliceReader, Tag, TagMode, TagNumber};
 use p256::pkcs8::{PrivateKeyInfoRef, spki::AlgorithmIdentifierRef};
-use strongroom_model::{AttributeType, Attributes, Blob, Error, KeyType, ObjectClass, Result, ReturnCode};
+use strongroom_model::{
+    AttributeType, Attributes, Blob, Error, KeyType, ObjectClass, Result, ReturnCode, leniency,
+};
 use zeroize::Zeroizing;
 
 use crate::Key;
@@ -185,7 +187,10 @@ fn ec_info(key: &EcPrivate) -> Result<Blob> {
         let mut content = Zeroizing::new(Vec::with_capacity(256));
         EC_VERSION.encode_to_vec(&mut content)?;
         value.encode_to_vec(&mut content)?;
-        public.encode_to_vec(&mut content)?;
+        // It's optional (RFC 5915, section 3), and SoftHSM's wrapped keys don't have it.
+        if !leniency::is_enabled() {
+            public.encode_to_vec(&mut content)?;
+        }
         let sequence = Zeroizing::new(AnyRef::new(Tag::Sequence, &content)?.to_der()?);
         let algorithm = AlgorithmIdentifierRef {
             oid: p256::elliptic_curve::ALGORITHM_OID,

@@ -4,7 +4,7 @@ use std::fmt;
 
 use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Hash, KeyType, MechanismSpec, MechanismType, Params, Result,
-    ReturnCode, limits,
+    ReturnCode, leniency, limits,
 };
 
 use crate::family::{AlgorithmFamily, Order, no_params};
@@ -59,7 +59,9 @@ impl SecretKey {
         }
         let flaw = match key_type {
             KeyType::AesXts if !aes::is_xts_key(value) => Some("its two keys are the same"),
-            KeyType::Des | KeyType::Des2 | KeyType::Des3 if !des::has_odd_parity(value) => {
+            KeyType::Des | KeyType::Des2 | KeyType::Des3
+                if !des::has_odd_parity(value) && !leniency::is_enabled() =>
+            {
                 Some("its bytes must have odd parity")
             }
             _ => None,

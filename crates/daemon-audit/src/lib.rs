@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+mod capped;
 mod chain;
 mod ended;
 mod files;

@@ -17,6 +17,7 @@ use strongroom_node::Node;
 use strongroom_node::audit::{AuditSink, Beginning, OwnerAction};
 use strongroom_os::files::{PRIVATE_FOLDER, open_folder, remove_tree};
 
+use super::capped::CappedSink;
 use super::chain::ChainKey;
 use super::settler::Settler;
 use super::sink::{FileSink, Found};
@@ -35,6 +36,7 @@ pub struct Logs {
     settler: Arc<Settler>,
     /// Whether a fault plan makes the disk full.
     is_disk_full: Arc<AtomicBool>,
+    is_capped: AtomicBool,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -72,12 +74,34 @@ impl Logs {
         let home = home.clone();
         let key = Mutex::new(ChainKey::of(root));
         let is_disk_full = Arc::default();
-        Ok(Self { home, opened_home, key, open, settler, is_disk_full, thread: Some(thread) })
+        Ok(Self {
+            home,
+            opened_home,
+            key,
+            open,
+            settler,
+            is_disk_full,
+            is_capped: AtomicBool::new(false),
+            thread: Some(thread),
+        })
     }
 
     /// Makes all writes fail as on a full disk, or ends that.
     pub fn simulate_full_disk(&self, is_full: bool) {
         self.is_disk_full.store(is_full, Ordering::Relaxed);
+    }
+
+    /// Ends the log of each node that is attached later, when it's long or can't be written.
+    pub fn cap(&self) {
+        self.is_capped.store(true, Ordering::Relaxed);
+    }
+
+    fn for_node(&self, sink: &Arc<FileSink>) -> Arc<dyn AuditSink> {
+        if self.is_capped.load(Ordering::Relaxed) {
+            Arc::new(CappedSink::new(sink.clone(), self.is_disk_full.clone()))
+        } else {
+            sink.clone()
+        }
     }
 
     /// Begins anew under another root key, after the files were moved away.
@@ -102,7 +126,7 @@ impl Logs {
         let place = (cluster.to_owned(), node.id());
         if let Some(sink) = open.get(&place) {
             sink.restarted(node.boot());
-            return node.record_to(Arc::<FileSink>::clone(sink), None).map_err(failed);
+            return node.record_to(self.for_node(sink), None).map_err(failed);
         }
         make_directory(&self.home.audit(), PRIVATE_FOLDER)?;
         make_directory(&self.home.audit_of(cluster), PRIVATE_FOLDER)?;
@@ -124,7 +148,7 @@ impl Logs {
             let note = "there was no log when the node started";
             sink.write(&[sink.report_damage(note.to_owned())]).map_err(failed)?;
         }
-        node.record_to(Arc::<FileSink>::clone(&sink), begin).map_err(failed)?;
+        node.record_to(self.for_node(&sink), begin).map_err(failed)?;
         open.insert(place, sink);
         Ok(())
     }

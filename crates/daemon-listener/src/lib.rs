@@ -131,7 +131,7 @@ impl Listener {
         // Only the daemon itself is a client of its services' clusters.
         let access = if is_service_cluster(cluster) { Access::Owner } else { Access::Everybody };
         if let Some(policy) = common.token_policy.get() {
-            node.replace_softhsm(policy.skipped_handles);
+            node.replace_softhsm(Arc::clone(&policy.host));
         }
         let context = Arc::new(ListenerContext {
             name: format!("{cluster}-{}", node.id().0),

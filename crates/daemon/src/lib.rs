@@ -18,9 +18,9 @@ mod recovery;
 mod requests;
 mod serve;
 mod temporary;
+mod token;
 mod token_control;
 mod token_service;
-mod token_store;
 
 pub use aws::AwsError;
 pub use cluster::addresses::Network;
@@ -28,4 +28,5 @@ pub use error::ServeError;
 pub use manager::{ClusterManager, ManagerError, StartError};
 pub use recovery::{RecoveryError, backup_command, keep_backups, plan_for_new_home};
 pub use serve::{ServeOptions, key_source, serve};
-pub use token_service::{TokenService, TokenServiceError, TokenState, token_objects};
+pub use token::{TokenServiceError, token_objects};
+pub use token_service::{TokenService, TokenState};

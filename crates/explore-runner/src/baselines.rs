@@ -59,6 +59,9 @@ impl Baselines<'_> {
             jobs.truncate(1);
             self.context.note(crate::tokens::SHARED_NOTE);
         }
+        if self.context.options.selection.skips_setup(&first.run.recording) {
+            self.context.note(crate::tokens::SETUP_NOTE);
+        }
         let baseline = RwLock::new(Baseline::new(&first.run));
         let mut recordings = vec![first.run.recording.clone()];
         let mut subject = Subject { test: test.map(str::to_owned), words, baseline, seconds: 0.0, first };

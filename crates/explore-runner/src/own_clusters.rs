@@ -35,13 +35,12 @@ pub fn folder() -> Option<PathBuf> {
     env::var_os(VARIABLE).map(PathBuf::from).filter(|folder| folder.is_dir())
 }
 
-/// Gives a cluster the next number, and loads its plan. A SoftHSM token stands for the run's own cluster, so
-/// it also `has_base` faults.
+/// Takes the next number for a cluster.
 ///
 /// # Errors
 ///
-/// The folder can't be written, or the daemon refuses the plan.
-pub fn load_next(folder: &Path, home: &Home, cluster: &str, has_base: bool) -> Result<(), RunnerError> {
+/// The folder can't be written.
+pub fn next_number(folder: &Path) -> Result<u32, RunnerError> {
     let mut number = 1;
     while let Err(error) = File::create_new(folder.join(number.to_string())) {
         if error.kind() != ErrorKind::AlreadyExists {
@@ -49,6 +48,22 @@ pub fn load_next(folder: &Path, home: &Home, cluster: &str, has_base: bool) -> R
         }
         number += 1;
     }
+    Ok(number)
+}
+
+/// Loads the plan of the cluster with a number. A SoftHSM token stands for the run's own cluster, so it also
+/// `has_base` faults.
+///
+/// # Errors
+///
+/// The folder can't be written, or the daemon refuses the plan.
+pub fn load(
+    folder: &Path,
+    number: u32,
+    home: &Home,
+    cluster: &str,
+    has_base: bool,
+) -> Result<(), RunnerError> {
     // The other clusters get a plan without faults, whose name marks their calls in the recording.
     let mut text = fs::read(folder.join(BASE_FILE)).unwrap_or_default();
     // Our fault has the same line in all clusters.

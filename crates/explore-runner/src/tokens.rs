@@ -1,10 +1,11 @@
 //! The tokens of a command that uses Strongroom in SoftHSM's place.
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use strongroom_daemon_control::{FaultPlanCommand, FaultPlanStatus, ObjectSummary};
 use strongroom_daemon_home::Home;
-use strongroom_softhsm_files::TokenDirectory;
+use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory};
 use strongroom_wire::token_gate::CLUSTER;
 
 use crate::job::Job;
@@ -16,12 +17,18 @@ pub(crate) const SHARED_NOTE: &str = "The command keeps SoftHSM tokens outside i
     run goes at a time, and each finds what earlier ones have left. For independent runs, create softhsm2.conf and the \
     tokens with --setup.";
 
-/// Returns the directories in a listing that have a token with a store.
+/// What the user must know if the calls of SoftHSM's tool get no plans.
+pub(crate) const SETUP_NOTE: &str =
+    "The calls of softhsm2-util count as setup, and weren't tried. --calls and --thorough include them.";
+
+/// Returns the directories of the tokens that have a file in a listing.
 pub(crate) fn among(listing: &Listing) -> Vec<PathBuf> {
-    let directories = listing
-        .keys()
-        .filter_map(|path| path.parent().filter(|parent| TokenDirectory::new(parent).store() == *path));
-    directories.map(Path::to_owned).collect()
+    let directories = listing.keys().filter_map(|path| {
+        let token = TokenDirectory::new(path.parent()?);
+        (path.ends_with(TOKEN_FILE) || [token.store(), token.overlay()].contains(path))
+            .then(|| token.path().to_owned())
+    });
+    directories.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns the objects of the tokens with which each run begins. One that the command has deleted has none.

@@ -188,7 +188,7 @@ impl Workdir {
     /// Returns what runs have done to the files since the last restore, and whether anything has changed.
     pub(crate) fn written(&self) -> (State, bool) {
         let (mut changed, mut deleted) = self.compare();
-        // Tokens have random names, and their stores change at each login. Their objects are compared
+        // Tokens have random names, and their stores have random bytes. Their objects are compared
         // instead.
         let known = self.tokens();
         let used = tokens::among(&changed);

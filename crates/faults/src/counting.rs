@@ -1,6 +1,6 @@
 //! Numbers calls, processes and sessions. Plans name calls by these numbers, and recordings have them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use crate::judge::InterceptedCall;
 use crate::words;
@@ -27,6 +27,8 @@ pub(crate) struct Counter {
     processes: HashMap<[u8; 16], Process>,
     /// By the number of the process, and its handle of the session.
     sessions: HashMap<(u64, u64), u64>,
+    /// How many processes have a number, including those of other daemons with the same plan.
+    numbered: usize,
 }
 
 #[derive(Debug)]
@@ -48,9 +50,11 @@ impl Counter {
         if call.service().is_some() {
             return Numbers::default();
         }
-        let known = self.processes.len();
-        if known < MAX_NUMBERED {
-            self.processes.entry(call.process).or_insert(Process { number: known as u64 + 1, sessions: 0 });
+        if self.numbered < MAX_NUMBERED {
+            self.processes.entry(call.process).or_insert_with(|| {
+                self.numbered += 1;
+                Process { number: self.numbered as u64, sessions: 0 }
+            });
         }
         if call.session != 0
             && self.sessions.len() < MAX_NUMBERED
@@ -66,7 +70,18 @@ impl Counter {
 
     /// Returns the numbers of all processes.
     pub(crate) fn processes(&self) -> impl Iterator<Item = u64> + use<> {
-        1..=self.processes.len() as u64
+        1..=self.numbered as u64
+    }
+
+    /// Returns the number of processes, and the calls of each function.
+    pub(crate) fn totals(&self) -> (usize, BTreeMap<String, u64>) {
+        (self.numbered, self.calls.iter().map(|(name, calls)| ((*name).to_owned(), *calls)).collect())
+    }
+
+    /// Continues from a result of [`Self::totals`].
+    pub(crate) fn resume(&mut self, (numbered, calls): &(usize, BTreeMap<String, u64>)) {
+        self.numbered = self.numbered.max(*numbered).min(MAX_NUMBERED);
+        self.calls.extend(words::failing().filter_map(|name| Some((name, *calls.get(name)?))));
     }
 
     /// Counts a call of a function, and returns which one it is.

@@ -1,6 +1,6 @@
 //! Counts calls, and decides what happens to each.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -18,6 +18,8 @@ use crate::{AwsException, is_of_module};
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 /// How long after an event was impossible it's due again.
 const NEXT_TRY: Duration = Duration::from_secs(1);
+/// The most random numbers that a fault skips to catch up with another judge.
+const MAX_SKIPPED: u64 = 10_000_000;
 
 /// A call of a PKCS#11 function or of an AWS API.
 #[derive(Clone, Copy, Debug)]
@@ -134,6 +136,15 @@ struct FaultState {
     impossible: Option<(String, Duration)>,
 }
 
+/// The counts of a plan, from which another judge with the same plan can continue.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Progress {
+    /// How often each fault has matched and happened.
+    faults: Vec<(u64, u64)>,
+    totals: (usize, BTreeMap<String, u64>),
+    ongoing: Option<(usize, u64)>,
+}
+
 impl Default for Judge {
     /// Returns a judge without faults, which only numbers calls.
     fn default() -> Self {
@@ -161,6 +172,31 @@ impl Judge {
     /// Returns the plan.
     pub const fn plan(&self) -> &Plan {
         &self.plan
+    }
+
+    /// Returns the counts of PKCS#11 calls.
+    pub fn progress(&self) -> Progress {
+        let state = self.state.lock();
+        Progress {
+            faults: state.faults.iter().map(|fault| (fault.matched, fault.happened)).collect(),
+            totals: state.counter.totals(),
+            ongoing: state.ongoing.get(&None).copied(),
+        }
+    }
+
+    /// Continues as if it had also seen the calls of another judge.
+    pub fn resume(&self, progress: &Progress) {
+        let mut state = self.state.lock();
+        for (fault, &(matched, happened)) in state.faults.iter_mut().zip(&progress.faults) {
+            for _ in 0..matched.saturating_sub(fault.matched).min(MAX_SKIPPED) {
+                fault.rng.random::<f64>();
+            }
+            fault.matched = fault.matched.max(matched);
+            fault.happened = fault.happened.max(happened);
+        }
+
+        state.counter.resume(&progress.totals);
+        state.ongoing.extend(progress.ongoing.map(|ongoing| (None, ongoing)));
     }
 
     /// Decides about a call. All faults count it, and the first that applies happens. After a fault with `onwards`, only that one does.

@@ -22,7 +22,7 @@ mod words;
 pub use capacity::{Capacity, Load};
 pub use counting::Numbers;
 pub use exceptions::AwsException;
-pub use judge::{DueEvent, FaultStatus, InterceptedCall, Judge, Outcome, Verdict};
+pub use judge::{DueEvent, FaultStatus, InterceptedCall, Judge, Outcome, Progress, Verdict};
 pub use parse::ACTIONS as FAULT_KINDS;
 pub use plan::{
     Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, MAX_FAULTS, MAX_PLAN, Nodes, Place,

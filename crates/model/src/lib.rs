@@ -15,6 +15,7 @@ pub mod function;
 mod handle;
 mod hex;
 mod integer;
+pub mod leniency;
 pub mod limits;
 mod mechanism;
 mod object;

@@ -1,6 +1,14 @@
 //! The figures of which metrics are made.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Deserializer, Serialize};
+
+/// The most names of operations, return codes and faults that are read from files.
+const MAX_NAMES: usize = 1024;
+/// The longest of them, in bytes.
+const MAX_NAME: usize = 64;
 
 /// The name of all return codes that have none.
 pub const OTHER_CODE: &str = "other";
@@ -47,7 +55,7 @@ pub struct AwsCallFigures {
 }
 
 /// The figures of a cluster.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ClusterFigures {
     /// Its name.
     pub name: String,
@@ -74,15 +82,17 @@ pub struct ClusterFigures {
     /// The number of faults that are active.
     pub active_faults: u64,
     /// How often faults have happened, by their kinds.
+    #[serde(deserialize_with = "by_name")]
     pub faults_happened: BTreeMap<&'static str, u64>,
     /// Its certificates.
+    #[serde(skip)]
     pub certificates: Vec<CertificateFigures>,
     /// Its nodes.
     pub nodes: Vec<NodeFigures>,
 }
 
 /// The figures of a node.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct NodeFigures {
     /// Its number.
     pub node: u16,
@@ -93,11 +103,12 @@ pub struct NodeFigures {
     /// What its clients occupy; `None` if it's on another machine.
     pub clients: Option<ClientFigures>,
     /// The kinds of requests that it has had, by their names.
+    #[serde(deserialize_with = "by_name")]
     pub operations: BTreeMap<&'static str, OperationFigures>,
 }
 
 /// What the clients of a node occupy.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct ClientFigures {
     /// The number of connected processes.
     pub processes: u64,
@@ -112,13 +123,14 @@ pub struct ClientFigures {
 }
 
 /// The figures of one kind of request.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct OperationFigures {
     /// The number of requests.
     pub requests: u64,
     /// The number of those that failed.
     pub errors: u64,
     /// The same by the names of their return codes, or as [`OTHER_CODE`].
+    #[serde(deserialize_with = "by_name")]
     pub codes: BTreeMap<&'static str, u64>,
     /// The time that they took together, in seconds.
     pub seconds: f64,
@@ -135,4 +147,60 @@ pub struct CertificateFigures {
     pub id: String,
     /// The last second in which it's valid, since 1970.
     pub end: u64,
+}
+
+impl ClusterFigures {
+    /// Adds what an earlier daemon of the same token has counted.
+    pub fn add_counters(&mut self, earlier: Self) {
+        self.commits = self.commits.max(earlier.commits);
+        add(&mut self.failed_logins, earlier.failed_logins);
+        add(&mut self.refused_clients, earlier.refused_clients);
+        add_all(&mut self.faults_happened, earlier.faults_happened);
+
+        for (node, earlier) in self.nodes.iter_mut().zip(earlier.nodes) {
+            for (name, earlier) in earlier.operations {
+                node.operations.entry(name).and_modify(|later| later.add(&earlier)).or_insert(earlier);
+            }
+        }
+    }
+}
+
+impl OperationFigures {
+    fn add(&mut self, other: &Self) {
+        add(&mut self.requests, other.requests);
+        add(&mut self.errors, other.errors);
+        add_all(&mut self.codes, other.codes.clone());
+        self.seconds += other.seconds;
+        for ((_, count), (_, more)) in self.buckets.iter_mut().zip(&other.buckets) {
+            add(count, *more);
+        }
+    }
+}
+
+const fn add(count: &mut u64, more: u64) {
+    *count = count.saturating_add(more);
+}
+
+fn add_all(counts: &mut BTreeMap<&'static str, u64>, more: BTreeMap<&'static str, u64>) {
+    for (name, more) in more {
+        add(counts.entry(name).or_default(), more);
+    }
+}
+
+/// Reads a map, and interns its keys. Those that can't be labels are left out.
+fn by_name<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    input: D,
+) -> Result<BTreeMap<&'static str, T>, D::Error> {
+    static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    let intern = |name: String| {
+        let mut names = NAMES.lock();
+        let is_label = name.len() <= MAX_NAME && !name.contains(['"', '\\', '\n']);
+        if is_label && names.len() < MAX_NAMES && !names.contains(name.as_str()) {
+            names.insert(name.clone().leak());
+        }
+        names.get(name.as_str()).copied()
+    };
+
+    let read = BTreeMap::<String, T>::deserialize(input)?;
+    Ok(read.into_iter().filter_map(|(name, value)| Some((intern(name)?, value))).collect())
 }

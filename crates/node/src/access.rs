@@ -13,7 +13,7 @@ use crate::node::Node;
 use crate::object::StoredObject;
 use crate::process_group::{ProcessGroup, SessionId};
 use crate::quorum::VerifiedApprovals;
-use crate::rules::Subject;
+use crate::rules::{Subject, softhsm};
 use crate::staleness::RequestStaleness;
 use crate::state::{Change, CommitError, Replica, Revision};
 use crate::ticket::Principal;
@@ -178,7 +178,8 @@ impl Caller<'_> {
 
     /// Returns what the attribute rules need to know about an object of a class and type.
     pub(crate) fn subject(&self, class: ObjectClass, key: Option<strongroom_model::KeyType>) -> Subject {
-        Subject { class, key, profile_settings: self.profile_settings, role: self.role() }
+        let is_softhsm = self.node.imitates_softhsm() && key.is_none_or(softhsm::has_keys);
+        Subject { class, key, profile_settings: self.profile_settings, role: self.role(), is_softhsm }
     }
 
     /// Decides on a change by the current state, and commits it. Decides again if the state changes in between.

@@ -17,6 +17,7 @@ use crate::staleness::RequestStaleness;
 use crate::state::{Admission, Revision};
 use crate::ticket::Principal;
 use crate::users::ConnectionId;
+use crate::users::permissions::Permission;
 
 /// The connection of a client. Dropping it disconnects the client.
 pub struct Connection {
@@ -245,7 +246,10 @@ impl Connection {
         } else if properties.state == RequiredState::WholeCluster {
             caller.must_serve_cluster_state()?;
         }
-        properties.permission.check(caller.principal, caller.profile)?;
+        // SoftHSM's SO can use the same keys as a session without a login.
+        if !(properties.permission == Permission::UseKeys && self.node.imitates_softhsm()) {
+            properties.permission.check(caller.principal, caller.profile)?;
+        }
         caller.check_terms_allowed(&request)?;
         match request {
             Request::Login(login) => {

@@ -54,6 +54,10 @@ impl Caller<'_> {
         let Some(key_type) = object.key_type().filter(|_| object.class().is_key()) else {
             return Err(part.handle_invalid().into());
         };
+        let is_softhsm = self.node.imitates_softhsm();
+        if is_softhsm && object.is(A::PRIVATE) && self.crypto_user().is_none() {
+            return Err(Error::new(ReturnCode::USER_NOT_LOGGED_IN, "the SO can't use a private object"));
+        }
         let allowed = rules::check_mechanism(self.profile_settings, mechanism, purpose)?;
         let spec = allowed.spec;
         // AWS's JCE provider computes HMACs with AES keys.
@@ -103,7 +107,7 @@ impl Caller<'_> {
         // Checked last, so that a refused request doesn't use up the login. Other operations than signing and decryption can't be
         // preceded by such a login.
         let once = matches!(usage, A::SIGN | A::DECRYPT | A::SIGN_RECOVER);
-        let wants_login = !takes_public_half && object.is(A::ALWAYS_AUTHENTICATE);
+        let wants_login = !takes_public_half && object.is(A::ALWAYS_AUTHENTICATE) && (once || !is_softhsm);
         if wants_login
             && !self.extras.is_rehearsal
             && !(once && self.process_group.take_confirmation(self.session, handle))

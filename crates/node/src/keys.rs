@@ -11,7 +11,7 @@ use crate::access::Caller;
 use crate::derivation::set_parity;
 use crate::object::{StoredObject, key_type_of};
 use crate::objects::{complete, import, mark_foreign};
-use crate::rules::{self, Origin};
+use crate::rules::{self, Origin, softhsm};
 
 impl Caller<'_> {
     pub(crate) fn generate_key(&self, mechanism: &Mechanism, mut template: Attributes) -> Result<Response> {
@@ -147,8 +147,11 @@ impl Caller<'_> {
             None => public.clone(),
         };
         self.end_rehearsal()?;
+        let for_montgomery = Mechanism::plain(MechanismType::EC_MONTGOMERY_KEY_PAIR_GEN);
+        let is_montgomery = self.node.imitates_softhsm() && softhsm::real_type(key_type, &public) != key_type;
+        let generator = if is_montgomery { &for_montgomery } else { mechanism };
         let pair =
-            crypto::generate_pair(mechanism, &wanted).map_err(|error| self.after_prime_search(error))?;
+            crypto::generate_pair(generator, &wanted).map_err(|error| self.after_prime_search(error))?;
         crypto::prepare_keys_like(&pair.key);
         let build = |class, template: &Attributes, material: Attributes, key: Key| {
             let mut material = joined(identity(class, key_type), material);
@@ -184,7 +187,8 @@ impl Caller<'_> {
         };
         let subject = self.subject(class, Some(key_type));
         rules::must_exist(subject)?;
-        let (material, key) = import(class, key_type, &stated).map_err(invalid)?;
+        let real_type = if subject.is_softhsm { softhsm::real_type(key_type, &stated) } else { key_type };
+        let (material, key) = import(class, real_type, &stated).map_err(invalid)?;
         let all = joined(stated.clone(), material.clone());
         rules::check_imported(self.profile_settings, key_type, &all).map_err(invalid)?;
         let material = joined(joined(identity(class, key_type), stated), material);

@@ -40,7 +40,7 @@ mod users;
 mod wrapping;
 
 pub use connection::Connection;
-pub use node::{Clock, Node, NodeParts, PasswordLimits};
+pub use node::{Clock, Node, NodeParts, PasswordLimits, TokenHost};
 pub use object::StoredObject;
 pub use occupancy::Occupancy;
 pub use overview::UserOverview;

@@ -1,8 +1,8 @@
 //! A node: its replica of the cluster's state, and its clients.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::password::HashCost;
@@ -22,6 +22,20 @@ use crate::users::NodeAuthState;
 pub trait Clock: Send + Sync {
     /// Returns the time in seconds since 1970.
     fn now(&self) -> u64;
+}
+
+/// What the nodes of a token in SoftHSM's place need of their daemon.
+pub trait TokenHost: Send + Sync {
+    /// Returns whether clients imitate another device. Its twin builds on the rules of `standard`.
+    fn has_twin(&self) -> bool;
+
+    /// Decrypts what a PIN protects, if it's right. A node calls this before it checks that PIN, and holds no
+    /// lock meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// The token is damaged.
+    fn unlock(&self, role: Role, pin: &[u8]) -> Result<()>;
 }
 
 /// The parts of a new node.
@@ -75,8 +89,8 @@ pub struct Node {
     crashed: AtomicBool,
     /// Whether the daemon limits the node to the capacity of an HSM.
     is_limited: AtomicBool,
-    /// Whether the node serves a token in SoftHSM's place.
-    replaces_softhsm: AtomicBool,
+    /// Set if the node serves a token in SoftHSM's place.
+    pub(crate) token_host: OnceLock<Arc<dyn TokenHost>>,
 }
 
 impl Node {
@@ -104,7 +118,7 @@ impl Node {
             disconnected: AtomicBool::new(false),
             crashed: AtomicBool::new(false),
             is_limited: AtomicBool::new(false),
-            replaces_softhsm: AtomicBool::new(false),
+            token_host: OnceLock::new(),
         })
     }
 
@@ -115,15 +129,22 @@ impl Node {
     }
 
     /// Applies SoftHSM's rules for a token with one user: wrong PINs never lock, and every session can change
-    /// the public objects. Also skips some handles of session objects, for a token that can't count its
-    /// starts.
-    pub fn replace_softhsm(&self, skipped_handles: u32) {
-        self.replaces_softhsm.store(true, Ordering::Relaxed);
-        self.next_session_object.fetch_add(skipped_handles.into(), Ordering::Relaxed);
+    /// the public objects.
+    pub fn replace_softhsm(&self, host: Arc<dyn TokenHost>) {
+        if self.token_host.set(host).is_ok() {
+            // A token doesn't store its starts, so chance keeps handles apart from those of earlier daemons.
+            let skipped = u32::from_le_bytes(strongroom_crypto::random::bytes()) / 2;
+            self.next_session_object.fetch_add(skipped.into(), Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn replaces_softhsm(&self) -> bool {
-        self.replaces_softhsm.load(Ordering::Relaxed)
+        self.token_host.get().is_some()
+    }
+
+    /// Returns whether objects have SoftHSM's attributes and values.
+    pub(crate) fn imitates_softhsm(&self) -> bool {
+        self.token_host.get().is_some_and(|host| !host.has_twin())
     }
 
     /// Tells clients whether the node has only the capacity of an HSM.

@@ -6,14 +6,18 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_crypto::{Key, random};
 use strongroom_formats::{Unreadable, v2};
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, Handle, KeyTerms, KeyType, ObjectClass, ObjectInfo,
-    ProfileSettings, Result, ReturnCode, Usage, UserName, Value, hex, limits,
+    AttributeType as A, Attributes, Error, Handle, KeyTerms, KeyType, ObjectClass, ObjectInfo, Result,
+    ReturnCode, Usage, UserName, Value, hex, leniency, limits,
 };
 use strongroom_wire::AttributeResult;
 
 use crate::key_material::KeyMaterial;
-use crate::rules::{self, Origin, Provenance, Strength};
+use crate::rules::{self, Origin, Provenance, Strength, Subject, softhsm};
 use crate::state::MaskingKeys;
+
+/// The size of a secret key whose `CKA_VALUE_LEN` is 0 or missing, as it can be in SoftHSM's place. Clients
+/// can't read this attribute of a secret key.
+const SECRET_BITS: A = A::VALUE_BITS;
 
 /// An object, on the token or in a session. It never changes: a change makes another.
 #[derive(Debug)]
@@ -38,7 +42,7 @@ impl StoredObject {
     /// # Errors
     ///
     /// `CKR_ATTRIBUTE_VALUE_INVALID` when it's larger than [`limits::MAX_OBJECT`].
-    pub(crate) fn new(
+    pub fn new(
         masking: &MaskingKeys,
         owner: Option<UserName>,
         mut attributes: Attributes,
@@ -47,6 +51,12 @@ impl StoredObject {
         let class = class_of(&attributes)?;
         let id = hex(&random::bytes::<16>());
         attributes.set(A::UNIQUE_ID, id.as_bytes());
+        if class == ObjectClass::SecretKey
+            && attributes.ulong(A::VALUE_LEN).unwrap_or(0) == 0
+            && leniency::is_enabled()
+        {
+            attributes.set(SECRET_BITS, 8 * attributes.bytes(A::VALUE).unwrap_or_default().len() as u64);
+        }
         let secrets = attributes.extract(|attribute| rules::is_secret(attribute, class));
         let key_material = KeyMaterial::seal(masking.ring().current(), id.as_bytes(), secrets);
         let ready = OnceLock::new();
@@ -55,7 +65,7 @@ impl StoredObject {
         }
         let object =
             Self { owner, terms: KeyTerms::default(), attributes, key_material, ready, provenance: None };
-        if object.size() > limits::MAX_OBJECT { Err(too_large()) } else { Ok(object) }
+        if object.size() > leniency::max_size(limits::MAX_OBJECT) { Err(too_large()) } else { Ok(object) }
     }
 
     /// An object that nobody made and nobody owns.
@@ -120,7 +130,11 @@ impl StoredObject {
         let changed = self.with_attributes(attributes);
         let size = changed.size();
         // Names of those who share it count as well: an object that has outgrown the limit by them may still be changed.
-        if size > limits::MAX_OBJECT && size > self.size() { Err(too_large()) } else { Ok(changed) }
+        if size > leniency::max_size(limits::MAX_OBJECT) && size > self.size() {
+            Err(too_large())
+        } else {
+            Ok(changed)
+        }
     }
 
     /// Returns the same object with its key material sealed under `to`; `None` unless `from` seals any.
@@ -148,7 +162,11 @@ impl StoredObject {
     }
 
     /// All attributes, key material included.
-    pub(crate) fn unseal(&self, masking: &MaskingKeys) -> Result<Attributes> {
+    ///
+    /// # Errors
+    ///
+    /// `CKR_DEVICE_ERROR` if the keys are another cluster's.
+    pub fn unseal(&self, masking: &MaskingKeys) -> Result<Attributes> {
         let mut all = self.attributes.clone();
         for (attribute, value) in self.secrets(masking)? {
             all.set(attribute, value);
@@ -162,19 +180,30 @@ impl StoredObject {
             return Ok(Arc::clone(key));
         }
         let key_type = self.key_type().ok_or(ReturnCode::KEY_HANDLE_INVALID)?;
-        let key = Arc::new(Key::from_attributes(self.class(), key_type, &self.unseal(masking)?)?);
-        Ok(Arc::clone(self.ready.get_or_init(|| key)))
+        let mut attributes = self.unseal(masking)?;
+        attributes.remove(A::VALUE_LEN);
+
+        // Only a token in SoftHSM's place stores values that form no key.
+        let key = Key::from_attributes(self.class(), key_type, &attributes).map_err(|error| {
+            Error::new(ReturnCode::GENERAL_ERROR, format!("the key can't be used: {}", error.message))
+        })?;
+        Ok(Arc::clone(self.ready.get_or_init(|| Arc::new(key))))
     }
 
     /// One attribute as a caller may see it; `reveals` is whether key material may be seen if the object itself allows it.
     pub(crate) fn answer(
         &self,
         masking: &MaskingKeys,
-        profile_settings: ProfileSettings,
+        subject: Subject,
         attribute: A,
         reveals: bool,
     ) -> Result<AttributeResult> {
         let class = self.class();
+        if subject.is_softhsm
+            && let Some(answer) = self.answer_as_softhsm(masking, attribute, reveals)
+        {
+            return Ok(answer);
+        }
         if attribute == A::PUBLIC_HALF && matches!(class, ObjectClass::PrivateKey | ObjectClass::PublicKey) {
             return Ok(self
                 .attributes
@@ -182,7 +211,7 @@ impl StoredObject {
                 .cloned()
                 .map_or(AttributeResult::Invalid, AttributeResult::Value));
         }
-        if !rules::is_told(profile_settings, attribute, class, self.key_type()) {
+        if !rules::is_told(subject.profile_settings, attribute, class, subject.key) {
             return Ok(AttributeResult::Invalid);
         }
         if !rules::is_secret(attribute, class) {
@@ -204,6 +233,30 @@ impl StoredObject {
         Ok(self.secrets(masking)?.remove(attribute).map_or(AttributeResult::Invalid, AttributeResult::Value))
     }
 
+    /// Returns an attribute that isn't read as it's stored in SoftHSM's place.
+    fn answer_as_softhsm(
+        &self,
+        masking: &MaskingKeys,
+        attribute: A,
+        reveals: bool,
+    ) -> Option<AttributeResult> {
+        let value = match attribute {
+            A::UNIQUE_ID => None,
+            A::PUBLIC_HALF => self.key(masking).and_then(|key| key.public_key_info()).ok().map(Value::from),
+            A::DIGESTED_VALUE if reveals => self.unseal(masking).ok()?.remove(A::VALUE),
+            // Only a public key that was made by the rules of `standard` has a check value. Its point on a
+            // curve of RFC 8410 lacks the OCTET STRING, and has at most 57 bytes.
+            A::EC_POINT
+                if self.attributes.contains(A::CHECK_VALUE) && self.key_type() != Some(KeyType::Ec) =>
+            {
+                let point = strongroom_crypto::bare_point(self.attributes.bytes(attribute)?);
+                Some([&[4, u8::try_from(point.len()).ok()?], point].concat().into())
+            }
+            _ => return None,
+        };
+        Some(value.map_or(AttributeResult::Invalid, AttributeResult::Value))
+    }
+
     /// Whether the object has all attributes of a search template. Key material never matches.
     pub(crate) fn matches(&self, template: &Attributes) -> bool {
         template.iter().all(|(attribute, value)| match (self.attributes.get(attribute), value) {
@@ -220,7 +273,8 @@ impl StoredObject {
     }
 
     pub(crate) fn key_type(&self) -> Option<KeyType> {
-        self.attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck)
+        let stated = self.attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck)?;
+        Some(if leniency::is_enabled() { softhsm::real_type(stated, &self.attributes) } else { stated })
     }
 
     /// Whether a boolean attribute is true.
@@ -251,7 +305,8 @@ impl StoredObject {
             },
             subprime_bits: match self.key_type() {
                 Some(KeyType::Dsa) => {
-                    u16::try_from(bits(self.attributes.bytes(A::SUBPRIME))).unwrap_or(u16::MAX)
+                    u16::try_from(self.attributes.bytes(A::SUBPRIME).map_or(0, rules::bits))
+                        .unwrap_or(u16::MAX)
                 }
                 _ => 0,
             },
@@ -300,15 +355,20 @@ impl StoredObject {
     fn key_size(&self) -> u32 {
         let size = match self.key_type() {
             None => 0,
-            Some(KeyType::Rsa) => bits(self.attributes.bytes(A::MODULUS)),
-            Some(KeyType::Dsa | KeyType::Dh | KeyType::X942Dh) => bits(self.attributes.bytes(A::PRIME)),
+            Some(KeyType::Rsa) => self.attributes.bytes(A::MODULUS).map_or(0, rules::bits),
+            Some(KeyType::Dsa | KeyType::Dh | KeyType::X942Dh) => {
+                self.attributes.bytes(A::PRIME).map_or(0, rules::bits)
+            }
             Some(key @ (KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery)) => {
                 return strongroom_crypto::curve_bits(key, &self.attributes);
             }
             Some(KeyType::MlKem | KeyType::MlDsa | KeyType::SlhDsa) => {
                 return u32::try_from(self.attributes.ulong(A::PARAMETER_SET).unwrap_or(0)).unwrap_or(0);
             }
-            Some(_) => return u32::try_from(self.attributes.ulong(A::VALUE_LEN).unwrap_or(0)).unwrap_or(0),
+            Some(_) => match self.attributes.ulong(SECRET_BITS) {
+                Some(bits) => bits / 8,
+                None => self.attributes.ulong(A::VALUE_LEN).unwrap_or(0),
+            },
         };
         u32::try_from(size).unwrap_or(u32::MAX)
     }
@@ -317,16 +377,8 @@ impl StoredObject {
 fn too_large() -> Error {
     Error::new(
         ReturnCode::ATTRIBUTE_VALUE_INVALID,
-        format!("the object is larger than {} bytes", limits::MAX_OBJECT),
+        format!("the object is larger than {} bytes", leniency::max_size(limits::MAX_OBJECT)),
     )
-}
-
-/// How many bits a number has that has no leading zeros.
-fn bits(number: Option<&[u8]>) -> usize {
-    match number {
-        Some([first, rest @ ..]) => rest.len() * 8 + (8 - first.leading_zeros() as usize),
-        _ => 0,
-    }
 }
 
 /// The class that a template or an object states.

@@ -11,7 +11,7 @@ use strongroom_wire::{Found, Response};
 
 use crate::access::Caller;
 use crate::object::{StoredObject, class_of, key_type_of};
-use crate::rules::{self, Origin};
+use crate::rules::{self, Origin, softhsm};
 use crate::state::{Change, Expect, Record, RecordKey};
 use crate::users::permissions::Permission;
 
@@ -35,15 +35,22 @@ impl Caller<'_> {
         rules::check_template(subject, Origin::Create, &template)?;
         let (material, key) = match key_type {
             Some(key_type) if class == ObjectClass::DomainParameters => {
-                rules::check_imported(self.profile_settings, key_type, &template)?;
+                if !subject.is_softhsm {
+                    rules::check_imported(self.profile_settings, key_type, &template)?;
+                }
                 (Attributes::new().with(A::LOCAL, false), None)
+            }
+            Some(key_type)
+                if subject.is_softhsm && key_type.is_secret() == (class == ObjectClass::SecretKey) =>
+            {
+                (softhsm::created(class, key_type, &template), None)
             }
             Some(key_type) => {
                 let (material, key) = import(class, key_type, &template).map_err(as_value)?;
                 rules::check_imported(self.profile_settings, key_type, &overlay(&template, &material))?;
                 (material, Some(key))
             }
-            None if class == ObjectClass::Certificate => (certificate_material(&template), None),
+            None if class == ObjectClass::Certificate => (certificate_material(subject, &template), None),
             None => (Attributes::new(), None),
         };
         let mut attributes = rules::build(subject, Origin::Create, &template, &material)?;
@@ -172,9 +179,9 @@ impl Caller<'_> {
         let object = self.locate(handle)?.object;
         // A user whom a key is shared with can't read its value. Neither can the owner of a quorum-protected key.
         let reveals = self.manages(&object) && !object.is_quorum_protected();
-        let answers = types
-            .iter()
-            .map(|attribute| object.answer(&self.node.masking, self.profile_settings, *attribute, reveals));
+        let subject = self.subject(object.class(), object.key_type());
+        let answers =
+            types.iter().map(|attribute| object.answer(&self.node.masking, subject, *attribute, reveals));
         Ok(Response::Answers(answers.collect::<Result<_>>()?))
     }
 
@@ -183,7 +190,8 @@ impl Caller<'_> {
     }
 
     pub(crate) fn object_size(&self, handle: Handle) -> Result<Response> {
-        Ok(Response::Size(self.locate(handle)?.object.size() as u64))
+        let size = self.locate(handle)?.object.size() as u64;
+        Ok(Response::Size(if self.node.imitates_softhsm() { ck::CK_UNAVAILABLE_INFORMATION } else { size }))
     }
 
     /// Finds objects in the order of their handles: token objects, then this node's session objects.
@@ -201,7 +209,7 @@ impl Caller<'_> {
             let replica = self.node.replica.read();
             for handle in replica.candidates(template, after) {
                 let record = replica.object(handle).expect("the index has only existing objects");
-                if record.value.matches(template) && self.finds(&record.value) {
+                if self.is_found(&record.value, template) {
                     objects.push(record.value.info(handle));
                     if objects.len() > limit {
                         break;
@@ -211,7 +219,7 @@ impl Caller<'_> {
         }
         if objects.len() <= limit {
             self.process_group.search(template, after, |handle, object| {
-                if object.matches(template) && self.finds(object) {
+                if self.is_found(object, template) {
                     objects.push(object.info(handle));
                 }
                 objects.len() <= limit
@@ -224,6 +232,20 @@ impl Caller<'_> {
 }
 
 impl Caller<'_> {
+    /// Returns whether a search finds an object. SoftHSM also compares key material.
+    fn is_found(&self, object: &StoredObject, template: &Attributes) -> bool {
+        let compares_secrets = self.node.imitates_softhsm()
+            && template.iter().any(|(attribute, _)| attribute.is_key_material())
+            && self.manages(object);
+
+        let matches = if compares_secrets {
+            object.unseal(&self.node.masking).is_ok_and(|all| object.with_attributes(all).matches(template))
+        } else {
+            object.matches(template)
+        };
+        matches && self.finds(object)
+    }
+
     /// Finds objects that describe the token.
     fn find_built_in(&self, template: &Attributes, after: Option<Handle>, limit: usize) -> Found {
         let mut objects: Vec<_> = self
@@ -262,9 +284,9 @@ fn as_value(error: Error) -> Error {
 }
 
 /// Returns a certificate's check value: three bytes of its SHA-1 (PKCS#11 3.2 section 4.6.2).
-fn certificate_material(template: &Attributes) -> Attributes {
+fn certificate_material(subject: rules::Subject, template: &Attributes) -> Attributes {
     match template.bytes(A::VALUE) {
-        Some(value) if !value.is_empty() => {
+        Some(value) if !value.is_empty() || subject.is_softhsm => {
             let hash = strongroom_crypto::digest::digest(Hash::Sha1, &[value]);
             Attributes::new().with(A::CHECK_VALUE, &hash[..3])
         }

@@ -11,7 +11,7 @@ use crate::access::Caller;
 use crate::key_access::KeyRole;
 use crate::keys::imposed;
 use crate::object::{class_of, key_type_of};
-use crate::rules::{self, Origin};
+use crate::rules::{self, Origin, softhsm};
 
 impl Caller<'_> {
     pub(crate) fn wrap(&self, mechanism: &Mechanism, wrapping: Handle, key: Handle) -> Result<Response> {
@@ -66,10 +66,14 @@ impl Caller<'_> {
             rules::check_wrapping(&wrapper.object().strength(), &target.strength())?;
         }
         let wrapping_key = wrapper.key_to_wrap(self, Some((key, &*target)))?;
-        let plain = match &*target.key(&self.node.masking)? {
+        let mut plain = match &*target.key(&self.node.masking)? {
             Key::Secret(secret) => secret.value.clone(),
             private => crypto::to_pkcs8(private)?,
         };
+        // SoftHSM fills the last block with zeros for this mechanism, too.
+        if self.node.imitates_softhsm() && mechanism.kind == MechanismType::AES_KEY_WRAP_PAD {
+            plain.extend(&[0; 8][..plain.len().next_multiple_of(8) - plain.len()]);
+        }
         // AWS CloudHSM has no padding with this mechanism (AWS CloudHSM User Guide, "AES key wrapping in AWS CloudHSM":
         // <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-aes-key-wrapping.html>).
         let pads = self.profile_settings.profile != Profile::CloudHsm;
@@ -127,7 +131,9 @@ impl Caller<'_> {
             ObjectClass::PrivateKey => {
                 let plain = crypto::unwrap(&key, mechanism, wrapped)?;
                 let (actual, attributes) = crypto::from_pkcs8(&plain)?;
-                if actual != key_type {
+                let expected =
+                    if subject.is_softhsm { softhsm::real_type(key_type, &attributes) } else { key_type };
+                if actual != expected {
                     return Err(Error::new(
                         ReturnCode::WRAPPED_KEY_INVALID,
                         format!(

@@ -56,11 +56,11 @@ impl ForkDetector {
 ///
 /// # Safety
 ///
-/// The library with the functions is never unloaded.
+/// The caller has called one of the functions in [`crate::unload`].
 pub unsafe fn register_handlers(before: Handler, in_parent: Handler, in_child: Handler) -> io::Result<()> {
     #[cfg(unix)]
-    // SAFETY: the functions stay loaded, by the contract.
-    match unsafe { libc::pthread_atfork(Some(before), Some(in_parent), Some(in_child)) } {
+    // SAFETY: by the contract, the functions stay loaded as long as they are registered.
+    match unsafe { crate::unload::pthread_atfork(Some(before), Some(in_parent), Some(in_child)) } {
         0 => {}
         error => return Err(io::Error::from_raw_os_error(error)),
     }

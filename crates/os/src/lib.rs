@@ -22,6 +22,7 @@ pub mod socket;
 pub mod spin;
 pub mod terminal;
 pub mod thread;
+pub mod unload;
 pub mod waker;
 #[cfg(windows)]
 mod windows;

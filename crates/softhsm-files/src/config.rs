@@ -24,6 +24,15 @@ pub struct Config {
     pub umask: u32,
 }
 
+/// The paths that are compiled into a build of SoftHSM.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BuildDefaults {
+    /// The system's configuration.
+    pub config: Option<PathBuf>,
+    /// The directory of the tokens, without `directories.tokendir`.
+    pub tokendir: Option<PathBuf>,
+}
+
 /// A list of the mechanisms that are allowed, or of those that aren't.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MechanismFilter {
@@ -42,13 +51,6 @@ pub struct ConfigError {
 impl Config {
     /// Where the distributions' builds of SoftHSM have their tokens without `directories.tokendir`.
     pub const DEFAULT_TOKENDIR: &str = "/var/lib/softhsm/tokens";
-
-    /// Returns the file that SoftHSM would read. A privileged program ignores its caller's variables.
-    pub fn path() -> PathBuf {
-        let (tried, usual) = places::softhsm_configs();
-        let named = std::env::var_os("SOFTHSM2_CONF").filter(|value| !value.is_empty() && !is_privileged());
-        named.map(PathBuf::from).or_else(|| tried.into_iter().find(|path| path.exists())).unwrap_or(usual)
-    }
 
     /// Reads a file.
     ///
@@ -84,30 +86,61 @@ impl Config {
                 .unwrap_or(DEFAULT_UMASK),
         }
     }
+}
 
-    /// Returns the absolute path of the directory with the tokens.
-    pub fn tokens(&self) -> PathBuf {
-        let path = self.tokendir.as_deref().unwrap_or(Path::new(Self::DEFAULT_TOKENDIR));
+impl BuildDefaults {
+    /// Finds them among the C strings of a library, or in a result of [`Self::encode`].
+    pub fn parse(content: &[u8]) -> Self {
+        let find = |end: &str| {
+            let strings = content.split(|byte| *byte == 0).filter(|string| string.starts_with(b"/"));
+            let mut paths = strings.filter_map(path_from_bytes);
+            // That is the end of the user's own configuration.
+            paths.find(|path| path.ends_with(end) && !path.starts_with("/.config")).map(Path::to_owned)
+        };
+        Self { config: find("softhsm2.conf"), tokendir: find("softhsm/tokens") }
+    }
+
+    /// Returns the paths as C strings.
+    pub fn encode(&self) -> Vec<u8> {
+        let paths = self.config.iter().chain(&self.tokendir);
+        paths.flat_map(|path| [path.as_os_str().as_encoded_bytes(), b"\0"].concat()).collect()
+    }
+
+    /// Returns the configuration that this build would read. A privileged program ignores its caller's
+    /// variables.
+    pub fn config_path(&self) -> PathBuf {
+        let named = std::env::var_os("SOFTHSM2_CONF").filter(|value| !value.is_empty() && !is_privileged());
+        let (of_user, of_systems) = places::softhsm_configs();
+
+        let path = named.map(PathBuf::from).or_else(|| of_user.filter(|path| path.exists()));
+        path.or_else(|| self.config.clone())
+            .unwrap_or_else(|| of_systems.iter().find(|path| path.exists()).unwrap_or(&of_systems[0]).clone())
+    }
+
+    /// Returns the absolute path of the directory with a configuration's tokens.
+    pub fn tokens(&self, config: &Config) -> PathBuf {
+        let path = config.tokendir.as_deref().or(self.tokendir.as_deref());
+        let path = path.unwrap_or(Path::new(Config::DEFAULT_TOKENDIR));
         std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
     }
 }
 
 impl MechanismFilter {
     fn parse(list: &str) -> Self {
-        let names: Vec<&str> = list.split(',').map(|name| name.trim().trim_start_matches('-')).collect();
+        let names = list.split(',').map(|name| name.trim().trim_start_matches('-'));
         let listed =
-            MECHANISMS.iter().filter(|spec| names.contains(&spec.name)).map(|spec| spec.kind).collect();
+            names.filter_map(|name| Some(MECHANISMS.iter().find(|spec| spec.name == name)?.kind)).collect();
         Self { listed, is_negated: list.starts_with('-') }
     }
 
     /// Returns whether a mechanism may be used.
     pub fn allows(&self, mechanism: MechanismType) -> bool {
-        self.names(mechanism) != self.is_negated
+        self.position(mechanism).is_some() != self.is_negated
     }
 
-    /// Returns whether the list has a mechanism.
-    pub fn names(&self, mechanism: MechanismType) -> bool {
-        self.listed.contains(&mechanism)
+    /// Returns the place of a mechanism in the list.
+    pub fn position(&self, mechanism: MechanismType) -> Option<usize> {
+        self.listed.iter().position(|listed| *listed == mechanism)
     }
 }
 
@@ -126,6 +159,17 @@ mod tests {
             Config { tokendir: Some("/b".into()), mechanisms: None, is_removable: true, umask: 0o007 }
         );
         assert_eq!(Config::parse(b"directories.tokendir =\nlog.level = INFO").tokendir, None);
+    }
+
+    #[test]
+    fn build_defaults_are_found_in_a_library() {
+        let library =
+            b"\x7fELF\0%s/.config/softhsm2/softhsm2.conf\0/p/etc/softhsm2.conf\0/p/lib/softhsm/tokens/\0";
+        let defaults = BuildDefaults::parse(library);
+
+        assert_eq!(defaults.config, Some("/p/etc/softhsm2.conf".into()));
+        assert_eq!(defaults.tokendir, Some("/p/lib/softhsm/tokens".into()));
+        assert_eq!(BuildDefaults::parse(&defaults.encode()), defaults);
     }
 
     #[test]

@@ -5,21 +5,19 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
-use strongroom_model::{Attributes, Blob, hex};
+use strongroom_model::{AttributeType, Attributes, Blob, hex};
 use strongroom_os::files::{self as system, IfExists, PRIVATE, User};
 
 use crate::header::OFFICER_KEY;
-use crate::{Header, TokenError, database, files, object_file};
+use crate::{Header, TokenError, database, files, homes, object_file};
 
 /// The file with the attributes of the token itself.
 pub const TOKEN_FILE: &str = "token.object";
-/// Where the daemons have their home directories. `TMPDIR` doesn't count, because all processes must agree.
-pub const HOMES: &str = "/tmp";
-/// How the names of those directories begin.
-pub const HOME_PREFIX: &str = "strongroom-token-";
 
 /// Takes the place of [`TOKEN_FILE`] in a token that SoftHSM wrote, whose own files never change.
 const HEADER_FILE: &str = "strongroom.token";
+/// The attribute in that file with the label and the serial number that SoftHSM's header had then.
+const REPLACED_HEADER: AttributeType = AttributeType::VALUE;
 /// The largest header or key, in bytes.
 const MAX_SMALL_FILE: usize = 64 * 1024;
 
@@ -90,9 +88,28 @@ impl TokenDirectory {
         self.file("strongroom.key")
     }
 
-    /// Returns the file that lists SoftHSM's objects once they have been imported.
+    /// Returns the file with the changes to a token that SoftHSM wrote.
+    pub fn overlay(&self) -> PathBuf {
+        self.file("strongroom.changes")
+    }
+
+    /// Returns the file in which commit a2c6157c listed the objects that it had copied into the store.
     pub fn import_marker(&self) -> PathBuf {
         self.file("strongroom.imported")
+    }
+
+    /// Returns whether a token that SoftHSM wrote has a copy by commit a2c6157c, which needs no PIN.
+    pub fn has_unprotected_copy(&self) -> bool {
+        [self.import_marker(), self.key(), self.store()].iter().all(|file| file.exists())
+    }
+
+    /// Returns SoftHSM's files with the token and its objects.
+    pub fn softhsm_files(&self) -> Vec<PathBuf> {
+        let mut entries = files::entries(&self.0).unwrap_or_default();
+        entries.retain(|path| {
+            path.extension().is_some_and(|end| end == "object") || path.ends_with(database::FILE)
+        });
+        entries
     }
 
     /// Returns whether there is a token, which may be damaged or unreadable.
@@ -107,46 +124,61 @@ impl TokenDirectory {
 
     /// Returns whether this process may change the token.
     pub fn is_writable(&self) -> bool {
-        let store = self.store();
-        system::is_writable(if store.exists() { &store } else { &self.0 })
+        let store = [self.overlay(), self.store()].into_iter().find(|file| file.exists());
+        system::is_writable(store.as_deref().unwrap_or(&self.0))
     }
 
     /// Returns the home directory of the token's daemon. It depends on the inode, so a copy of the token gets
-    /// another daemon, and a move doesn't. A user who can't write has a daemon of their own.
+    /// another daemon, and a move doesn't. A user who can't write has a daemon of their own. So does each user
+    /// of a token that SoftHSM wrote, because its daemon learns the PIN.
     pub fn home(&self, slot: u64) -> io::Result<PathBuf> {
-        let system::Identity { device, inode } = system::status(&self.0)?.identity;
-        let reader = if self.is_writable() { String::new() } else { format!("-r{}", User::current().name()) };
-        Ok(Path::new(HOMES).join(format!("{HOME_PREFIX}{device:x}-{inode:x}-{slot:x}{reader}")))
+        let user = (!self.has_shared_daemon()).then(User::current);
+        Ok(homes::choose(&homes::first_name(system::status(&self.0)?.identity, slot, user)))
+    }
+
+    /// Returns whether this process uses the daemon that serves all writers, and has the token's lock.
+    pub fn has_shared_daemon(&self) -> bool {
+        self.is_writable() && !self.is_of_softhsm()
     }
 
     /// Reads the header. Returns `None` if the directory has no token.
     pub fn header(&self) -> Result<Option<Header>, TokenError> {
-        let attributes = match self.object(HEADER_FILE)? {
-            None => self.own_attributes()?,
-            changed => changed,
-        };
-        let incomplete =
-            || TokenError::damaged(&self.0)(format!("{TOKEN_FILE} lacks the label, serial number or flags"));
-        attributes.map(|attributes| Header::of(&attributes).ok_or_else(incomplete)).transpose()
+        let Some(own) = self.own_header()? else { return Ok(None) };
+
+        // A change is outdated once SoftHSM has initialized the token again, or another has replaced it.
+        let changed = self.object(HEADER_FILE)?.filter(|changed| {
+            changed.bytes(REPLACED_HEADER).is_none_or(|replaced| replaced == own.identity())
+        });
+        Ok(Some(changed.as_ref().and_then(Header::of).unwrap_or(own)))
     }
 
     /// Writes the header.
     pub fn write_header(&self, header: &Header) -> io::Result<()> {
-        let path = self.file(if self.is_of_softhsm() { HEADER_FILE } else { TOKEN_FILE });
-        // All headers have the same length. In place, the file keeps its owner and its mode.
+        let of_softhsm = self.own_header().ok().flatten().filter(|_| self.is_of_softhsm());
+        let path = self.file(if of_softhsm.is_some() { HEADER_FILE } else { TOKEN_FILE });
+        let content = match of_softhsm {
+            Some(own) if own == *header => return if path.exists() { fs::remove_file(path) } else { Ok(()) },
+            Some(own) => object_file::encode(&header.attributes().with(REPLACED_HEADER, own.identity())),
+            None => object_file::encode(&header.attributes()),
+        };
+
+        // No header is shorter than the last. In place, the file keeps its owner and its mode.
         match File::options().write(true).open(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => self.add_file(&path, &header.encode()),
-            opened => opened?.write_all(&header.encode()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => self.add_file(&path, &content),
+            opened => opened?.write_all(&content),
         }
     }
 
-    /// Creates or replaces one of the token's files, for the same users as the directory.
+    /// Creates or replaces one of the token's files, for the same users as the most private of
+    /// SoftHSM's files, or else as the directory.
     pub fn add_file(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         let draft = path.with_extension("new");
         // A killed process may have left one.
         let _ = fs::remove_file(&draft);
         let mut file = system::create(&draft, PRIVATE, IfExists::Fail)?;
-        system::copy_access(&self.0, &file)?;
+        let readers = |path: &PathBuf| system::access(path).map_or(u32::MAX, |found| found.mode & 0o044);
+        let model = self.softhsm_files().into_iter().min_by_key(readers);
+        system::copy_access(model.as_deref().unwrap_or(&self.0), &file)?;
         file.write_all(content)
             .and_then(|()| fs::rename(&draft, path))
             .inspect_err(|_| _ = fs::remove_file(&draft))
@@ -174,6 +206,12 @@ impl TokenDirectory {
 
     fn officer_key(&self) -> Option<Blob> {
         self.own_attributes().ok()??.bytes(OFFICER_KEY).map(Blob::from)
+    }
+
+    fn own_header(&self) -> Result<Option<Header>, TokenError> {
+        let incomplete =
+            || TokenError::damaged(&self.0)(format!("{TOKEN_FILE} lacks the label, serial number or flags"));
+        self.own_attributes()?.map(|attributes| Header::of(&attributes).ok_or_else(incomplete)).transpose()
     }
 
     fn own_attributes(&self) -> Result<Option<Attributes>, TokenError> {

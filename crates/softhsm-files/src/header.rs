@@ -2,8 +2,6 @@
 
 use strongroom_model::{AttributeType as A, Attributes};
 
-use crate::object_file;
-
 /// The label.
 pub const LABEL: A = A(0x8000_5349);
 /// The serial number.
@@ -35,9 +33,12 @@ impl Header {
         Some(header.with_label(&header.label))
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let attributes = Attributes::new().with(LABEL, &self.label[..]).with(SERIAL, &self.serial[..]);
-        object_file::encode(&attributes.with(FLAGS, self.flags))
+    pub(crate) fn attributes(&self) -> Attributes {
+        Attributes::new().with(LABEL, &self.label[..]).with(SERIAL, &self.serial[..]).with(FLAGS, self.flags)
+    }
+
+    pub(crate) fn identity(&self) -> Vec<u8> {
+        [&self.label[..], &self.serial].concat()
     }
 
     /// Sets the label as SoftHSM reports it: all bytes after a zero byte are zero.
@@ -75,6 +76,7 @@ pub fn text(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::object_file;
 
     #[test]
     fn header_keeps_the_padding_of_its_label() {
@@ -83,7 +85,10 @@ mod tests {
         assert_eq!(header.label[..], [&b"\xe4b "[..], &[0; 29]].concat());
         assert_eq!((header.name().as_str(), header.slot()), ("?b", 0x79ab_cdef));
         for header in [blank, header] {
-            assert_eq!(Header::of(&object_file::decode(&header.encode()).unwrap()), Some(header));
+            assert_eq!(
+                Header::of(&object_file::decode(&object_file::encode(&header.attributes())).unwrap()),
+                Some(header)
+            );
         }
     }
 }

@@ -12,12 +12,13 @@ mod encoding;
 mod error;
 pub mod files;
 pub mod header;
+pub mod homes;
 pub mod object_file;
 mod sqlite;
 mod switch;
 
-pub use config::{Config, ConfigError, MechanismFilter};
-pub use directory::{AccessSecret, HOME_PREFIX, HOMES, Prover, TOKEN_FILE, TokenDirectory};
+pub use config::{BuildDefaults, Config, ConfigError, MechanismFilter};
+pub use directory::{AccessSecret, Prover, TOKEN_FILE, TokenDirectory};
 pub use error::TokenError;
 pub use header::Header;
 pub use switch::Switch;

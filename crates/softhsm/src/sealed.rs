@@ -16,10 +16,10 @@ const ROUNDS: usize = 1500;
 const MAGIC: &[u8] = b"RJR";
 
 /// The token's key, encrypted with a PIN.
-pub(crate) struct SealedKey(Blob);
+pub(crate) struct SealedKey(pub(crate) Blob);
 
 /// The key that encrypts the values of private objects.
-pub(crate) struct TokenKey(Blob);
+pub(crate) struct TokenKey(pub(crate) Blob);
 
 impl SealedKey {
     /// Returns `None` for bytes of another length than SoftHSM writes.
@@ -44,7 +44,7 @@ impl TokenKey {
 }
 
 /// Derives a key from a PIN, by repeated SHA-256.
-fn derive(pin: &[u8], salt: &[u8]) -> Blob {
+pub(crate) fn derive(pin: &[u8], salt: &[u8]) -> Blob {
     let rounds = ROUNDS + salt.last().map_or(0, |last| usize::from(*last));
     let first = Blob::from(digest(Hash::Sha256, &[salt, pin]));
     (1..rounds).fold(first, |hash, _| Blob::from(digest(Hash::Sha256, &[&hash])))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
-use strongroom_model::{AttributeType as A, Attributes, Blob, Shape, Value};
+use strongroom_model::{AttributeType as A, Attributes, Blob, Role, Shape, Value};
 use strongroom_softhsm_files::header::{self, LABEL, OFFICER_KEY, SERIAL, USER_KEY};
 use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory, TokenError, database, files, object_file};
 
@@ -22,7 +22,7 @@ pub struct Token {
     serial: String,
     officer_key: SealedKey,
     user_key: Option<SealedKey>,
-    objects: BTreeMap<String, Attributes>,
+    pub(crate) objects: BTreeMap<String, Attributes>,
 }
 
 /// An object of a token, decrypted.
@@ -111,31 +111,9 @@ impl Token {
         self.decrypt_all(&key)
     }
 
-    /// Returns all objects, given the officer's PIN.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::open`].
-    pub fn open_as_officer(&self, pin: &[u8]) -> Result<Vec<Object>, TokenError> {
-        self.decrypt_all(&self.officer_key.open(pin).ok_or_else(|| TokenError::WrongPin(self.label.clone()))?)
-    }
-
-    /// Returns whether the user has a PIN.
-    pub const fn has_user(&self) -> bool {
-        self.user_key.is_some()
-    }
-
-    /// Returns the names of all objects.
-    pub fn object_names(&self) -> impl Iterator<Item = &str> {
-        self.objects.keys().map(String::as_str)
-    }
-
-    /// Returns the objects that need no PIN.
-    pub fn public_objects(&self) -> Vec<Object> {
-        let public = self.objects.iter().filter(|(_, attributes)| !is_private(attributes));
-        public
-            .map(|(name, attributes)| Object { name: name.clone(), attributes: attributes.clone() })
-            .collect()
+    /// Returns the token's key as a role's PIN encrypts it.
+    pub(crate) fn sealed_key(&self, role: Role) -> Option<&SealedKey> {
+        if role == Role::Admin { Some(&self.officer_key) } else { self.user_key.as_ref() }
     }
 
     fn decrypt_all(&self, key: &TokenKey) -> Result<Vec<Object>, TokenError> {
@@ -235,20 +213,13 @@ impl std::fmt::Debug for Token {
     }
 }
 
-impl Object {
-    /// Returns whether it needs a PIN.
-    pub fn is_private(&self) -> bool {
-        is_private(&self.attributes)
-    }
-}
-
 /// SoftHSM takes an object for private if it doesn't say otherwise.
-fn is_private(attributes: &Attributes) -> bool {
+pub(crate) fn is_private(attributes: &Attributes) -> bool {
     attributes.bool(A::PRIVATE).unwrap_or(true)
 }
 
 /// Decrypts the values of a private object. The error is the attribute whose value is damaged.
-fn decrypt(key: &TokenKey, attributes: &Attributes) -> Result<Attributes, A> {
+pub(crate) fn decrypt(key: &TokenKey, attributes: &Attributes) -> Result<Attributes, A> {
     let is_private = is_private(attributes);
     let open = |(attribute, value): (A, &Value)| match value {
         Value::Bytes(sealed) if is_private && is_encrypted(attribute, sealed) => {

@@ -155,7 +155,8 @@ impl StoreError {
         message.trim_end_matches(&format!("; {remedy}")).to_owned()
     }
 
-    pub(crate) fn io(operation: &'static str, file: &Path, error: io::Error) -> Self {
+    /// Returns the error for an operation on a file.
+    pub fn io(operation: &'static str, file: &Path, error: io::Error) -> Self {
         if strongroom_os::files::is_full(&error) {
             return disk::full(file);
         }

@@ -1,5 +1,7 @@
 //! Checks a commit against the limits, and reduces it to the last write of each key.
 
+use strongroom_model::leniency;
+
 use std::collections::BTreeMap;
 
 use crate::{MAX_COMMIT, MAX_KEY, MAX_VALUE, Revision, StoreError, Write};
@@ -22,7 +24,7 @@ pub(crate) fn plan<'a>(
         let len = write.value.as_ref().map_or(0, Vec::len);
         total += write.key.len() + len;
         within("key", write.key.len(), MAX_KEY)?;
-        within("value", len, MAX_VALUE)?;
+        within("value", len, leniency::max_size(MAX_VALUE))?;
         within("commit", total, MAX_COMMIT)?;
         if write.key.is_empty() {
             return Err(StoreError::TooLarge { what: "key", size: 0, limit: MAX_KEY });

@@ -24,6 +24,8 @@ pub const NODES: u16 = 2;
 pub const READY: &str = "ready";
 /// The variable with [`Run::folder`].
 pub const RUN_VARIABLE: &str = "STRONGROOM_SOFTHSM_RUN";
+/// How the name of that folder begins. It's in the run's home directory.
+pub const RUN_FOLDER_PREFIX: &str = "softhsm-";
 /// The variable with [`Run::exploration`].
 pub const EXPLORE_VARIABLE: &str = "STRONGROOM_EXPLORE";
 
@@ -44,7 +46,7 @@ pub struct Request {
     pub proof: [u8; 32],
     /// The `run` or `explore` that the client belongs to.
     pub run: Option<Run>,
-    /// A PIN that may decrypt a token that SoftHSM wrote.
+    /// The PIN of the client's login to a token that SoftHSM wrote, which a new daemon must decrypt.
     pub pin: Option<(Role, Blob)>,
 }
 

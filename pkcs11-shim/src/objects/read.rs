@@ -28,6 +28,7 @@ pub(crate) fn get_attributes(
 ) -> Result<()> {
     let handle = existing(session, object)?;
     let mut types = query.types()?;
+    types.retain(|kind| *kind != AttributeType::DIGESTED_VALUE);
     types.sort_unstable();
     types.dedup();
     let earlier = lock(&session.answered).take().filter(|earlier| earlier.serves(session, handle, &types));

@@ -1,7 +1,7 @@
 //! Message digests.
 
 use strongroom_model::{
-    AttributeType, Error, Handle, Hash, MechanismType, ObjectClass, Result, ReturnCode, Value,
+    AttributeType, Error, Handle, Hash, MechanismType, ObjectClass, Result, ReturnCode, Value, leniency,
 };
 use strongroom_wire::{AttributeResult, Request};
 
@@ -52,11 +52,15 @@ impl Digesting {
 
     /// `C_Digest`: PKCS#11 3.2, section 5.12.
     pub(crate) fn whole(&mut self, data: In<'_>, out: &Out) -> Result<After> {
-        if self.begun {
+        if self.begun && !leniency::is_enabled() {
             return Err(ReturnCode::OPERATION_ACTIVE.into());
         }
         if !out.size(self.hasher.len())? {
             return Ok(After::GoesOn);
+        }
+        if self.begun {
+            self.update(data)?;
+            return self.last(out);
         }
         out.fill(&self.hasher.digest(data.bytes()?))?;
         Ok(After::Over)
@@ -78,14 +82,23 @@ impl Digesting {
                 format!("object {handle} isn't a secret key with a readable value"),
             )
         };
-        if key.class != ObjectClass::SecretKey {
+        if key.class != ObjectClass::SecretKey && !leniency::is_enabled() {
             return Err(indigestible());
         }
-        let request = Request::GetAttributes { handle, types: vec![AttributeType::VALUE] };
-        let answers = nodes.call(Route::Of(handle), &request)?.into_attributes()?;
-        let Some(AttributeResult::Value(Value::Bytes(value))) = answers.first() else {
-            return Err(indigestible());
-        };
+
+        let mut types = vec![AttributeType::VALUE];
+        // SoftHSM also digests keys that can't be read, except with MD5.
+        if leniency::is_enabled() && self.kind != MechanismType::MD5 {
+            types.push(AttributeType::DIGESTED_VALUE);
+        }
+        let answers =
+            nodes.call(Route::Of(handle), &Request::GetAttributes { handle, types })?.into_attributes()?;
+        let value = answers.iter().find_map(|answer| match answer {
+            AttributeResult::Value(Value::Bytes(value)) => Some(value),
+            _ => None,
+        });
+        let value = value.ok_or_else(indigestible)?;
+
         self.begun = true;
         self.hasher.update(value);
         Ok(After::GoesOn)

@@ -3,7 +3,7 @@
 
 use strongroom_model::algorithm_sizes::{AES_BLOCK, CHACHA20_BLOCK, GENERATED_IV, MAX_DATA_UNIT, SEMIBLOCK};
 use strongroom_model::{
-    Algorithm, Mechanism, MechanismType, ObjectInfo, Params, Result, ResultLength, ReturnCode,
+    Algorithm, Mechanism, MechanismType, ObjectInfo, Params, Result, ResultLength, ReturnCode, leniency,
 };
 
 /// The longest input for which these calculations can't overflow.
@@ -239,6 +239,9 @@ impl Cipher {
     pub(super) fn part(self, direction: Direction, before: u64, len: usize) -> usize {
         let out = |total: u64| {
             match (self, direction) {
+                (Self::Padded(block), Direction::Decrypt) if leniency::is_enabled() => {
+                    total.saturating_sub(1) / block as u64 * block as u64
+                }
                 // The last complete block may have the padding, so it stays until the end.
                 (Self::Padded(block), Direction::Decrypt) => {
                     (total / block as u64).saturating_sub(1) * block as u64

@@ -34,7 +34,7 @@ use cryptoki_sys::{CK_FLAGS, CK_OBJECT_HANDLE};
 use strongroom_client::{NodeResponse, Route};
 use strongroom_model::function::Stage;
 use strongroom_model::{
-    Attributes, Function, Handle, MechanismType, ObjectInfo, Profile, Result, ReturnCode,
+    Attributes, Function, Handle, MechanismType, ObjectInfo, Profile, Result, ReturnCode, leniency,
 };
 use strongroom_wire::{Destination, Request, Response};
 
@@ -287,6 +287,9 @@ fn step<T: Running>(
     match call(running) {
         Ok(After::GoesOn) => Ok(()),
         Err(error) if error.code == ReturnCode::BUFFER_TOO_SMALL => Err(error),
+        Err(error) if leniency::is_enabled() && is_harmless_in_softhsm(error.code, running.uses()) => {
+            Err(error)
+        }
         over => {
             running.abandon(nodes);
             *slot = None;
@@ -310,6 +313,12 @@ fn end_message<T: Running>(
         ended.abandon(nodes);
     }
     result
+}
+
+/// Returns whether SoftHSM lets an operation go on after an error: a null pointer, or a key that it can't digest.
+fn is_harmless_in_softhsm(code: ReturnCode, uses: Uses) -> bool {
+    let is_of_key = matches!(code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::KEY_INDIGESTIBLE);
+    code == ReturnCode::ARGUMENTS_BAD || (is_of_key && uses.key.is_none())
 }
 
 impl Nodes for Session {

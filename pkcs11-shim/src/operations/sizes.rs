@@ -4,7 +4,7 @@
 use strongroom_model::algorithm_sizes::{MIN_RSA_BITS, MU, X931_STEP};
 use strongroom_model::{
     Algorithm, Error, MechanismSpec, ObjectClass, ObjectInfo, Params, Result, ResultLength, ReturnCode,
-    SignContext,
+    SignContext, leniency,
 };
 
 use super::keyed::Purpose;
@@ -44,7 +44,7 @@ pub(super) fn check_key(
             too(format!("ANSI X9.31 takes moduli in steps of {X931_STEP} bits, not {}", key.size))
         }
         (Algorithm::RsaPkcs | Algorithm::RsaX509 | Algorithm::RsaOaep, _)
-            if purpose == Purpose::Encrypt && key.size < MIN_RSA_BITS =>
+            if purpose == Purpose::Encrypt && key.size < leniency::min_rsa_bits() =>
         {
             too(format!("a {}-bit key can only verify: encryption needs {MIN_RSA_BITS}", key.size))
         }

@@ -5,13 +5,13 @@ pub(crate) mod token;
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use strongroom_client::{TokenDaemon, process_log};
-use strongroom_model::{Error, MECHANISMS, Result, ReturnCode};
+use strongroom_client::{ClusterConfig, TokenDaemon, process_log};
+use strongroom_model::{Error, MECHANISMS, Result, ReturnCode, leniency};
 use strongroom_os::on_demand::library_path;
-use strongroom_softhsm_files::{Config, Header, Switch, TokenDirectory, TokenError};
+use strongroom_softhsm_files::{BuildDefaults, Config, Header, Switch, TokenDirectory, TokenError};
 use strongroom_wire::MechanismEntry;
 
 use crate::log::{self, Level};
@@ -32,7 +32,27 @@ struct Settings {
     config: Config,
     /// The absolute path of the tokens, since the application may change its working directory.
     tokens: PathBuf,
-    command: &'static Path,
+    mode: &'static Mode,
+}
+
+/// What `strongroom softhsm on` has put beside this library.
+pub(crate) struct Mode {
+    /// The command that serves tokens.
+    command: PathBuf,
+    defaults: BuildDefaults,
+    /// The twin of SoftHSM itself, after `--strict`.
+    twin: Option<PathBuf>,
+}
+
+impl Mode {
+    /// Returns the configuration for a token's client. The twin of a run comes first.
+    fn client_config(&self, daemon: &Arc<TokenDaemon>) -> Result<ClusterConfig> {
+        let config = daemon.client_config()?;
+        if config.twin.is_some() || self.twin.is_none() {
+            return Ok(config);
+        }
+        Ok(ClusterConfig { twin: self.twin.clone(), weak_defaults: true, ..config })
+    }
 }
 
 impl DirectorySlot {
@@ -42,20 +62,48 @@ impl DirectorySlot {
     }
 }
 
-/// Returns the command that serves tokens, if `strongroom softhsm on` has put this library into its place.
-pub(crate) fn command() -> Option<&'static Path> {
-    static COMMAND: OnceLock<Option<PathBuf>> = OnceLock::new();
-    if COMMAND.get().is_none() {
-        let found = library_path().and_then(|library| Switch { library }.command());
+/// Returns the mode, if `strongroom softhsm on` has put this library into its place.
+pub(crate) fn mode() -> Option<&'static Mode> {
+    static MODE: OnceLock<Option<Mode>> = OnceLock::new();
+    if MODE.get().is_none() {
+        let found = library_path().map(|library| Switch { library }).and_then(|switch| {
+            Some(Mode { command: switch.command()?, defaults: switch.defaults(), twin: switch.twin() })
+        });
+        if found.is_some() {
+            leniency::enable();
+        }
+
         let _changing = state::changing();
-        let _ = COMMAND.set(found);
+        let _ = MODE.set(found);
     }
-    COMMAND.get()?.as_deref()
+    MODE.get()?.as_ref()
+}
+
+/// Reports whether `on` had the option `--strict`.
+pub(crate) fn is_strict() -> bool {
+    mode().is_some_and(|mode| mode.twin.is_some())
+}
+
+/// Reports whether a slot imitates SoftHSM, and not the twin of another device.
+pub(crate) fn is_itself(slot: &Slot) -> bool {
+    let twin = slot.connected().and_then(|client| client.config().twin.as_ref());
+    twin.is_none() || twin == mode().and_then(|mode| mode.twin.as_ref())
+}
+
+/// Tells the user why there are no tokens, if this library only has SoftHSM's name.
+pub(crate) fn explain_copy() {
+    if let Some(path) = library_path().filter(|path| path.ends_with("libsofthsm2.so")) {
+        tell_once(&format!(
+            "{} is a copy of Strongroom's module, which doesn't read softhsm2.conf: link to the switched library \
+             instead, or name the copy in `strongroom softhsm on --path`",
+            path.display()
+        ));
+    }
 }
 
 /// Reports whether the module is in SoftHSM's place.
 pub(crate) fn is_on() -> bool {
-    command().is_some()
+    mode().is_some()
 }
 
 /// Returns a slot for each token, and a spare one.
@@ -63,10 +111,10 @@ pub(crate) fn is_on() -> bool {
 /// # Errors
 ///
 /// `GENERAL_ERROR` if the configuration or the directory of the tokens can't be read.
-pub(crate) fn slots(command: &'static Path) -> Result<Vec<Slot>> {
-    let file = Config::path();
+pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
+    let file = mode.defaults.config_path();
     let config = Config::read(&file).map_err(|error| failure(error.to_string()))?;
-    let settings = Arc::new(Settings { tokens: config.tokens(), config, command });
+    let settings = Arc::new(Settings { tokens: mode.defaults.tokens(&config), config, mode });
     let tokens = TokenDirectory::list(&settings.tokens, skip).map_err(|error| {
         failure(format!("{error}; create it, or change directories.tokendir in {}", file.display()))
     })?;
@@ -74,7 +122,7 @@ pub(crate) fn slots(command: &'static Path) -> Result<Vec<Slot>> {
     let mut lowest_free = 0;
     for (directory, header) in tokens {
         // Somebody has just deleted it.
-        let Ok(daemon) = TokenDaemon::new(directory, header.slot(), command) else { continue };
+        let Ok(daemon) = TokenDaemon::new(directory, header.slot(), &mode.command) else { continue };
         // A copy of a token has the same serial number.
         let id = header.slot().max(lowest_free);
         lowest_free = id + 1;
@@ -82,7 +130,7 @@ pub(crate) fn slots(command: &'static Path) -> Result<Vec<Slot>> {
             slots.len(),
             DirectorySlot { id, settings: settings.clone(), header: header.into() },
         );
-        slot.connect(daemon.client_config()?)?;
+        slot.connect(mode.client_config(&daemon)?)?;
         slots.push(slot);
     }
     slots.push(spare(&slots.iter().map(Slot::id).collect::<Vec<_>>(), settings));

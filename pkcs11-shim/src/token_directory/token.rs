@@ -59,30 +59,31 @@ pub(crate) fn initialize(slot: &Slot, softhsm: &DirectorySlot, pin: &Blob, label
     let header = Header { flags: COMMON_FLAGS | CKF_TOKEN_INITIALIZED, ..header(slot) }.with_label(label);
     let request = Request::InitToken { password: pin.clone(), label: header.name() };
     let Some(daemon) = daemon(slot) else { return create(slot, softhsm, header, &request) };
-    with_pin(slot, Role::Admin, pin, || slot.client()?.send(&request, SendOptions::default()).map(drop))?;
+    with_pin(slot, Role::Admin, || slot.client()?.send(&request, SendOptions::default()).map(drop))?;
     slot.forget_all();
     daemon.directory().write_header(&header).map_err(|error| unwritable(daemon.directory().path(), &error))
 }
 
-/// Makes a call that checks a PIN. In SoftHSM's place, this also sets the flag for a wrong PIN, and lets the
-/// daemon decrypt a token that SoftHSM wrote.
-pub(crate) fn with_pin(slot: &Slot, role: Role, pin: &[u8], call: impl Fn() -> Result<()>) -> Result<()> {
+/// Makes a call that checks a PIN. In SoftHSM's place, this also sets the flag for a wrong PIN.
+pub(crate) fn with_pin(slot: &Slot, role: Role, call: impl FnOnce() -> Result<()>) -> Result<()> {
     let Some(daemon) = daemon(slot) else { return call() };
-    let is_wrong =
-        |result: &Result<()>| result.as_ref().is_err_and(|error| error.code == ReturnCode::PIN_INCORRECT);
-    let mut result = call();
-    if is_wrong(&result) && daemon.directory().is_of_softhsm() {
-        daemon.reach(Some((role, pin)))?;
-        result = call();
-    }
+    let result = call();
+
     let count_low = if role == Role::Admin { CKF_SO_PIN_COUNT_LOW } else { CKF_USER_PIN_COUNT_LOW };
     // A read-only token does without the flag.
     let _ = match &result {
         Ok(()) => change_flags(daemon, 0, count_low),
-        _ if is_wrong(&result) => change_flags(daemon, count_low, 0),
+        Err(error) if error.code == ReturnCode::PIN_INCORRECT => change_flags(daemon, count_low, 0),
         _ => Ok(()),
     };
     result
+}
+
+/// Records the PIN of a login, or its end, if the module is in SoftHSM's place.
+pub(crate) fn note_login(slot: &Slot, login: Option<(Role, &[u8])>) {
+    if let Some(daemon) = daemon(slot) {
+        daemon.set_login(login);
+    }
 }
 
 /// Records that `C_InitPIN` has succeeded, if the module is in SoftHSM's place.
@@ -100,9 +101,9 @@ fn create(slot: &Slot, softhsm: &DirectorySlot, header: Header, request: &Reques
         TokenDirectory::create(&settings.tokens, settings.config.umask).map_err(failed)?;
     let header = Header { serial, ..header };
     let fill = || {
-        let config = TokenDaemon::new(directory.clone(), header.slot(), settings.command)
-            .map_err(failed)?
-            .client_config()?;
+        let daemon =
+            TokenDaemon::new(directory.clone(), header.slot(), &settings.mode.command).map_err(failed)?;
+        let config = settings.mode.client_config(&daemon)?;
         // The slot must stay a spare one if this fails. The connection keeps the daemon until there is a
         // header.
         let client = Client::new(config.clone());

@@ -143,8 +143,8 @@ pub(crate) const FOLDERS: &[Row] = &[
         tests: &["softhsm"],
         needs: &[BASICS, Python, SOFTHSM, Debian(&["gnutls-bin"])],
         paths: &[
-            "crates/daemon/src/token_", "crates/explore-runner/", "crates/softhsm/", "crates/softhsm-files/",
-            "crates/strongroom/", "pkcs11-shim/",
+            "crates/daemon/src/token", "crates/explore-runner/", "crates/softhsm/", "crates/softhsm-files/",
+            "crates/node/src/rules/softhsm.rs", "crates/strongroom/", "pkcs11-shim/",
         ],
     },
     Row {

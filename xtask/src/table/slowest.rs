@@ -210,6 +210,11 @@ pub(super) const ONLY_FULL: &[Row] = &[
         paths: &["crates/testkit/src/", "kits/rust/", "*/kits.rs"],
     },
     Row {
+        tests: &["packages::softhsm"],
+        needs: &[Debian(&["crun", "podman", "softhsm2"])],
+        paths: &["crates/softhsm-files/", "crates/strongroom/src/commands/softhsm/", "docs/guides/softhsm.md"],
+    },
+    Row {
         tests: &["packages::systemd_service", "packages::without_systemd_deb"],
         needs: &[Debian(&["systemd-container"])],
         paths: &[

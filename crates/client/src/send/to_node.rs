@@ -144,13 +144,8 @@ impl Client {
             memory_channel: self.config.shared_memory,
         };
         let limit = self.config.call_timeout();
-        let daemon = self
-            .config
-            .token
-            .as_ref()
-            .map(|token| token.reach(None))
-            .transpose()
-            .map_err(SendError::Fatal)?;
+        let daemon =
+            self.config.token.as_ref().map(|token| token.reach()).transpose().map_err(SendError::Fatal)?;
         let moved = daemon.and_then(|daemon| TokenDaemon::moved(&daemon, node_pool.address.endpoint()));
         let address = moved.as_ref().unwrap_or(&node_pool.address);
         let (conn, welcome) = Conn::open(|| self.dial(address, at_once(limit)), &hello, limit)?;

@@ -1,7 +1,7 @@
 //! AES encryption and decryption of data in parts.
 
 use strongroom_model::algorithm_sizes::{DES_BLOCK, MAX_IV};
-use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode, limits};
+use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode, leniency, limits};
 
 use super::{Action, bad_params, check_key, finish_gcm, library_failed, padding};
 use crate::ffi::Failed;
@@ -229,13 +229,12 @@ fn hold_back(
     data: &[u8],
     out: &mut [u8],
 ) -> std::result::Result<usize, Failed> {
-    if cipher.output_len(data.len()) == 0 {
-        return cipher.update(data, &mut []);
-    }
     let before = held.len();
     out[..before].copy_from_slice(held);
     let written = before + cipher.update(data, &mut out[before..])?;
-    let given = written - cipher.block();
+    // A block that more data follows has no padding, and SoftHSM returns it at once.
+    let is_followed = cipher.pending() > 0 && leniency::is_enabled();
+    let given = if is_followed { written } else { written.saturating_sub(cipher.block()) };
     let last = &mut out[given..written];
     *held = Blob::from(&*last);
     last.fill(0);
@@ -257,7 +256,7 @@ impl<'a> Gcm<'a> {
         if !(1..=MAX_IV).contains(&iv.len()) {
             return Err(bad_params(format!("the IV of AES-GCM has 1 to 1024 bytes, not {}", iv.len())));
         }
-        if !(8..=128).contains(tag_bits) || !tag_bits.is_multiple_of(8) {
+        if !(leniency::min_gcm_tag_bits()..=128).contains(tag_bits) || !tag_bits.is_multiple_of(8) {
             return Err(bad_params(format!(
                 "the tag of AES-GCM has 8 to 128 bits in steps of 8, not {tag_bits}"
             )));

@@ -2,8 +2,8 @@
 
 use std::sync::OnceLock;
 
-use strongroom_model::algorithm_sizes::{DH_PRIME_BITS, DSA_PRIME_BITS, MAX_DH_NUMBER};
-use strongroom_model::{AttributeType, Attributes, Error, KeyType, Result, ReturnCode};
+use strongroom_model::algorithm_sizes::MAX_DH_NUMBER;
+use strongroom_model::{AttributeType, Attributes, Error, KeyType, Result, ReturnCode, leniency};
 
 use super::primes::PASSED;
 use crate::ffi::Failed;
@@ -50,7 +50,7 @@ impl Group {
             )),
         };
         let (prime, base) = (number(AttributeType::PRIME)?, number(AttributeType::BASE)?);
-        let sizes = if key_type == KeyType::Dsa { DSA_PRIME_BITS } else { DH_PRIME_BITS };
+        let sizes = leniency::prime_bits(key_type);
         if !sizes.contains(&prime.bits()) {
             return Err(Error::new(
                 ReturnCode::KEY_SIZE_RANGE,

@@ -1,7 +1,7 @@
 //! Generates domain parameters of Diffie-Hellman and DSA.
 
 use strongroom_model::{
-    Algorithm, AttributeType, Attributes, Blob, Error, Hash, KeyType, Params, Result, ReturnCode,
+    Algorithm, AttributeType, Attributes, Blob, Error, Hash, KeyType, Params, Result, ReturnCode, leniency,
 };
 
 use super::group::{ffdhe, power_of_two};
@@ -12,8 +12,8 @@ use crate::ffi::dh as ffi;
 
 /// The largest generated prime in bits. Larger ones take many seconds.
 const MAX_NEW_PRIME: u64 = 3072;
-/// The lengths of generated safe primes in bits. Larger ones take many seconds, and the logarithms of smaller ones can be computed.
-const NEW_SAFE_PRIMES: std::ops::RangeInclusive<u32> = 1024..=1536;
+/// The largest generated safe prime in bits. Larger ones take many seconds.
+const MAX_NEW_SAFE_PRIME: u32 = 1536;
 
 /// Generates parameters from `PRIME_BITS` and, for X9.42 and DSA, `SUBPRIME_BITS`.
 ///
@@ -24,6 +24,7 @@ pub(super) fn generate(order: &Order<'_>, template: &Attributes) -> Result<Param
     let bits = template.ulong(AttributeType::PRIME_BITS).ok_or_else(|| {
         Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "CKA_PRIME_BITS is missing from the template")
     })?;
+    let min_bits = *leniency::prime_bits(KeyType::Dh).start();
     let subprime_bits = template.ulong(AttributeType::SUBPRIME_BITS);
     let unsupported = |what: String| Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, what));
     let safe = matches!(order.spec.key_type, Some(KeyType::Dh | KeyType::X942Dh))
@@ -31,7 +32,7 @@ pub(super) fn generate(order: &Order<'_>, template: &Attributes) -> Result<Param
     if safe {
         let new;
         let prime = match u32::try_from(bits).unwrap_or(u32::MAX) {
-            bits if NEW_SAFE_PRIMES.contains(&bits) => {
+            bits if (min_bits..=MAX_NEW_SAFE_PRIME).contains(&bits) => {
                 new = ffi::safe_prime(bits)?;
                 Some(&new)
             }
@@ -39,7 +40,7 @@ pub(super) fn generate(order: &Order<'_>, template: &Attributes) -> Result<Param
         };
         let Some(prime) = prime else {
             return unsupported(format!(
-                "there are groups of 1024 to 1536, 2048, 3072, 4096, 6144 and 8192 bits, not of {bits}"
+                "there are groups of {min_bits} to 1536, 2048, 3072, 4096, 6144 and 8192 bits, not of {bits}"
             ));
         };
         let attributes = Attributes::new()
@@ -55,7 +56,7 @@ pub(super) fn generate(order: &Order<'_>, template: &Attributes) -> Result<Param
     // FIPS 186-4 section 4.2.
     let wanted = subprime_bits.unwrap_or(if bits <= 1024 { 160 } else { 256 });
     if order.spec.key_type == Some(KeyType::Dh)
-        || !(1024..=MAX_NEW_PRIME).contains(&bits)
+        || !(u64::from(min_bits)..=MAX_NEW_PRIME).contains(&bits)
         || !bits.is_multiple_of(256)
         || !matches!(wanted, 160 | 224 | 256)
     {

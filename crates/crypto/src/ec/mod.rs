@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use p256::pkcs8::der::asn1::OctetStringRef;
 use p256::pkcs8::der::{Decode, Encode};
-use strongroom_model::{AttributeType, Attributes, Blob, Error, MechanismSpec, Params, Result, ReturnCode};
+use strongroom_model::{
+    AttributeType, Attributes, Blob, Error, MechanismSpec, Params, Result, ReturnCode, leniency,
+};
 
 pub use curve::Curve;
 pub(crate) use curve::CurveName;
@@ -294,7 +296,7 @@ pub(crate) fn to_sign<'a>(spec: &MechanismSpec, params: &Params, input: Input<'a
         }
         (Input::Digest(digest) | Input::Message(digest), _) => digest,
     };
-    if digest.is_empty() {
+    if digest.is_empty() && !leniency::is_enabled() {
         return Err(Error::new(ReturnCode::DATA_LEN_RANGE, "there is no digest to sign"));
     }
     Ok(digest.into())

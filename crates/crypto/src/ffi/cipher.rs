@@ -186,16 +186,20 @@ impl Cipher {
         Ok(())
     }
 
-    /// Ends a GCM encryption: writes the tag's first `tag.len()` bytes (1 to 16).
+    /// Ends a GCM encryption: writes the tag's first `tag.len()` bytes (at most 16).
     pub(crate) fn write_tag(self, tag: &mut [u8]) -> Result<(), Failed> {
-        assert!(self.mode == Mode::Gcm && (1..=16).contains(&tag.len()), "a GCM tag has 1 to 16 bytes");
+        assert!(self.mode == Mode::Gcm && tag.len() <= 16, "a GCM tag has at most 16 bytes");
         self.end()?;
-        self.control(c::EVP_CTRL_AEAD_GET_TAG, tag)
+        if tag.is_empty() { Ok(()) } else { self.control(c::EVP_CTRL_AEAD_GET_TAG, tag) }
     }
 
     /// Ends a GCM decryption. Fails unless the tag (1 to 16 bytes) is right. Before that, the decrypted data must not be used.
     pub(crate) fn check_tag(self, tag: &[u8]) -> Result<(), Failed> {
-        assert!(self.mode == Mode::Gcm && (1..=16).contains(&tag.len()), "a GCM tag has 1 to 16 bytes");
+        assert!(self.mode == Mode::Gcm && tag.len() <= 16, "a GCM tag has at most 16 bytes");
+        if tag.is_empty() {
+            return Err(Failed);
+        }
+
         let mut copy = [0; 16];
         copy[..tag.len()].copy_from_slice(tag);
         self.control(c::EVP_CTRL_AEAD_SET_TAG, &mut copy[..tag.len()])?;

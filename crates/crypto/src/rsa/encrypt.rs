@@ -1,14 +1,14 @@
 //! Encryption: RSAES-PKCS1-v1_5, RSAES-OAEP and raw RSA.
 
 use strongroom_model::algorithm_sizes::{MIN_RSA_BITS, PKCS1_OVERHEAD};
-use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode};
+use strongroom_model::{Algorithm, Blob, Error, MechanismSpec, Params, Result, ReturnCode, leniency};
 
 use super::{RsaPrivate, RsaPublic, pkcs1};
 use crate::ffi::rsa::Oaep;
 
 pub(crate) fn encrypt(key: &RsaPublic, spec: &MechanismSpec, params: &Params, data: &[u8]) -> Result<Blob> {
     let scheme = Scheme::new(spec, params)?;
-    if key.bits() < MIN_RSA_BITS {
+    if key.bits() < leniency::min_rsa_bits() {
         return Err(Error::new(
             ReturnCode::KEY_SIZE_RANGE,
             format!("a {}-bit key can only verify: encryption needs {MIN_RSA_BITS} bits", key.bits()),

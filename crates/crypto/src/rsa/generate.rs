@@ -1,8 +1,10 @@
 //! Generates RSA key pairs.
 
-use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
-use strongroom_model::{AttributeType, Attributes, Error, Result, ReturnCode, without_leading_zeros};
+use strongroom_model::{
+    AttributeType, Attributes, Error, Result, ReturnCode, leniency, without_leading_zeros,
+};
 
+use super::numbers::MAX_EXPONENT_BITS;
 use super::prime_search::{self, KeySpec};
 use super::{MAX_BITS, RsaPrivate, prepared, public_attributes};
 use crate::ffi::bignum::Number;
@@ -24,13 +26,14 @@ pub(super) fn pair(template: &Attributes) -> Result<KeyPair> {
             "an RSA key pair needs CKA_MODULUS_BITS in the public template",
         )
     })?;
+    let min_bits = leniency::min_rsa_bits();
     let bits = u32::try_from(bits)
         .ok()
-        .filter(|bits| (MIN_RSA_BITS..=MAX_BITS).contains(bits) && bits % 2 == 0)
+        .filter(|bits| (min_bits..=MAX_BITS).contains(bits) && bits % 2 == 0)
         .ok_or_else(|| {
             Error::new(
                 ReturnCode::KEY_SIZE_RANGE,
-                format!("an RSA modulus has an even number of {MIN_RSA_BITS} to {MAX_BITS} bits, not {bits}"),
+                format!("an RSA modulus has an even number of {min_bits} to {MAX_BITS} bits, not {bits}"),
             )
         })?;
     let exponent = template.bytes(AttributeType::PUBLIC_EXPONENT).unwrap_or(&USUAL_EXPONENT);
@@ -61,6 +64,7 @@ fn check_exponent(exponent: &[u8]) -> Result<()> {
     match without_leading_zeros(exponent) {
         [.., last] if last % 2 == 0 => invalid_exponent(),
         [] | [1] => invalid_exponent(),
+        number if leniency::is_enabled() && Number::from_bytes(number)?.bits() <= MAX_EXPONENT_BITS => Ok(()),
         number if number.len() > MAX_EXPONENT => Err(Error::new(
             ReturnCode::TEMPLATE_INCONSISTENT,
             "the public exponent must be below 2^32: use 65537",

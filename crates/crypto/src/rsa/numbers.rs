@@ -1,6 +1,6 @@
 //! Converts the numbers of an RSA key from and to attributes, and computes missing ones.
 
-use strongroom_model::algorithm_sizes::MIN_RSA_BITS;
+use strongroom_model::leniency::min_rsa_bits;
 use strongroom_model::{AttributeType, Attributes, Error, Result, ReturnCode};
 
 use super::{MAX_BITS, MIN_PUBLIC_BITS};
@@ -9,7 +9,7 @@ use crate::ffi::bignum::Number;
 use crate::ffi::rsa::PrivateNumbers;
 
 /// The longest public exponent in bits. It's AWS-LC's limit, because longer ones make operations slow.
-const MAX_EXPONENT_BITS: u32 = 33;
+pub(super) const MAX_EXPONENT_BITS: u32 = 33;
 /// The exponents that are tried for a private key without its public exponent.
 const USUAL_EXPONENTS: [u64; 5] = [65_537, 3, 17, 257, 5];
 /// The bases for finding the primes. Each fails with a probability of at most one half.
@@ -21,7 +21,7 @@ const BASES: [u64; 40] = [
 /// Returns a private key's numbers, and computes missing ones. AWS-LC checks later that they belong together.
 pub(crate) fn complete(attributes: &Attributes) -> Result<PrivateNumbers> {
     let n = required(attributes, AttributeType::MODULUS)?;
-    check_modulus(&n, MIN_RSA_BITS)?;
+    check_modulus(&n, min_rsa_bits())?;
     let d = required(attributes, AttributeType::PRIVATE_EXPONENT)?;
     if d >= n {
         return Err(inconsistent());

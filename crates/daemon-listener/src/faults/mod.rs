@@ -3,3 +3,4 @@
 pub(crate) mod interceptor;
 pub(crate) mod node;
 pub(crate) mod plan;
+mod shared_counts;

@@ -1,6 +1,9 @@
 //! Fault plans of clusters: a plan that is loaded, and the events that it causes.
 
-use std::sync::Arc;
+use super::shared_counts;
+
+use std::fs::File;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
@@ -29,6 +32,7 @@ pub struct RunningPlan {
     act: Act,
     state: Mutex<State>,
     changed: Condvar,
+    shared_counts: OnceLock<Mutex<File>>,
 }
 
 #[derive(Debug, Default)]
@@ -55,12 +59,27 @@ impl RunningPlan {
             act,
             state: Mutex::default(),
             changed: Condvar::new(),
+            shared_counts: OnceLock::new(),
         });
         // What is due at once has happened when the command returns.
         running.cause_due();
         let of_thread = Arc::clone(&running);
         std::thread::Builder::new().name("fault-plan".to_owned()).spawn(move || of_thread.run())?;
         Ok(running)
+    }
+
+    /// Counts calls together with the other daemons that have this plan and this file.
+    pub fn share_counts(&self, file: File) {
+        self.shared_counts.get_or_init(|| Mutex::new(file));
+        self.counting(|| ());
+    }
+
+    /// Calls a function that lets the judge count a call.
+    pub(crate) fn counting<T>(&self, decide: impl FnOnce() -> T) -> T {
+        match self.shared_counts.get() {
+            Some(file) => shared_counts::with(&file.lock(), &self.judge, decide),
+            None => decide(),
+        }
     }
 
     /// Returns the time since the plan was loaded.

@@ -12,8 +12,8 @@ use strongroom_monitor::{
 use strongroom_node::state::Replica;
 use strongroom_node::{Node, Occupancy};
 
-use super::certificates;
 use super::disk::Space;
+use super::{certificates, token_figures};
 use crate::cluster::{ClusterService, Condition};
 use crate::manager::ClusterManager;
 use crate::manager::expiry::{self, Expiry};
@@ -25,6 +25,7 @@ pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Figu
         manager.services().iter().map(|service| of_cluster(manager, service)).collect();
     // A restore may have ended in between, and no series may appear twice.
     clusters.retain(|cluster| !unserved.contains(&cluster.name));
+    clusters.extend(token_figures::collect(manager.home()));
     let mut aws_calls = Vec::new();
     for api in manager.hosted_services() {
         for CallCount { operation, error, count } in api.calls().iter().flat_map(|calls| calls.totals()) {
@@ -48,7 +49,7 @@ fn of_troubles(of: &ClusterTroubles) -> (Option<String>, TroubleFigures) {
     (cluster, TroubleFigures { bad: count(Severity::Bad), warnings: count(Severity::Warning) })
 }
 
-fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> ClusterFigures {
+pub(super) fn of_cluster(manager: &ClusterManager, service: &ClusterService) -> ClusterFigures {
     let status = service.status();
     let conditions = service.conditions();
     let backups = manager.backups_of(&status.name);

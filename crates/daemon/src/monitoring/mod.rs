@@ -6,6 +6,7 @@ mod figures;
 mod inventory;
 mod overview;
 mod source;
+pub(crate) mod token_figures;
 mod troubles;
 
 use std::net::SocketAddr;

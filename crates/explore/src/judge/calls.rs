@@ -1,6 +1,6 @@
 //! The rules that look at the calls of a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use super::Case;
 use crate::baseline::Difference;
@@ -163,6 +163,20 @@ impl Case<'_> {
         differences.collect()
     }
 
+    /// Returns the calls after a fault that show whether the command recovers. If it reports its failure,
+    /// programs that have started since don't count: they only lack what the failed step should have made.
+    fn recovery(&self, at: usize) -> impl Iterator<Item = &RecordedCall> {
+        let (before, after) = self.run.recording.calls.split_at(at + 1);
+        let starts =
+            after.iter().filter(|call| call.function == "C_Initialize" && !self.run.ended.is_success());
+        let mut later: HashSet<u64> = starts.map(|call| call.process).collect();
+        for call in before {
+            later.remove(&call.process);
+        }
+
+        self.after_fault(at).filter(move |call| !later.contains(&call.process))
+    }
+
     /// Finds a command that goes on with its work after a single fault, and fails at all of it.
     pub(super) fn lasting(&self) -> Option<Difference> {
         let calls = &self.run.recording.calls;
@@ -178,7 +192,7 @@ impl Case<'_> {
             .filter(|left| *left >= LASTING)?;
         // The failures of each function since its last success.
         let mut failures = BTreeMap::<&str, (usize, &str)>::new();
-        for call in self.after_fault(at) {
+        for call in self.recovery(at) {
             if call.has_failed() {
                 let (count, code) = failures.entry(&call.function).or_default();
                 (*count, *code) = (*count + 1, &call.result);
@@ -211,8 +225,7 @@ impl Case<'_> {
             };
             let remaining = needed.saturating_sub(before.iter().filter(obtains).count());
             let rounds = self.baseline.loops.get(result)?.iter().filter_map(|function| {
-                let calls =
-                    self.after_fault(at).filter(|call| call.nth.is_some() && call.function == *function);
+                let calls = self.recovery(at).filter(|call| call.nth.is_some() && call.function == *function);
                 Some(calls.count() / (self.baseline.successes.get(function)? / needed).max(1))
             });
             let goes_on = remaining > LASTING && 4 * rounds.max()? >= 3 * remaining;

@@ -126,9 +126,7 @@ impl<'a> Planner<'a> {
         let mut seen = HashSet::new();
         let mut places = HashMap::new();
         let mut tests = Vec::new();
-        for (at, _, group) in
-            groups(recording).filter(|(_, call, _)| self.selection.has_function(&call.function))
-        {
+        for (at, _, group) in self.selected(recording) {
             let begun = recording.tests.partition_point(|(first, _)| *first <= at);
             let Some((_, name)) = recording.tests[..begun].last() else { continue };
             let place = *places.entry(name).or_insert_with(|| {
@@ -140,6 +138,18 @@ impl<'a> Planner<'a> {
         }
         tests.sort_by_key(|test| !test.is_required);
         tests
+    }
+
+    /// Returns those of [`groups`] that get plans.
+    fn selected<'r>(
+        &self,
+        recording: &'r Recording,
+    ) -> impl Iterator<Item = (usize, &'r RecordedCall, Group)> + use<'a, 'r> {
+        let selection = self.selection;
+        let skips_setup = selection.skips_setup(recording);
+        groups(recording).filter(move |(_, call, _)| {
+            selection.has_function(&call.function) && !(skips_setup && is_setup(call))
+        })
     }
 
     /// Adds the plans for the calls of the first baseline. The others show what differs by itself. `nodes`
@@ -155,10 +165,8 @@ impl<'a> Planner<'a> {
                 *later.entry(group).or_insert(0) += 1;
             }
         }
-        for (at, call, group) in groups(recording) {
-            if !self.selection.has_function(&call.function)
-                || self.failures().all(|failure| failure.actions(call, nodes).is_empty())
-            {
+        for (at, call, group) in self.selected(recording) {
+            if self.failures().all(|failure| failure.actions(call, nodes).is_empty()) {
                 continue;
             }
             let members = self.planned.groups.entry(digest(&format!("{group:?}")));
@@ -268,6 +276,19 @@ impl<'a> Planner<'a> {
         let spare = self.spare.drain(..).map(|(_, plan)| plan).collect();
         Plans { required, optional, spare, is_cut: self.is_cut() }
     }
+}
+
+impl Selection {
+    /// Returns whether a recording has calls of `softhsm2-util` that get no plans. A suite that was written
+    /// for SoftHSM prepares its tokens with that tool, and can't use `--setup` without an edit.
+    pub fn skips_setup(&self, recording: &Recording) -> bool {
+        let calls = &recording.calls;
+        !self.thorough && self.calls.is_empty() && calls.iter().any(is_setup) && !calls.iter().all(is_setup)
+    }
+}
+
+fn is_setup(call: &RecordedCall) -> bool {
+    call.program.as_deref() == Some("softhsm2-util")
 }
 
 /// Returns the calls that a plan can fail, with their places and groups.

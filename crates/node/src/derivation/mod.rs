@@ -16,7 +16,7 @@ use crate::access::Caller;
 use crate::key_access::{AuthorizedKey, KeyRole};
 use crate::keys::{expect_class, imposed};
 use crate::object::{StoredObject, key_type_of};
-use crate::rules::{self, AttributeInheritance, Origin};
+use crate::rules::{self, AttributeInheritance, Origin, softhsm};
 
 /// The attributes that a public key takes from those of its private key, unless the template has them.
 const FROM_PRIVATE: [(A, A); 10] = [
@@ -38,7 +38,7 @@ impl Caller<'_> {
         &self,
         mechanism: &Mechanism,
         base: Handle,
-        template: Attributes,
+        mut template: Attributes,
     ) -> Result<Response> {
         let usable = |handle| self.authorize(handle, A::DERIVE, mechanism, ck::CKF_DERIVE, KeyRole::Key);
         let first = match self.data_as_key(base, mechanism)? {
@@ -57,6 +57,13 @@ impl Caller<'_> {
         for base in &bases {
             self.check_derivation_base(base, rules::keeps_bytes(algorithm))?;
         }
+        let is_agreement =
+            algorithm == Algorithm::DhDerive || matches!(mechanism.params, Params::Ecdh { kdf: None, .. });
+        let is_softhsm = self.node.imitates_softhsm();
+        // That asks for the whole secret.
+        if is_softhsm && template.ulong(A::VALUE_LEN) == Some(0) {
+            template.remove(A::VALUE_LEN);
+        }
         let plans = plans(algorithm, &mechanism.params, template)?;
         let plans = plans
             .into_iter()
@@ -73,7 +80,7 @@ impl Caller<'_> {
             _ => &[],
         };
         let (key, others) = keys.split_first().ok_or(ReturnCode::GENERAL_ERROR)?;
-        let len = plans.first().and_then(|plan| plan.len);
+        let len = plans.first().and_then(|plan| plan.len).filter(|_| !(is_softhsm && is_agreement));
         let readable: Vec<_> = bases.iter().map(|base| is_readable(base)).collect();
         let derived =
             crypto::derive_all(key, mechanism, &Wanted { len, others, further, readable: &readable })?;
@@ -84,7 +91,12 @@ impl Caller<'_> {
         let made = plans.into_iter().zip(derived.keys);
         let objects = made
             .map(|(plan, value)| {
-                Ok(self.derived_object(plan, value, inheritance, &bases)?.with_terms(terms.clone()))
+                let object = if is_softhsm && (is_agreement || algorithm == Algorithm::EncryptData) {
+                    self.derived_as_softhsm(plan, value, is_agreement, &bases)
+                } else {
+                    self.derived_object(plan, value, inheritance, &bases)
+                };
+                Ok(object?.with_terms(terms.clone()))
             })
             .collect::<Result<Vec<_>>>()?;
         let usual = objects.len() == 1 && derived.written.is_empty();
@@ -219,6 +231,28 @@ impl Caller<'_> {
         }
         let on_token = plans.iter().all(|plan| plan.template.bool(A::TOKEN) == Some(true));
         self.inherited_terms(first, on_token)
+    }
+
+    /// Builds a derived key with SoftHSM's check value. After a key agreement, that covers the whole secret.
+    fn derived_as_softhsm(
+        &self,
+        plan: Plan,
+        secret: Blob,
+        is_agreement: bool,
+        bases: &[Arc<StoredObject>],
+    ) -> Result<StoredObject> {
+        let has_check_value = plan.template.contains(A::CHECK_VALUE);
+        let value = softhsm::agreed_key(&secret, plan.key_type, plan.len)?;
+        let object = self.derived_object(plan, value, AttributeInheritance::Independent, bases)?;
+        if has_check_value {
+            return Ok(object);
+        }
+
+        let check_value = match &*object.key(&self.node.masking)? {
+            Key::Secret(key) if !is_agreement => softhsm::hashed_check_value(&key.value),
+            _ => softhsm::hashed_check_value(&secret),
+        };
+        Ok(object.with_attributes(object.attributes.clone().with(A::CHECK_VALUE, &check_value[..])))
     }
 
     /// Builds a derived object.

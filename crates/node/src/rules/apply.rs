@@ -9,7 +9,7 @@ use super::cell::{
     Cell, cell, cells, difference, exists, fixing_quirk, has_private_point, is_default, motion,
 };
 use super::table::{Fallback, Motion, Supply};
-use super::{certificates, cloudhsm_restrictions, strict};
+use super::{certificates, cloudhsm_restrictions, softhsm, strict};
 use crate::users::permissions::Permission;
 
 /// The functions that create an object.
@@ -37,6 +37,8 @@ pub(crate) struct Subject {
     pub(crate) key: Option<KeyType>,
     pub(crate) profile_settings: ProfileSettings,
     pub(crate) role: Option<Role>,
+    /// Whether the rules in `softhsm.rs` apply.
+    pub(crate) is_softhsm: bool,
 }
 
 impl Subject {
@@ -77,7 +79,8 @@ pub(crate) fn build(
         let states = cell(profile_settings, attribute, class, key, origin)
             .is_some_and(|cell| cell.supply == Supply::Same);
         let differs = material.get(attribute).is_some_and(|actual| actual != value);
-        if states && differs && !is_empty(value) {
+        let is_unchecked = subject.is_softhsm && attribute == A::PUBLIC_KEY_INFO;
+        if states && differs && !is_empty(value) && !is_unchecked {
             return Err(invalid(attribute, "doesn't match the rest of the object: leave it out"));
         }
     }
@@ -88,6 +91,9 @@ pub(crate) fn build(
         let stated = material.get(attribute).or_else(|| template.get(attribute));
         let default = || match attribute {
             A::PRIVATE if unowned => Some(Value::Bool(false)),
+            _ if subject.is_softhsm => {
+                softhsm::default_of(attribute).map(Value::Bool).or_else(|| default_value(cell))
+            }
             _ => default_value(cell),
         };
         if let Some(value) = stated.cloned().or_else(default) {
@@ -100,6 +106,9 @@ pub(crate) fn build(
     }
     if unchecked {
         attributes.set(A::CHECK_VALUE, Value::from(Vec::new()));
+    }
+    if subject.is_softhsm {
+        softhsm::adjust(subject, origin, template, &mut attributes);
     }
     // An empty list restricts nothing, like none.
     if attributes.get(A::ALLOWED_MECHANISMS) == Some(&Value::Mechanisms(Vec::new())) {
@@ -130,6 +139,7 @@ fn is_empty(value: &Value) -> bool {
 /// curves without an encoding. The other profiles have them in DER, like AWS CloudHSM.
 fn in_standard_form(subject: Subject, attribute: A, value: Value) -> Value {
     let bare = subject.profile_settings.profile == Profile::Standard
+        && !subject.is_softhsm
         && matches!(subject.key, Some(KeyType::EcEdwards | KeyType::EcMontgomery));
     match value {
         Value::Bytes(point) if bare && attribute == A::EC_POINT => {
@@ -178,6 +188,7 @@ pub(crate) fn check_template(subject: Subject, origin: Origin, template: &Attrib
             ReturnCode::TEMPLATE_INCOMPLETE,
             format!("{attribute} is missing from the template"),
         )),
+        (None, ObjectClass::Certificate) if subject.is_softhsm && softhsm::is_certificate(template) => Ok(()),
         (None, ObjectClass::Certificate) => certificates::check(template),
         (None, ObjectClass::Trust) => certificates::check_trust(template),
         (None, _) => Ok(()),
@@ -314,7 +325,8 @@ fn apply_changes(
     motion: impl Fn(A) -> Option<Motion>,
 ) -> Result<Attributes> {
     let mut new = old.clone();
-    let only_marks = subject.may(Permission::MarkTrusted);
+    let is_officer = subject.may(Permission::MarkTrusted);
+    let only_marks = is_officer && !(subject.is_softhsm && old.bool(A::PRIVATE) == Some(false));
     let vendors = subject.profile_settings.has(Quirk::VendorTemplates);
     cloudhsm_restrictions::check_label(subject.profile_settings, template)?;
     if subject.profile_settings.is_strict() && !only_marks {
@@ -322,12 +334,14 @@ fn apply_changes(
     }
     for (attribute, value) in template.iter() {
         let motion = motion(attribute).ok_or_else(|| foreign(attribute, subject))?;
+        let motion =
+            if subject.is_softhsm { softhsm::motion(attribute, subject.class, motion) } else { motion };
         let present = old.get(attribute);
         if present == Some(value) {
             continue;
         }
         let refusal = match motion {
-            Motion::Officer if only_marks => None,
+            Motion::Officer if is_officer => None,
             Motion::Officer => Some("can only be changed by a crypto officer"),
             _ if only_marks => Some("can't be changed by a crypto officer, who can only change CKA_TRUSTED"),
             Motion::Fixed if is_no_check_value(attribute, value) && !vendors => None,
@@ -377,7 +391,8 @@ pub(super) fn default_value(cell: Cell) -> Option<Value> {
 fn check_value(subject: Subject, attribute: A, value: &Value) -> Result<()> {
     check_shape(attribute, value)?;
     // An officer can create trusted certificates (PKCS#11 3.2 section 4.6.2).
-    let may_trust = subject.class == ObjectClass::Certificate && subject.may(Permission::MarkTrusted);
+    let may_trust = (subject.class == ObjectClass::Certificate || subject.is_softhsm)
+        && subject.may(Permission::MarkTrusted);
     match (attribute, value) {
         (A::TRUSTED, Value::Bool(true)) if !may_trust => {
             Err(read_only(attribute, "can only be set by a crypto officer, after the object was created"))
@@ -394,8 +409,12 @@ fn check_shape(attribute: A, value: &Value) -> Result<()> {
 }
 
 fn foreign(attribute: A, subject: Subject) -> Error {
-    let error =
-        Error::new(ReturnCode::TEMPLATE_INCONSISTENT, format!("a {} has no {attribute}", subject.name()));
+    let code = if subject.is_softhsm {
+        ReturnCode::ATTRIBUTE_TYPE_INVALID
+    } else {
+        ReturnCode::TEMPLATE_INCONSISTENT
+    };
+    let error = Error::new(code, format!("a {} has no {attribute}", subject.name()));
     subject.profile_settings.recode(error, ReturnCode::ATTRIBUTE_TYPE_INVALID)
 }
 

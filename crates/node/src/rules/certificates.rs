@@ -52,7 +52,8 @@ pub(super) fn check(template: &Attributes) -> Result<()> {
 
 /// Removes the defaults of other types of certificates.
 pub(super) fn prune(attributes: &mut Attributes) {
-    let column = column(attributes).expect("`check` has accepted the type of the certificate");
+    // SoftHSM's own type has the attributes of X.509.
+    let column = column(attributes).unwrap_or(0);
     for (attribute, _) in KINDS.iter().filter(|(_, letters)| letters[column] == b'N') {
         attributes.remove(*attribute);
     }

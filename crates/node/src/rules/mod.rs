@@ -13,6 +13,7 @@ mod implied_attributes;
 mod mechanisms;
 mod provenance;
 mod sizes;
+pub(crate) mod softhsm;
 mod strict;
 mod table;
 
@@ -27,7 +28,7 @@ pub(crate) use implied_attributes::implied;
 pub use mechanisms::{Allowed, all_allowed, allowed};
 pub(crate) use mechanisms::{check_mechanism, ciphertext_overhead};
 pub(crate) use provenance::Provenance;
-pub(crate) use sizes::{check_generated, check_imported};
+pub(crate) use sizes::{bits, check_generated, check_imported};
 pub(crate) use strict::{Strength, check_halves, check_wrapping, keep_trust};
 pub use strict::{UNLIKE_WRAPPING, conflicts};
 pub(crate) use table::is_secret;

@@ -2,10 +2,9 @@
 
 use std::ops::Range;
 
-use strongroom_model::algorithm_sizes::{DH_PRIME_BITS, DSA_PRIME_BITS};
 use strongroom_model::limits::{CLOUDHSM_RSA_BITS, CLOUDHSM_SECRET_LENGTHS};
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, KeyType, ProfileSettings, Quirk, Result, ReturnCode,
+    AttributeType as A, Attributes, Error, KeyType, ProfileSettings, Quirk, Result, ReturnCode, leniency,
     without_leading_zeros,
 };
 
@@ -145,7 +144,7 @@ fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attribut
                 attributes.bytes(attribute).is_none_or(|number| number.last().is_some_and(|low| low % 2 == 1))
             };
             let base = attributes.bytes(A::BASE).map(bits);
-            let primes = if key == KeyType::Dsa { DSA_PRIME_BITS } else { DH_PRIME_BITS };
+            let primes = leniency::prime_bits(key);
             let fits = |bits: u64| u32::try_from(bits).is_ok_and(|bits| primes.contains(&bits));
             let sound = odd(A::PRIME)
                 && odd(A::SUBPRIME)
@@ -165,7 +164,8 @@ fn number(bytes: &[u8]) -> Option<u64> {
     (bytes.len() <= 8).then(|| bytes.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
 }
 
-fn bits(bytes: &[u8]) -> u64 {
+/// Returns the length of a big-endian number in bits.
+pub(crate) fn bits(bytes: &[u8]) -> u64 {
     let bytes = without_leading_zeros(bytes);
     bytes.first().map_or(0, |first| bytes.len() as u64 * 8 - u64::from(first.leading_zeros()))
 }

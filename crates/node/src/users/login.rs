@@ -14,7 +14,7 @@ use crate::state::{Change, Expect, Record, RecordKey, Replica, Revision, Revocat
 use crate::ticket::Principal;
 
 /// How long a token in SoftHSM's place remembers a logout. Its daemon reads all records at each of its many
-/// starts, and whoever may connect to it can read the keys anyway.
+/// starts, and only a process that has had the PIN has a ticket.
 const SOFTHSM_REVOCATION_SECONDS: u64 = 60;
 
 impl Caller<'_> {
@@ -120,6 +120,10 @@ impl Caller<'_> {
         given: &[u8],
         signed: Option<&[SignedChallenge]>,
     ) -> Result<u64> {
+        if let Some(host) = self.node.token_host.get() {
+            host.unlock(role, given)?;
+        }
+
         let (user, limit) = {
             let replica = self.node.replica.read();
             (replica.user(role, name).cloned(), PasswordLimits::of(replica.profile_settings()).failures)

@@ -74,7 +74,8 @@ pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
 }
 
 /// Gives a new file the read and write permissions, the group and the owner of another file or folder.
-/// Returns false if this user can't give it that group or owner. On Windows it keeps what it has inherited.
+/// The owner can always write. Returns false if this user can't give it that group or owner.
+/// On Windows it keeps what it has inherited.
 #[cfg_attr(windows, allow(unused_variables))]
 pub fn copy_access(model: &Path, file: &File) -> io::Result<bool> {
     #[cfg(unix)]

@@ -192,8 +192,11 @@ pub(super) fn set_mode_of(file: &File, _: &Path, mode: u32) -> io::Result<()> {
 
 pub(super) fn copy_access(model: &Path, file: &File) -> io::Result<bool> {
     let model = fs::metadata(model)?;
-    file.set_permissions(Permissions::from_mode(model.mode() & 0o666))?;
-    Ok(fchown(file, None, Some(model.gid())).is_ok() && fchown(file, Some(model.uid()), None).is_ok())
+    let has_group = fchown(file, None, Some(model.gid())).is_ok();
+    // Another group gets only what everybody has.
+    let mode = if has_group { model.mode() } else { (model.mode() & 0o707) | ((model.mode() & 0o7) << 3) };
+    file.set_permissions(Permissions::from_mode((mode & 0o066) | 0o600))?;
+    Ok(has_group && fchown(file, Some(model.uid()), None).is_ok())
 }
 
 pub(super) fn is_writable(folder: &Path) -> bool {

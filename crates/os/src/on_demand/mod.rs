@@ -46,8 +46,8 @@ fn mapped_at(address: usize) -> Option<PathBuf> {
     path_from_bytes(&line[line.iter().position(|byte| *byte == b'/')?..]).map(Path::to_owned)
 }
 
-/// Runs a program that calls [`detach`], and returns the line of its [`report`]; `None` if it has ended
-/// without one.
+/// Runs a program that calls [`detach`], and returns the line of its [`report`], or else its standard error;
+/// `None` if it has ended without either.
 ///
 /// # Errors
 ///
@@ -55,13 +55,18 @@ fn mapped_at(address: usize) -> Option<PathBuf> {
 pub fn spawn(program: &Path, arguments: &[&OsStr], timeout: Duration) -> io::Result<Option<String>> {
     let (ours, theirs) = UnixStream::pair()?;
     ours.set_read_timeout(Some(timeout))?;
+    // Tools such as Valgrind write to standard error in each program, so that isn't the report.
+    let (errors, their_errors) = UnixStream::pair()?;
+    errors.set_nonblocking(true)?;
+    their_errors.set_nonblocking(true)?;
+
     // With these settings the standard library uses posix_spawn, which runs no fork handlers.
     let mut child = Command::new(program)
         .args(arguments)
         .env_clear()
         .stdin(Stdio::null())
-        .stdout(OwnedFd::from(theirs.try_clone()?))
-        .stderr(OwnedFd::from(theirs))
+        .stdout(OwnedFd::from(theirs))
+        .stderr(OwnedFd::from(their_errors))
         .spawn()?;
     let mut line = Vec::new();
     let read = BufReader::new(ours.take(MAX_REPORT)).read_until(b'\n', &mut line);
@@ -70,9 +75,15 @@ pub fn spawn(program: &Path, arguments: &[&OsStr], timeout: Duration) -> io::Res
     }
     // This fails if the application ignores SIGCHLD, or waits for all its children.
     let _ = child.wait();
+    if line.is_empty() {
+        // The loader's complaint is there already, if it has one.
+        let _ = errors.take(MAX_REPORT).read_to_end(&mut line);
+    }
+
+    let text = String::from_utf8_lossy(&line).trim_end().replace(char::is_control, " ");
     match read {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(io::ErrorKind::TimedOut.into()),
-        read => Ok((read? > 0).then(|| String::from_utf8_lossy(&line).trim_end().to_owned())),
+        read => read.map(|_| Some(text).filter(|text| !text.is_empty())),
     }
 }
 
@@ -104,6 +115,9 @@ pub fn detach() -> io::Result<()> {
         libc::sigemptyset(none.as_mut_ptr());
         libc::sigprocmask(libc::SIG_SETMASK, none.as_ptr(), std::ptr::null_mut());
     }
+    // Under the application's `ulimit -f`, a write then fails as on a full disk.
+    // SAFETY: ignoring a signal runs no code.
+    unsafe { libc::signal(libc::SIGXFSZ, libc::SIG_IGN) };
     if fork()?.is_some() {
         std::process::exit(0);
     }

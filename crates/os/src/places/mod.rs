@@ -39,9 +39,8 @@ pub fn cloudhsm_logs() -> PathBuf {
     system::cloudhsm_logs()
 }
 
-/// Returns the configuration files that SoftHSM tries, in its order, and the one that it names if none
-/// exists.
-pub fn softhsm_configs() -> (Vec<PathBuf>, PathBuf) {
+/// Returns the user's own configuration of SoftHSM, and those of its usual builds. There is at least one.
+pub fn softhsm_configs() -> (Option<PathBuf>, Vec<PathBuf>) {
     system::softhsm_configs()
 }
 
@@ -73,6 +72,17 @@ pub fn is_device_name(name: &str) -> bool {
 
 fn variable(name: &str) -> Option<PathBuf> {
     env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
+}
+
+/// Returns the `softhsm2.conf` of the user who has run `sudo`, on Linux.
+pub fn softhsm_config_of_sudo_user() -> Option<PathBuf> {
+    #[cfg(target_os = "linux")]
+    {
+        let id = nix::unistd::Uid::from_raw(env::var("SUDO_UID").ok()?.parse().ok()?);
+        Some(nix::unistd::User::from_uid(id).ok()??.dir.join(system::SOFTHSM_USER_CONFIG))
+    }
+    #[cfg(not(target_os = "linux"))]
+    None
 }
 
 #[cfg(test)]

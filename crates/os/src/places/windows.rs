@@ -20,10 +20,10 @@ pub(super) fn cloudhsm_logs() -> PathBuf {
     program_data().join(r"Amazon\CloudHSM")
 }
 
-pub(super) fn softhsm_configs() -> (Vec<PathBuf>, PathBuf) {
+pub(super) fn softhsm_configs() -> (Option<PathBuf>, Vec<PathBuf>) {
     let installed = PathBuf::from(r"C:\SoftHSM2\etc\softhsm2.conf");
     let of_user = env::home_dir().map(|home| home.join("softhsm2.conf"));
-    (of_user.into_iter().chain([installed.clone()]).collect(), installed)
+    (of_user, vec![installed])
 }
 
 /// Returns the user's folder for data that stays on this machine. Test runners such as tox remove its

@@ -86,10 +86,15 @@ impl End {
     }
 }
 
+/// Returns whether a file has [`MAGIC`] with a higher number.
+pub(super) fn is_of_later_version(file: &[u8]) -> bool {
+    matches!(file.strip_prefix(&MAGIC[..MAGIC.len() - 1]), Some([b'2'..=b'9', ..]))
+}
+
 /// Reads a file. It ignores an entry that is cut off, as in a copy that was made during a commit. The error
 /// describes any other damage.
 pub(super) fn decode(file: &[u8]) -> Result<(Content, End), String> {
-    let mut rest = file.strip_prefix(&MAGIC).ok_or("it isn't a store, or one of a later version")?;
+    let mut rest = file.strip_prefix(&MAGIC).ok_or("it isn't a store")?;
     let mut content = Content::default();
     let mut end = End::EMPTY;
     while let Some((len, inverted)) = take(&mut rest).zip(take(&mut rest)) {

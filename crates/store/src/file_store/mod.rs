@@ -2,6 +2,7 @@
 
 mod entry;
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -35,8 +36,8 @@ struct State {
     end: End,
     /// The file's length, including an entry that is cut off.
     len: usize,
-    /// Whether the content has commits that the file lacks.
-    is_detached: bool,
+    /// The keys of records that have changed only in memory, and whether the file has a record for each.
+    deferred: BTreeMap<Vec<u8>, bool>,
 }
 
 impl FileStore {
@@ -50,8 +51,13 @@ impl FileStore {
     /// [`StoreError::Io`] and [`StoreError::Damaged`].
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let file = files::read_regular(path, MAX_MIB).map_err(|error| StoreError::io("read", path, error))?;
+        if entry::is_of_later_version(&file) {
+            let error = io::Error::other("a later version has written it: upgrade Strongroom");
+            return Err(StoreError::io("read", path, error));
+        }
+
         let (content, end) = entry::decode(&file).map_err(|what| StoreError::damaged(path, what))?;
-        let state = State { content, end, len: file.len(), is_detached: false };
+        let state = State { content, end, len: file.len(), deferred: BTreeMap::new() };
         Ok(Self { path: path.to_owned(), state: Mutex::new(state) })
     }
 
@@ -61,7 +67,7 @@ impl FileStore {
         self.path.is_file() && File::open(&self.path).is_ok_and(|file| state.matches(&file))
     }
 
-    /// Commits without writing. Later commits can't be written either.
+    /// Commits without writing. The next commit that is written includes these changes.
     ///
     /// # Errors
     ///
@@ -69,14 +75,16 @@ impl FileStore {
     pub fn commit_in_memory(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError> {
         let mut state = self.state.lock();
         let plan = plan(base, state.content.revision, changes)?;
-        state.is_detached = true;
+        for (key, value) in &plan {
+            let exists = state.content.records.contains_key(*key);
+            let is_in_file = *state.deferred.entry(key.to_vec()).or_insert(exists);
+            if value.is_none() && !is_in_file {
+                state.deferred.remove(*key);
+            }
+        }
+
         state.apply(&plan, base + changes.len() as u64);
         Ok(state.content.revision)
-    }
-
-    /// Returns whether there was a commit in memory.
-    pub fn is_detached(&self) -> bool {
-        self.state.lock().is_detached
     }
 
     fn append(&self, base: Revision, changes: &[Vec<Write>], revision: Revision) -> Result<(), StoreError> {
@@ -91,10 +99,13 @@ impl FileStore {
             _ => StoreError::io("write", &self.path, error),
         };
         let file = File::options().read(true).write(true).open(&self.path).map_err(failed)?;
-        if state.is_detached || !state.matches(&file) {
+        if !state.matches(&file) {
             return Err(StoreError::Replaced);
         }
-        let (entry, end) = state.end.append(revision, plan.iter().map(|(key, value)| (*key, *value)));
+        let deferred =
+            state.deferred.keys().map(|key| (&key[..], state.content.records.get(key).map(Vec::as_slice)));
+        let (entry, end) =
+            state.end.append(revision, deferred.chain(plan.iter().map(|(key, value)| (*key, *value))));
         if end.offset as u64 > MAX_MIB << 20 {
             return Err(StoreError::TooLarge {
                 what: "file",
@@ -110,6 +121,7 @@ impl FileStore {
         files::write_at(&file, &entry, offset).inspect_err(|_| _ = file.set_len(offset)).map_err(failed)?;
         drop(file);
         state.move_end(end);
+        state.deferred.clear();
         state.apply(&plan, revision);
         if state.len > 2 * state.content.size + MAX_GARBAGE {
             let draft = self.path.with_extension("new");
@@ -241,11 +253,16 @@ mod tests {
     }
 
     #[test]
-    fn commit_in_memory_ends_all_writing() {
+    fn commit_in_memory_is_written_with_the_next_one() {
         let (store, _folder) = store_with(&[b"a"]);
-        assert_eq!(store.commit_in_memory(1, &put(b"b")).unwrap(), 2);
-        assert!(matches!(store.commit(2, &put(b"c")), Err(StoreError::Replaced)));
+        let other = Write { key: b"other".to_vec(), value: Some(b"b".to_vec()) };
+        assert_eq!(store.commit_in_memory(1, &[vec![other]]).unwrap(), 2);
+        store.commit_in_memory(2, &put(b"b")).unwrap();
         assert_eq!(FileStore::open(&store.path).unwrap().load().unwrap().revision, 1);
+
+        store.commit(3, &put(b"c")).unwrap();
+        assert_eq!(store.load().unwrap().records.len(), 2);
+        assert_eq!(FileStore::open(&store.path).unwrap().load().unwrap(), store.load().unwrap());
     }
 
     #[test]

@@ -11,7 +11,7 @@ Examples:
   strongroom softhsm status   show which of the two answers
   strongroom softhsm off      bring SoftHSM back
 
-This is only for tests: whoever can read a token's directory has its keys, without a PIN.";
+This is only for tests: whoever can read the directory of a new token has its keys, without a PIN.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SoftHsmCommand {
@@ -25,10 +25,15 @@ pub(crate) enum SoftHsmCommand {
         /// Continue although this machine has tokens of SoftHSM
         #[arg(long)]
         force: bool,
+        /// Also refuse what SoftHSM refuses, with its return codes
+        ///
+        /// This probes SoftHSM's library with a temporary token, which takes some seconds.
+        #[arg(long)]
+        strict: bool,
     },
     /// Restore SoftHSM's library
     ///
-    /// SoftHSM can't use the tokens and keys that were created meanwhile.
+    /// SoftHSM can't use the tokens and keys that were created meanwhile. The command lists those tokens.
     Off(SoftHsmLibrary),
     /// Show who answers at SoftHSM's path, and the tokens
     Status(SoftHsmLibrary),
@@ -48,7 +53,7 @@ pub(crate) enum SoftHsmCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct SoftHsmLibrary {
-    /// SoftHSM's library [default: the system's libsofthsm2.so]
+    /// SoftHSM's library [default: each installed libsofthsm2.so]
     #[arg(long, value_name = "FILE")]
     pub(crate) path: Option<PathBuf>,
 }

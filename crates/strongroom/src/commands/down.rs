@@ -12,7 +12,7 @@ pub(crate) fn run(option: &HomeOption) -> Result<Output, CliError> {
     let home = super::home(option)?;
     let was_running = daemon::end_with_service(&home)?;
     let text = match was_running {
-        true if super::softhsm::homes::is_home(home.path()) => {
+        true if strongroom_softhsm_files::homes::is_home(home.path()) => {
             say("Stopped the token's daemon. Its keys stay.")
         }
         true => say(format!("Stopped the daemon. Its clusters and keys stay in {}.", home.path().display())),

@@ -102,6 +102,7 @@ impl TemporaryCluster {
         let for_tokens = Options {
             plan: plan.as_ref().map(|plan| (plan.source.clone(), plan.text())),
             console: arguments.console,
+            metrics: arguments.metrics.is_some(),
             ..Options::of(&arguments.new, &home, !arguments.client.is_empty())
         };
         let tokens = RunFolder::create(&home, &for_tokens)?;
@@ -209,12 +210,7 @@ impl TemporaryCluster {
             let _ = writeln!(io::stderr(), "strongroom run: {line}");
         }
 
-        if self.described["metrics"].is_string() && !self.tokens.reports().is_empty() {
-            let _ = writeln!(
-                io::stderr(),
-                "strongroom run: --metrics didn't include the command's SoftHSM tokens."
-            );
-        }
+        self.tokens.remove_bookmarks();
     }
 }
 

@@ -26,7 +26,7 @@ use std::mem::size_of;
 
 use cryptoki_sys::{CK_MECHANISM, CK_ULONG};
 use strongroom_model::{
-    Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode,
+    Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode, leniency,
 };
 
 use crate::abi::{In, Src, length, widen};
@@ -147,7 +147,11 @@ impl Parameter {
 
     /// Checks that there are no parameters. Some applications pass a pointer with length 0, which is fine.
     fn none(self) -> Result<Params> {
-        if self.len == 0 { Ok(Params::None) } else { Err(self.refusal("takes no parameters")) }
+        if self.len == 0 || leniency::is_enabled() {
+            Ok(Params::None)
+        } else {
+            Err(self.refusal("takes no parameters"))
+        }
     }
 
     fn has_size_of<T>(self) -> bool {

@@ -5,7 +5,7 @@ use cryptoki_sys::{
     CK_SALSA20_CHACHA20_POLY1305_PARAMS, CK_ULONG,
 };
 use strongroom_model::algorithm_sizes::MAX_IV;
-use strongroom_model::{Algorithm, Blob, MechanismSpec, MechanismType, Params, Result};
+use strongroom_model::{Algorithm, Blob, MechanismSpec, MechanismType, Params, Result, leniency};
 
 use super::{MAX_AAD, Parameter, bytes};
 use crate::abi::{OutBuffer, length, narrow, widen};
@@ -71,7 +71,7 @@ impl Parameter {
                 Algorithm::AesKw | Algorithm::AesKwPkcs7 | Algorithm::AesKwp if self.len == 0 => Params::None,
                 Algorithm::AesCtr => self.ctr()?,
                 Algorithm::AesGcm if spec.kind == MechanismType::CLOUDHSM_AES_GCM => self.vendor_gcm()?,
-                Algorithm::AesGcm => self.gcm(8)?,
+                Algorithm::AesGcm => self.gcm(leniency::min_gcm_tag_bits())?,
                 Algorithm::AesGmac => self.gcm(32)?,
                 Algorithm::AesCcm => self.ccm()?,
                 Algorithm::ChaCha20 => self.chacha20()?,

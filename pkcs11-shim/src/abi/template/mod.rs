@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 
 use cryptoki_sys::{CK_ATTRIBUTE, CK_ULONG};
 use strongroom_model::{
-    AttributeType, Attributes, Blob, Error, ObjectClass, Result, ReturnCode, Shape, Value, limits,
+    AttributeType, Attributes, Blob, Error, ObjectClass, Result, ReturnCode, Shape, Value, leniency, limits,
 };
 
 use crate::abi::{In, length, narrow, widen, widen_value};
@@ -64,7 +64,7 @@ impl<'a> Template<'a> {
     /// attribute, `TEMPLATE_INCONSISTENT` for an attribute with two values and for templates nested too deeply,
     /// `ARGUMENTS_BAD` for null pointers and impossible counts.
     pub(crate) fn attributes(&self) -> Result<Attributes> {
-        self.read(0, &mut { limits::MAX_OBJECT })
+        self.read(0, &mut leniency::max_size(limits::MAX_OBJECT))
     }
 
     /// Reads the attributes for a search. Returns `None` if no object can have them.
@@ -74,7 +74,7 @@ impl<'a> Template<'a> {
     /// `ARGUMENTS_BAD` for null pointers and impossible counts.
     pub(crate) fn wanted(&self) -> Result<Option<Attributes>> {
         let mut wanted = Attributes::new();
-        let mut room = limits::MAX_OBJECT;
+        let mut room = leniency::max_size(limits::MAX_OBJECT);
         for entry in self.entries()? {
             let value = match entry.read(0, &mut room) {
                 Ok(value) => value,
@@ -109,7 +109,8 @@ impl<'a> Template<'a> {
                 Unreadable::Arguments(error) | Unreadable::Nested(error) => error,
             })?;
             // The same attribute with the same value may appear twice (PKCS#11 3.2, section 4.1.1).
-            if attributes.get(kind).is_some_and(|other| *other != value) {
+            // In SoftHSM, the last value counts.
+            if attributes.get(kind).is_some_and(|other| *other != value) && !leniency::is_enabled() {
                 let message = format!("attribute {kind} appears twice with different values");
                 return Err(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message));
             }
@@ -151,15 +152,16 @@ fn check_array(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Result<()> {
 impl<'a> Entry<'a> {
     fn read(&self, depth: usize, room: &mut usize) -> std::result::Result<Value, Unreadable> {
         let shape = self.kind.shape().ok_or(Unreadable::Type)?;
-        if self.len > limits::MAX_ATTRIBUTE {
+        if self.len > leniency::max_size(limits::MAX_ATTRIBUTE) {
             return Err(Unreadable::Value(format!(
                 "has {} bytes; {} are allowed",
                 self.len,
-                limits::MAX_ATTRIBUTE
+                leniency::max_size(limits::MAX_ATTRIBUTE)
             )));
         }
         let Some(left) = room.checked_sub(self.len) else {
-            let message = format!("the template has more than {} bytes", limits::MAX_OBJECT);
+            let message =
+                format!("the template has more than {} bytes", leniency::max_size(limits::MAX_OBJECT));
             return Err(Unreadable::Nested(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message)));
         };
         *room = left;

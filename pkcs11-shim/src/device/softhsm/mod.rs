@@ -1,14 +1,14 @@
 //! What SoftHSM's library does differently, for the module in its place. `token_directory` has its storage.
 
 pub(super) mod identity;
-mod requests;
+mod strict;
 
 use std::sync::Arc;
 
 use cryptoki_sys::{CK_SLOT_INFO, CK_TOKEN_INFO};
 use strongroom_client::{NodeResponse, SendOptions};
 use strongroom_model::function::Operation;
-use strongroom_model::{Error, Family, Function, MechanismType, Result, ReturnCode};
+use strongroom_model::{Error, Family, Function, KeyType, MechanismType, Result, ReturnCode, leniency};
 use strongroom_wire::{MechanismEntry, Request};
 
 use super::twin::TwinDevice;
@@ -17,9 +17,9 @@ use crate::abi::Call;
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
-use crate::token_directory::DirectorySlot;
+use crate::token_directory::{DirectorySlot, is_itself};
 
-/// SoftHSM. With a twin, only its names and `slots.mechanisms` remain.
+/// SoftHSM. The nodes know its objects. With another device's twin, only its names and `slots.mechanisms` remain.
 pub(super) struct SoftHsm {
     pub(super) directory: DirectorySlot,
     pub(super) twin: Option<Arc<TwinDevice>>,
@@ -38,11 +38,22 @@ impl Device for SoftHsm {
     fn mechanisms(&self, of_nodes: &[MechanismEntry]) -> Vec<MechanismEntry> {
         let mut listed = self.inner().mechanisms(of_nodes);
         listed.retain(|entry| self.lists(MechanismType(entry.kind)));
+        if let Some(filter) = &self.directory.config().mechanisms {
+            listed.sort_by_key(|entry| filter.position(MechanismType(entry.kind)));
+        }
         listed
     }
 
     fn mechanism(&self, of_nodes: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
-        self.inner().mechanism(of_nodes, kind)
+        let mut entry = self.inner().mechanism(of_nodes, kind)?;
+        match kind.spec().and_then(|spec| spec.key_type).filter(|_| self.twin.is_none()) {
+            Some(KeyType::Rsa) => entry.min_key = leniency::min_rsa_bits().into(),
+            Some(key @ (KeyType::Dsa | KeyType::Dh)) => {
+                entry.min_key = (*leniency::prime_bits(key).start()).into()
+            }
+            _ => {}
+        }
+        Ok(entry)
     }
 
     /// As in SoftHSM, `slots.mechanisms` only concerns the use of keys.
@@ -60,21 +71,36 @@ impl Device for SoftHsm {
 
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
         self.check(call, target)?;
-        let result = self.inner().run(call, target, body);
+        let result = if self.is_strict(target.slot) {
+            strict::check_call(target.slot, call)?;
+            self.inner().run(call, target, body).map_err(|error| strict::recode(call, error))
+        } else {
+            self.inner().run(call, target, body)
+        };
 
         // Its only error is that nobody is logged in, which SoftHSM accepts.
-        if call.function() == Function::C_Logout && self.twin.is_none() { Ok(()) } else { result }
+        if call.function() == Function::C_Logout && is_itself(target.slot) { Ok(()) } else { result }
     }
 
     fn send(&self, session: &Session, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
-        if self.twin.is_none()
-            && let Some(request) = requests::adapt(request)
-        {
-            return session
-                .send_unchanged(&request, options)
-                .map_err(|error| requests::recode(&request, error));
+        if self.is_strict(session.slot()) {
+            strict::check_request(session, request)?;
+
+            // The nodes have SoftHSM's values already, which a twin only approximates.
+            if matches!(request, Request::GetAttributes { .. }) {
+                let mut answer = session.send_unchanged(request, options)?;
+                strict::hide_attributes(session.slot(), request, &mut answer.response);
+                return Ok(answer);
+            }
         }
-        self.inner().send(session, request, options)
+
+        self.inner().send(session, request, options).map_err(|error| match (request, error.code) {
+            // It has no special code for a derivation with too little data.
+            (Request::Derive { .. }, ReturnCode::DATA_LEN_RANGE) if is_itself(session.slot()) => {
+                Error { code: ReturnCode::FUNCTION_FAILED, ..error }
+            }
+            _ => error,
+        })
     }
 
     fn generates_iv(&self, operation: Operation) -> bool {
@@ -83,6 +109,10 @@ impl Device for SoftHsm {
 }
 
 impl SoftHsm {
+    fn is_strict(&self, slot: &Slot) -> bool {
+        self.twin.is_some() && is_itself(slot)
+    }
+
     fn inner(&self) -> &dyn Device {
         match &self.twin {
             Some(twin) => &**twin,
@@ -104,6 +134,6 @@ impl SoftHsm {
                 Family::MlKem | Family::MlDsa | Family::SlhDsa | Family::HashBased
             )
         });
-        !is_post_quantum || self.twin.is_some() || filter.is_some_and(|filter| filter.names(kind))
+        !is_post_quantum || self.twin.is_some() || filter.and_then(|filter| filter.position(kind)).is_some()
     }
 }

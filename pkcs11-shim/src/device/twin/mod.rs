@@ -19,6 +19,7 @@ use strongroom_wire::token_gate::RUN_VARIABLE;
 use strongroom_wire::{MechanismEntry, Request};
 
 pub(crate) use self::calls::Deferred;
+pub(super) use self::requests::look_up;
 use super::{Body, Device, Plain, Target, notes, unlisted};
 use crate::abi::{Call, narrow_limit};
 use crate::log::{self, Level};

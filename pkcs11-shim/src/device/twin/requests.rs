@@ -225,7 +225,12 @@ fn exists(session: &Session, template: Attributes) -> bool {
 
 /// Sends a request that only the twin needs. It names no session, so it can't take the fault that a plan has
 /// for the call.
-fn look_up(session: &Session, request: &Request, route: Route, patience: Patience) -> Result<Response> {
+pub(in crate::device) fn look_up(
+    session: &Session,
+    request: &Request,
+    route: Route,
+    patience: Patience,
+) -> Result<Response> {
     let options = SendOptions { route, patience, ..SendOptions::default() };
     Ok(session.client().send(&*session.slot().for_cluster(request)?, options)?.response)
 }

@@ -113,7 +113,7 @@ impl ClusterInterceptor {
     /// Passes on the judge that numbers the cluster's calls, and its time.
     pub fn with_judge<T>(&self, plan: Option<&RunningPlan>, ask: impl FnOnce(&Judge, Duration) -> T) -> T {
         match plan {
-            Some(plan) => ask(&plan.judge, plan.now()),
+            Some(plan) => plan.counting(|| ask(&plan.judge, plan.now())),
             None => ask(&self.without_plan.read(), Duration::ZERO),
         }
     }

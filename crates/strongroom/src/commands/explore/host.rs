@@ -50,7 +50,9 @@ impl Clusters {
         if self.jce {
             variables.extend(run::implicit_login(described));
         }
-        let tokens = RunFolder::create(home, &Options::of(&self.new, home, !self.client.is_empty()))?;
+        let options =
+            Options { is_of_explore: true, ..Options::of(&self.new, home, !self.client.is_empty()) };
+        let tokens = RunFolder::create(home, &options)?;
         let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
         let path = run::search_path::variable_with_siblings(folder);
         Ok(variables.chain([(RUN_VARIABLE, tokens.0.into()), path]).collect())

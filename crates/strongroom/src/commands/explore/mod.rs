@@ -33,6 +33,7 @@ pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
     let (outcome, signal) = match prepare(arguments) {
         Ok((options, clusters)) => {
             let (outcome, signal) = strongroom_explore_runner::run(options, Box::new(clusters));
+            super::softhsm::homes::remove_abandoned();
             (outcome.map(|outcome| text::of(outcome, require_complete)).map_err(CliError::from), signal)
         }
         Err(failure) => (Err(failure), None),

@@ -1,8 +1,7 @@
 //! Lets a new cluster take part in the exploration that runs this process.
 
 use strongroom_daemon_home::Home;
-use strongroom_explore_runner::own_clusters::folder;
-pub(crate) use strongroom_explore_runner::own_clusters::load_next;
+use strongroom_explore_runner::own_clusters::{folder, load, next_number};
 
 use crate::commands::trace;
 use crate::error::CliError;
@@ -11,5 +10,5 @@ use crate::error::CliError;
 pub(crate) fn adopt(home: &Home, cluster: &str) -> Result<(), CliError> {
     let Some(folder) = folder() else { return Ok(()) };
     trace::record_aws_calls(home)?;
-    Ok(load_next(&folder, home, cluster, false)?)
+    Ok(load(&folder, next_number(&folder)?, home, cluster, false)?)
 }

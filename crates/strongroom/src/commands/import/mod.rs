@@ -1,9 +1,9 @@
 //! `strongroom import ...`.
 
 mod journal;
-pub(super) mod objects;
+mod objects;
 mod source;
-pub(super) mod target;
+mod target;
 mod text;
 
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ use self::journal::Journal;
 use self::source::Source;
 use crate::args::{ImportCommand, ImportSoftHsm};
 use crate::error::CliError;
-use crate::output::Output;
+use crate::output::{Output, Text};
 use crate::{daemon, module_path, secrets};
 
 /// What to change in applications, after the path of the module.
@@ -44,14 +44,16 @@ fn softhsm(arguments: &ImportSoftHsm) -> Result<Output, CliError> {
     let has_colon = sources.iter().any(|source| source.pin.contains(':'));
     let next =
         if has_colon { format!("{NEXT}, but write `app:` before one with a colon") } else { NEXT.into() };
+    let warnings: Vec<_> = sources.iter().filter_map(|source| source.warning.as_ref()).collect();
     let data = json!({
         "home": home.path(),
         "module": module,
         "config": home.client_config(),
         "clusters": clusters,
         "message": next,
+        "warnings": warnings,
     });
-    Ok(text::describe(&data).with(data))
+    Ok(warnings.into_iter().fold(text::describe(&data), Text::warn).with(data))
 }
 
 /// Creates a cluster from each token, after it has checked that none of their names is taken.

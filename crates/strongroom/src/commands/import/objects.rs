@@ -39,19 +39,19 @@ const FAILURES: [ReturnCode; 6] = [
 
 /// The result of an import.
 #[derive(Default)]
-pub(crate) struct Imported {
+pub(super) struct Imported {
     /// The number of objects that are in the cluster.
-    pub(crate) count: usize,
+    pub(super) count: usize,
     /// The objects that aren't, each with the reason.
-    pub(crate) refused: Vec<Json>,
+    pub(super) refused: Vec<Json>,
     /// The attributes that have another value than in the token, with the number of objects.
-    pub(crate) changed: BTreeMap<A, usize>,
+    pub(super) changed: BTreeMap<A, usize>,
     /// The objects that an officer has to mark as trusted.
-    pub(crate) trusted: Vec<Handle>,
+    pub(super) trusted: Vec<Handle>,
 }
 
 /// Creates the objects. An object that the cluster's rules don't allow doesn't stop the others.
-pub(crate) fn import(session: &Session, objects: &[Object]) -> Result<Imported, CliError> {
+pub(super) fn import(session: &Session, objects: &[Object]) -> Result<Imported, CliError> {
     let mut imported = Imported::default();
     for object in objects {
         match import_one(session, object, &mut imported) {
@@ -79,7 +79,7 @@ fn import_one(session: &Session, object: &Object, imported: &mut Imported) -> Re
 }
 
 /// Marks objects as trusted. The officer is logged in.
-pub(crate) fn trust(session: &Session, imported: &mut Imported) -> Result<(), CliError> {
+pub(super) fn trust(session: &Session, imported: &mut Imported) -> Result<(), CliError> {
     for handle in &imported.trusted {
         let request =
             Request::SetAttributes { handle: *handle, template: Attributes::new().with(A::TRUSTED, true) };

@@ -4,10 +4,11 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use strongroom_softhsm::{Object, Token, TokenError, Tokens, read};
-use strongroom_softhsm_files::Config;
+use strongroom_softhsm_files::{BuildDefaults, Config, TokenDirectory};
 use zeroize::Zeroizing;
 
 use crate::args::{ImportSoftHsm, PinArg};
+use crate::commands::softhsm::unseen;
 use crate::error::{CliError, ErrorCode};
 use crate::{files, password};
 
@@ -27,6 +28,8 @@ pub(super) struct Source {
     /// The officer's PIN if it's given.
     pub(super) officer_pin: Option<Zeroizing<String>>,
     pub(super) objects: Vec<Object>,
+    /// What programs have changed in SoftHSM's place, which the import lacks.
+    pub(super) warning: Option<String>,
 }
 
 /// Reads the tokens that the options select.
@@ -91,6 +94,8 @@ fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -
         cluster: arguments.cluster.clone().unwrap_or_else(|| cluster_name(token.label())),
         label: token.label().to_owned(),
         checksum: token.checksum(),
+        warning: unseen::describe(&TokenDirectory::new(token.path()), token.label())
+            .map(|unseen| format!("{unseen} The import has only what SoftHSM sees.")),
         pin,
         is_pin_unseen: !matches!(arguments.pin, Some(PinArg::Given(_))),
         officer_pin,
@@ -132,7 +137,7 @@ fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
     if let Some(folder) = &arguments.tokendir {
         return Ok(folder.clone());
     }
-    let config = arguments.config.clone().unwrap_or_else(Config::path);
+    let config = arguments.config.clone().unwrap_or_else(|| BuildDefaults::default().config_path());
     let text = files::read_text(&config).map_err(|error| {
         error.then("Name SoftHSM's configuration with --config, or its tokens with --tokendir")
     })?;

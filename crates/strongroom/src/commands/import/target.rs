@@ -23,7 +23,7 @@ use crate::session::Session;
 use crate::{client_config, daemon, password};
 
 /// The crypto user who gets the token's user PIN. A PIN without a name is the password of this user.
-pub(crate) const USER: &str = "app";
+pub(super) const USER: &str = "app";
 
 /// The cluster that a token becomes.
 pub(super) struct Target {

@@ -43,7 +43,7 @@ pub(super) fn lines(
     }
     if has_plan {
         for plan in plans_of(tokens) {
-            add_counts(&mut unfired.listed, &plan);
+            merge_counts(&mut unfired.listed, &plan);
             problems.extend(plan.problems);
         }
     }
@@ -71,8 +71,9 @@ fn plans_of(tokens: &RunFolder) -> impl Iterator<Item = FaultPlanStatus> {
     tokens.reports().into_iter().filter_map(|report| report.plan)
 }
 
-/// Adds the counts of a token that has the same plan.
-fn add_counts(unfired: &mut [UnfiredFault], token: &FaultPlanStatus) {
+/// Takes the counts of a token with the same plan if they are higher. Each token counts for itself, so a sum
+/// could exceed the `nth` of a fault that never fired.
+fn merge_counts(unfired: &mut [UnfiredFault], token: &FaultPlanStatus) {
     let Some(token_source) = &token.source else { return };
     // The list has only the beginnings of long texts.
     for UnfiredFault { status, .. } in
@@ -81,8 +82,8 @@ fn add_counts(unfired: &mut [UnfiredFault], token: &FaultPlanStatus) {
         let is_same =
             |fault: &&FaultStatus| fault.line == status.line && fault.text.starts_with(&status.text);
         if let Some(fault) = token.faults.iter().find(is_same) {
-            status.matched = status.matched.saturating_add(fault.matched);
-            status.happened = status.happened.saturating_add(fault.happened);
+            status.matched = status.matched.max(fault.matched);
+            status.happened = status.happened.max(fault.happened);
         }
     }
 }

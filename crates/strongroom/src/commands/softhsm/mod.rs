@@ -1,26 +1,28 @@
 //! `strongroom softhsm ...`, and the daemons of the tokens. `docs/internals/softhsm-mode.md` explains the
 //! mode.
 
+mod bookmark;
 pub(super) mod daemon;
 mod dpkg;
 pub(super) mod homes;
 pub(super) mod run_folder;
+mod strict;
 mod switch;
 mod tokens;
+pub(super) mod unseen;
 
 use std::fmt::Display;
-use std::io;
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use strongroom_os::files::access;
 use strongroom_softhsm_files::Switch;
 
 use self::switch::State;
 use crate::args::{SoftHsmCommand, SoftHsmLibrary};
 use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
-use crate::output::{Output, say};
+use crate::output::{Output, Text, visible};
 
 /// Runs one of the commands.
 pub(crate) fn run(command: &SoftHsmCommand) -> Result<Output, CliError> {
@@ -31,72 +33,151 @@ pub(crate) fn run(command: &SoftHsmCommand) -> Result<Output, CliError> {
     }
     homes::remove_abandoned();
     match command {
-        SoftHsmCommand::On { library, force } => on(library, *force),
-        SoftHsmCommand::Off(library) => off(&switch::find(library.path.as_deref())?),
+        SoftHsmCommand::On { library, force, strict } => on(library, *force, *strict),
+        SoftHsmCommand::Off(library) => off(library),
         SoftHsmCommand::Status(library) => status(library),
         SoftHsmCommand::With { token, command } => tokens::run_with(token, command),
     }
 }
 
-fn on(library: &SoftHsmLibrary, force: bool) -> Result<Output, CliError> {
-    let switch = switch::find(library.path.as_deref())?;
-    if !force && switch::state(&switch)? == State::Off {
-        tokens::check_none_is_real()?;
+fn on(library: &SoftHsmLibrary, force: bool, is_strict: bool) -> Result<Output, CliError> {
+    let switches = switch::find(library.path.as_deref())?;
+    let module = crate::module_path::find()?;
+    let mut text = Text::new();
+    let mut warnings = Vec::new();
+    let mut switched = Vec::new();
+
+    if !force && switches.iter().any(|switch| matches!(switch::state(switch), Ok(State::Off))) {
+        tokens::check_none_is_real(&switches)?;
     }
-    let command = own_path()?;
-    let is_diverted = switch::turn_on(&switch, &crate::module_path::find()?, &command)?;
-    let mut text = say(format!("Strongroom now answers at {}.", switch.library.display())).say(format!(
-        "This is only for tests: whoever can read a token's directory has its keys. {} undoes it.",
+
+    for switch in &switches {
+        let path = lossy(&switch.library);
+        match switch::check_writable(&switch.library) {
+            Err(error) if !switched.is_empty() => {
+                warnings.push(format!("SoftHSM still answers at {path}, because {}.", error.message()));
+                continue;
+            }
+            checked => checked?,
+        }
+
+        let twin = is_strict.then(|| strict::probe(&library_to_probe(switch)?)).transpose()?;
+        switched.push((path.clone(), switch::turn_on(switch, &module, &own_path()?, twin.as_deref())?));
+        text = text.say(format!("Strongroom now answers at {path}."));
+
+        if library.path.is_none() && !switch::is_packaged(switch) {
+            warnings
+                .push(format!("An upgrade of SoftHSM brings it back at {path}. Run this command after it."));
+        }
+        if switch.original().exists() && switch.defaults().config.is_none() {
+            warnings.push(format!("The default configuration of {path} is unknown: set SOFTHSM2_CONF."));
+        }
+    }
+
+    let message = format!(
+        "This is only for tests: whoever can read the directory of a new token has its keys. {} brings SoftHSM back.",
         advice("off", library)
-    ));
-    if library.path.is_none()
-        && !command.ancestors().all(|path| access(path).is_ok_and(|found| found.mode & 1 != 0))
-    {
-        text = text.warn(format!(
-            "Not all users can run {}, and the others can't start a token's daemon.",
-            command.display()
-        ));
-    }
-    if !is_diverted && library.path.is_none() {
-        text = text.warn(
-            "Without dpkg, an upgrade of SoftHSM's package brings SoftHSM back. Run this command after it.",
-        );
-    }
-    Ok(text.with(json!({ "on": true, "path": lossy(&switch.library), "command": lossy(&command) })))
+    );
+    let (path, command) = &switched[0];
+    let paths: Vec<_> = switched.iter().map(|(path, _)| path).collect();
+    Ok(warn(text.say(&message), &warnings).with(json!({
+        "on": true,
+        "path": path,
+        "paths": paths,
+        "command": lossy(command),
+        "message": message,
+        "warnings": warnings,
+    })))
 }
 
-fn off(switch: &Switch) -> Result<Output, CliError> {
-    let path = lossy(&switch.library);
-    let sentence = match switch::turn_off(switch)? {
-        true => format!("{path} is as it was before `strongroom softhsm on`."),
-        false => format!("Strongroom isn't in the place of {path}, so nothing has changed."),
-    };
-    Ok(say(sentence).with(json!({ "on": false, "path": path })))
+/// Returns the library that a switch replaces, or else an installed one.
+fn library_to_probe(switch: &Switch) -> Result<PathBuf, CliError> {
+    switch::softhsm_library(switch)
+        .or_else(|| switch::find(None).ok()?.iter().find_map(switch::softhsm_library))
+        .ok_or_else(|| failure("--strict needs SoftHSM's library: install SoftHSM first"))
+}
+
+fn off(library: &SoftHsmLibrary) -> Result<Output, CliError> {
+    let switches = switch::find(library.path.as_deref())?;
+    let mut text = Text::new();
+    for switch in &switches {
+        let path = switch.library.display();
+        text = text.say(if switch::turn_off(switch)? {
+            format!("{path} is as it was before `strongroom softhsm on`.")
+        } else {
+            format!("Strongroom isn't in the place of {path}, so nothing has changed.")
+        });
+    }
+
+    let warnings = tokens::unseen_by_softhsm(&switches);
+    let data = json!({ "on": false, "path": lossy(&switches[0].library), "warnings": warnings });
+    Ok(warn(text, &warnings).with(data))
 }
 
 fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {
-    let switch = switch::find(library.path.as_deref())?;
-    let state = switch::state(&switch)?;
-    let path = lossy(&switch.library);
-    let command = switch.command().filter(|_| state == State::On);
-    let problem = match &command {
-        Some(command) if !command.is_file() => Some(format!("The command {} is gone", command.display())),
-        None if state != State::Off => {
-            Some("The module was replaced, or its installation was interrupted".to_owned())
+    let switches = switch::find(library.path.as_deref())?;
+    let mut text = Text::new();
+    let mut commands = Vec::new();
+    let mut problems = Vec::new();
+
+    for switch in &switches {
+        let state = switch::state(switch)?;
+        let path = switch.library.display();
+        let command = switch.command().filter(|_| state == State::On);
+        text = text.say(match &command {
+            Some(command) => format!("Strongroom answers at {path}, with the command {}.", command.display()),
+            None => format!("Strongroom isn't in the place of {path}."),
+        });
+
+        if state != State::Off {
+            problems.extend(problem(switch, command.as_deref()));
+        } else if commands.iter().any(Option::is_some) {
+            problems.push(format!("SoftHSM still answers at {path}"));
         }
-        _ => None,
-    };
-    let problem = problem.map(|problem| format!("{problem}: run {} again.", advice("on", library)));
-    let mut text = say(match &command {
-        Some(command) => format!("Strongroom answers at {path}, with the command {}.", command.display()),
-        None => format!("Strongroom isn't in the place of {path}."),
-    });
-    if let Some(problem) = &problem {
-        text = text.warn(problem);
+        commands.push(command.as_deref().map(lossy));
     }
-    let (text, tokens) = tokens::describe(text.gap());
-    let command = command.as_deref().map(lossy);
-    Ok(text.with(json!({ "on": command.is_some(), "path": path, "command": command, "problem": problem, "tokens": tokens })))
+
+    let first = &switches[0];
+    let verb = if first.twin().is_some() { "on --strict" } else { "on" };
+    let problem = problems.first().map(|problem| format!("{problem}: run {} again.", advice(verb, library)));
+    let (text, tokens) = tokens::describe(problem.iter().fold(text, Text::warn).gap(), first);
+    Ok(text.with(json!({
+        "on": commands[0].is_some(),
+        "strict": first.twin().is_some(),
+        "path": lossy(&first.library),
+        "command": commands[0],
+        "problem": problem,
+        "tokens": tokens,
+    })))
+}
+
+/// Returns what is wrong with a switch that was turned on.
+fn problem(switch: &Switch, command: Option<&Path>) -> Option<String> {
+    let Some(command) = command else {
+        return Some("The module was replaced, or its installation was interrupted".to_owned());
+    };
+
+    if !command.is_file() {
+        Some(format!("The command {} is gone", command.display()))
+    } else if switch::is_of_root(&switch.library) && !switch::is_of_root(command) {
+        Some(format!("Root runs {}, which another user can replace", command.display()))
+    } else if crate::module_path::find().is_ok_and(|module| !switch::has_module(switch, &module)) {
+        Some("The module is from another version of Strongroom".to_owned())
+    } else {
+        None
+    }
+}
+
+/// Adds warnings to a text. Without a terminal they go to standard error, since scripts discard the output.
+fn warn(text: Text, warnings: &[String]) -> Text {
+    if io::stdout().is_terminal() {
+        return warnings.iter().fold(text, Text::warn);
+    }
+
+    for warning in warnings {
+        let _ = writeln!(io::stderr(), "warning: {}", visible(warning));
+    }
+    text
 }
 
 fn advice(verb: &str, library: &SoftHsmLibrary) -> String {

@@ -11,23 +11,25 @@ use strongroom_daemon_home::files::{PUBLIC, remove};
 use strongroom_daemon_home::make_directory;
 use strongroom_model::{Hash, hex};
 use strongroom_os::files::{self as system, canonical};
-use strongroom_softhsm_files::Switch;
+use strongroom_softhsm_files::{BuildDefaults, Switch};
 
+use super::homes::STICKY;
 use super::{dpkg, failure, file_failure};
 use crate::error::CliError;
 use crate::files;
 
 /// Where distributions and `make install` put the library, or a link to it.
-const SYSTEM_LIBRARIES: [&str; 6] = [
+const SYSTEM_LIBRARIES: [&str; 7] = [
     "/usr/lib64/pkcs11/libsofthsm2.so",
     "/usr/lib64/softhsm/libsofthsm2.so",
     "/usr/lib64/libsofthsm2.so",
     "/usr/lib/softhsm/libsofthsm2.so",
     "/usr/lib/pkcs11/libsofthsm2.so",
     "/usr/local/lib/softhsm/libsofthsm2.so",
+    "/usr/local/lib64/softhsm/libsofthsm2.so",
 ];
-/// The largest library, in MiB.
-const MAX_LIBRARY_MIB: u64 = 512;
+/// The largest library or command, in MiB.
+const MAX_LIBRARY_MIB: u64 = 2048;
 const EXECUTABLE: u32 = 0o755;
 
 /// Whose library is at a path.
@@ -48,8 +50,8 @@ struct Journal {
     created_folders: usize,
 }
 
-/// Returns the place that `--path` names, or else that of the system's library.
-pub(super) fn find(named: Option<&Path>) -> Result<Switch, CliError> {
+/// Returns the place that `--path` names, or else that of each installed library. There is at least one.
+pub(super) fn find(named: Option<&Path>) -> Result<Vec<Switch>, CliError> {
     let system_library = |path: &Path| {
         // Debian's link leads nowhere until the package is installed.
         canonical(path).ok().or_else(|| dpkg::library().filter(|_| path.starts_with("/usr/lib/softhsm")))
@@ -69,14 +71,56 @@ pub(super) fn find(named: Option<&Path>) -> Result<Switch, CliError> {
                 }
             }
         }
-        None => {
-            let mut usual = dpkg::library().into_iter().chain(SYSTEM_LIBRARIES.map(PathBuf::from));
-            usual.find_map(|path| canonical(&path).ok()).or_else(dpkg::library).ok_or_else(|| {
-                failure("SoftHSM's library isn't in any usual place: install SoftHSM, or name libsofthsm2.so with --path")
-            })?
-        }
+        None => return installed(),
     };
-    Ok(Switch { library })
+    Ok(vec![Switch { library }])
+}
+
+fn installed() -> Result<Vec<Switch>, CliError> {
+    let mut libraries = Vec::new();
+    for path in dpkg::library().into_iter().chain(SYSTEM_LIBRARIES.map(PathBuf::from)) {
+        if let Some(library) = canonical(&path).ok().filter(|library| !libraries.contains(library)) {
+            libraries.push(library);
+        }
+    }
+
+    if libraries.is_empty() {
+        libraries.push(dpkg::library().ok_or_else(|| {
+            failure("SoftHSM's library isn't in any usual place: install SoftHSM, or name libsofthsm2.so with --path")
+        })?);
+    }
+    Ok(libraries.into_iter().map(|library| Switch { library }).collect())
+}
+
+/// Returns where SoftHSM's own library is at present, if there is one.
+pub(super) fn softhsm_library(switch: &Switch) -> Option<PathBuf> {
+    let in_place = state(switch).is_ok_and(|state| state != State::On).then(|| switch.library.clone());
+    in_place.into_iter().chain([switch.original()]).find(|path| path.is_file())
+}
+
+/// Returns the paths that are compiled into SoftHSM's own library.
+pub(super) fn build_defaults(switch: &Switch) -> BuildDefaults {
+    BuildDefaults::parse(&softhsm_library(switch).and_then(|path| read(&path).ok()).unwrap_or_default())
+}
+
+/// Returns whether the library is a copy of this module.
+pub(super) fn has_module(switch: &Switch, module: &Path) -> bool {
+    read(&switch.library).ok() == read(module).ok()
+}
+
+/// Returns whether only root can replace a file, or any directory above it.
+pub(super) fn is_of_root(path: &Path) -> bool {
+    path.ancestors().all(|path| {
+        system::access(path).is_ok_and(|found| {
+            let is_shared = found.mode & 0o022 != 0 && !(found.mode & STICKY != 0 && path.is_dir());
+            found.owner.id() == Some(0) && !is_shared
+        })
+    })
+}
+
+/// Returns whether all users can run or load a file.
+fn is_for_all(path: &Path) -> bool {
+    path.ancestors().filter_map(|path| system::access(path).ok()).all(|found| found.mode & 1 != 0)
 }
 
 /// Returns whose library is there.
@@ -88,8 +132,13 @@ pub(super) fn state(switch: &Switch) -> Result<State, CliError> {
     })
 }
 
-/// Installs the module. Returns whether dpkg will leave it alone.
-pub(super) fn turn_on(switch: &Switch, module: &Path, command: &Path) -> Result<bool, CliError> {
+/// Installs the module, and a twin for `--strict`. Returns the command that it will run.
+pub(super) fn turn_on(
+    switch: &Switch,
+    module: &Path,
+    command: &Path,
+    twin: Option<&[u8]>,
+) -> Result<PathBuf, CliError> {
     let library = &switch.library;
     if library == module {
         return Err(failure(format!(
@@ -97,16 +146,16 @@ pub(super) fn turn_on(switch: &Switch, module: &Path, command: &Path) -> Result<
             library.display()
         )));
     }
-    let module = system::read_regular(module, MAX_LIBRARY_MIB).map_err(file_failure("read", module))?;
-    check_writable(library)?;
+    let module = read(module)?;
+    let defaults = build_defaults(switch);
+
     let missing: Vec<&Path> = library.ancestors().skip(1).take_while(|folder| !folder.exists()).collect();
     missing.iter().rev().try_for_each(|folder| make_directory(folder, EXECUTABLE))?;
     let _lock = lock(library)?;
     let mut journal =
         Journal::read(switch)?.unwrap_or(Journal { created_folders: missing.len(), ..Journal::default() });
     journal.write(switch)?;
-    let is_packaged = is_packaged(switch);
-    if is_packaged {
+    if is_packaged(switch) {
         dpkg::set_diverted(switch, true)?;
     }
     if journal.is_foreign(library) {
@@ -116,9 +165,20 @@ pub(super) fn turn_on(switch: &Switch, module: &Path, command: &Path) -> Result<
         journal.modules.push(hash);
         journal.write(switch)?;
     }
+
+    // Whoever loads root's library runs the command, so that must be as safe and as reachable as the library.
+    let is_root = system::User::current().id() == Some(0);
+    let needs_copy = is_root
+        && (!is_of_root(command) || (!is_for_all(command) && library.parent().is_some_and(is_for_all)));
+    let copy = needs_copy.then(|| read(command)).transpose()?;
+    let command = if needs_copy { switch.command_copy() } else { command.to_owned() };
+
+    put(&switch.command_copy(), EXECUTABLE, copy.as_deref())?;
+    put(&switch.twin_file(), PUBLIC, twin)?;
+    files::replace(&switch.defaults_file(), PUBLIC, &defaults.encode())?;
     files::replace(&switch.command_file(), PUBLIC, command.as_os_str().as_encoded_bytes())?;
     files::replace(library, EXECUTABLE, &module)?;
-    Ok(is_packaged)
+    Ok(command)
 }
 
 /// Restores what was there. Returns false if the mode is off already.
@@ -141,7 +201,14 @@ pub(super) fn turn_off(switch: &Switch) -> Result<bool, CliError> {
     if is_packaged(switch) {
         dpkg::set_diverted(switch, false)?;
     }
-    for file in [switch.original(), switch.command_file(), switch.journal()] {
+    for file in [
+        switch.original(),
+        switch.command_file(),
+        switch.command_copy(),
+        switch.defaults_file(),
+        switch.twin_file(),
+        switch.journal(),
+    ] {
         remove(&file).map_err(file_failure("deleted", &file))?;
     }
     for folder in library.ancestors().skip(1).take(journal.created_folders) {
@@ -181,11 +248,24 @@ impl Journal {
     }
 }
 
-fn is_packaged(switch: &Switch) -> bool {
+fn read(path: &Path) -> Result<Vec<u8>, CliError> {
+    system::read_regular(path, MAX_LIBRARY_MIB).map_err(file_failure("read", path))
+}
+
+/// Writes a file, or deletes it.
+fn put(path: &Path, mode: u32, content: Option<&[u8]>) -> Result<(), CliError> {
+    match content {
+        Some(content) => files::replace(path, mode, content),
+        None => remove(path).map_err(file_failure("deleted", path)),
+    }
+}
+
+/// Returns whether dpkg will leave the module alone.
+pub(super) fn is_packaged(switch: &Switch) -> bool {
     dpkg::library().is_some_and(|library| library == switch.library)
 }
 
-fn check_writable(library: &Path) -> Result<(), CliError> {
+pub(super) fn check_writable(library: &Path) -> Result<(), CliError> {
     match library.ancestors().skip(1).find(|folder| folder.exists()) {
         Some(folder) if !system::is_writable(folder) => Err(failure(format!(
             "this user can't write to {}: run the command with sudo, or name a library of your own with --path",

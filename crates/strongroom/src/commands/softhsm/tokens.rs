@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use strongroom_client::{Client, ClusterConfig, TokenDaemon};
 use strongroom_os::places;
 use strongroom_os::process::Foreground;
-use strongroom_softhsm_files::{Config, Header, TokenDirectory, header};
+use strongroom_softhsm_files::{Config, Header, Switch, TokenDirectory, header};
 
-use super::{failure, file_failure, lossy, own_path};
+use super::{failure, file_failure, lossy, own_path, switch, unseen};
 use crate::error::CliError;
 use crate::output::Column::{Extra, Prose, Whole};
 use crate::output::{Output, Row, Text};
@@ -18,26 +18,42 @@ use crate::{client_config, privileges};
 
 /// Fails if the system's or the user's own configuration has a token that SoftHSM wrote. Those under
 /// `SOFTHSM2_CONF` belong to tests.
-pub(super) fn check_none_is_real() -> Result<(), CliError> {
-    let configs = places::softhsm_configs().0.into_iter().filter_map(|file| Config::read(&file).ok());
-    let folders: BTreeSet<PathBuf> =
-        configs.map(|config| config.tokens()).chain([Config::DEFAULT_TOKENDIR.into()]).collect();
-    let mut tokens = folders.iter().flat_map(|folder| TokenDirectory::list(folder, drop).unwrap_or_default());
+pub(super) fn check_none_is_real(switches: &[Switch]) -> Result<(), CliError> {
+    let mut tokens = known(switches, None);
     let Some((directory, header)) = tokens.find(|(directory, _)| directory.is_of_softhsm()) else {
         return Ok(());
     };
     Err(failure(format!(
-        "this machine has the SoftHSM token {:?} in {}, whose keys would lose the protection of its PIN: move real keys \
-         with `strongroom import softhsm`, or add --force if it's only for tests",
+        "this machine has the SoftHSM token {:?} in {}, and SoftHSM wouldn't see what programs change in it: move real keys \
+         with `strongroom import softhsm`, or add --force",
         header.name(),
         directory.path().display()
     )))
 }
 
+/// Describes each token that SoftHSM won't see as it is now.
+pub(super) fn unseen_by_softhsm(switches: &[Switch]) -> Vec<String> {
+    let tokens = known(switches, std::env::var_os("SOFTHSM2_CONF").map(PathBuf::from));
+    tokens.filter_map(|(directory, header)| unseen::describe(&directory, &header.name())).collect()
+}
+
+/// Returns the tokens of a named configuration, and of those of the builds, the user and the caller of `sudo`.
+fn known(switches: &[Switch], named: Option<PathBuf>) -> impl Iterator<Item = (TokenDirectory, Header)> {
+    let (of_user, mut files) = places::softhsm_configs();
+    files.extend([named, of_user, places::softhsm_config_of_sudo_user()].into_iter().flatten());
+
+    let mut folders = BTreeSet::new();
+    for build in switches.iter().map(switch::build_defaults) {
+        let configs = files.iter().chain(&build.config).filter_map(|file| Config::read(file).ok());
+        folders.extend(configs.chain([Config::parse(b"")]).map(|config| build.tokens(&config)));
+    }
+    folders.into_iter().flat_map(|folder| TokenDirectory::list(&folder, drop).unwrap_or_default())
+}
+
 /// Describes the tokens below a text, and as JSON.
-pub(super) fn describe(text: Text) -> (Text, Vec<Value>) {
+pub(super) fn describe(text: Text, switch: &Switch) -> (Text, Vec<Value>) {
     let mut problems = Vec::new();
-    let (folder, tokens) = match list(|problem| problems.push(problem)) {
+    let (folder, tokens) = match list(Some(switch), |problem| problems.push(problem)) {
         Ok(found) => found,
         Err(error) => return (text.warn(error.message()), Vec::new()),
     };
@@ -52,21 +68,25 @@ pub(super) fn describe(text: Text) -> (Text, Vec<Value>) {
             .say(format!("The tokens in {}:", folder.display()))
             .table(&[Whole("slot"), Prose("label"), Extra("created by")], rows),
     };
-    let described = tokens.iter().map(|(directory, token)| {
-        json!({
+    let mut described = Vec::new();
+    for (directory, token) in &tokens {
+        let warning = unseen::describe(directory, &token.name()).filter(|_| directory.is_of_softhsm());
+        described.push(json!({
             "slot": token.slot(),
             "label": token.name(),
             "serial": header::text(&token.serial),
             "directory": lossy(directory.path()),
             "created_by": origin(directory),
-        })
-    });
-    (problems.iter().fold(text, Text::warn), described.collect())
+            "warning": warning,
+        }));
+        problems.extend(warning);
+    }
+    (problems.iter().fold(text, Text::warn), described)
 }
 
 /// Runs this program again, with the home directory of a token's daemon.
 pub(super) fn run_with(wanted: &str, words: &[OsString]) -> Result<Output, CliError> {
-    let (folder, mut tokens) = list(drop)?;
+    let (folder, mut tokens) = list(switch::find(None).unwrap_or_default().first(), drop)?;
     tokens.retain(|(_, header)| header.name() == wanted || header.serial == wanted.as_bytes());
     let [(directory, header)] = &tokens[..] else {
         return Err(failure(format!(
@@ -79,7 +99,7 @@ pub(super) fn run_with(wanted: &str, words: &[OsString]) -> Result<Output, CliEr
     let daemon = TokenDaemon::new(directory.clone(), header.slot(), &program)
         .map_err(file_failure("read", directory.path()))?;
     // The error is on standard error already.
-    let Ok(admitted) = daemon.reach(None) else { return Ok(Output::Exit(1)) };
+    let Ok(admitted) = daemon.reach() else { return Ok(Output::Exit(1)) };
     // A connection keeps the daemon running, and so do the faults that can make this fail.
     let client = Client::new(ClusterConfig { call_timeout_ms: 200, ..daemon.client_config()? });
     let _ = client.probe();
@@ -91,8 +111,12 @@ pub(super) fn run_with(wanted: &str, words: &[OsString]) -> Result<Output, CliEr
     child.and_then(Foreground::wait).map(Output::Exit).map_err(file_failure("run", &program))
 }
 
-fn list(mut unreadable: impl FnMut(String)) -> Result<(PathBuf, Vec<(TokenDirectory, Header)>), CliError> {
-    let folder = Config::read(&Config::path()).map_err(failure)?.tokens();
+fn list(
+    switch: Option<&Switch>,
+    mut unreadable: impl FnMut(String),
+) -> Result<(PathBuf, Vec<(TokenDirectory, Header)>), CliError> {
+    let build = switch.map(Switch::defaults).unwrap_or_default();
+    let folder = build.tokens(&Config::read(&build.config_path()).map_err(failure)?);
     let tokens = TokenDirectory::list(&folder, |error| unreadable(error.to_string())).map_err(failure)?;
     Ok((folder, tokens))
 }

@@ -42,10 +42,11 @@ fn handshake(stream: &mut Stream, user: u32, daemon: &Daemon) -> io::Result<()> 
     if daemon.end_if_outdated() {
         return Ok(());
     }
-    send(stream, &Greeting { proof: daemon.secret.prove(Prover::Daemon) })?;
+    let secret = daemon.secret();
+    send(stream, &Greeting { proof: secret.prove(Prover::Daemon) })?;
     let Some(request) = receive::<Request>(stream, REQUEST_TIMEOUT)? else { return Ok(()) };
     let answer: Answer =
-        if AccessSecret::is_exempt(user) || daemon.secret.verify(Prover::Client, user, &request.proof) {
+        if AccessSecret::is_exempt(user) || secret.verify(Prover::Client, user, &request.proof) {
             let Some(answer) = daemon.admit(user, request).transpose() else { return Ok(()) };
             answer.map_err(|error| error.message().to_owned())
         } else {

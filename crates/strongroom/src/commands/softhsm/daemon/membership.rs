@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 
 use strongroom_daemon_control::{ControlRequest, FaultPlanCommand, call};
 use strongroom_daemon_home::Home;
+use strongroom_explore_runner::own_clusters;
 use strongroom_wire::token_gate::{CLUSTER, Run};
 
+use super::Daemon;
 use super::lifetime::RunState;
-use crate::commands::explore::own_clusters;
-use crate::commands::softhsm::run_folder::{Options, Report, RunFolder};
-use crate::commands::softhsm::{failure, lossy};
+use crate::commands::softhsm::run_folder::{self, Options, Report, RunFolder};
+use crate::commands::softhsm::{bookmark, failure, lossy};
 use crate::commands::{console, fault};
 use crate::error::CliError;
 
@@ -25,20 +26,14 @@ pub(super) struct Membership {
 impl Membership {
     /// Applies the options of a client's run, and reports to it. `may_write` says whether the client may make
     /// this daemon write to a folder of its choice.
-    pub(super) fn join(
-        &mut self,
-        home: &Home,
-        token: &Path,
-        run: Run,
-        may_write: bool,
-    ) -> Result<(), CliError> {
+    pub(super) fn join(&mut self, daemon: &Daemon, run: &Run, may_write: bool) -> Result<(), CliError> {
         let owner = self.owner.as_ref().map(|(folder, ..)| &folder.0);
         if [owner, self.known.as_ref()].contains(&Some(&run.folder)) {
             return Ok(());
         }
-        let folder = RunFolder(run.folder);
+        let folder = RunFolder(run.folder.clone());
         let Some(options) = folder.options() else { return Ok(()) };
-        let has_effect = options != Options::default() || run.exploration.is_some();
+        let has_effect = options.has_effect() || run.exploration.is_some();
         match (has_effect, may_write) {
             (true, _) if self.owner.is_some() => {
                 return Err(failure(
@@ -53,14 +48,35 @@ impl Membership {
             (false, false) => return Ok(()),
             (_, true) => {}
         }
-        let console = apply(home, &options, run.exploration.as_deref())?;
-        let report = Report { directory: lossy(token), home: home.path().to_owned(), console, plan: None };
+
+        let token = daemon.named.path();
+        let console = apply(daemon, &folder, &options, run.exploration.as_deref())?;
+        let report =
+            Report { directory: lossy(token), home: daemon.home.path().to_owned(), console, plan: None };
         let written = folder.write(&report);
         self.known = Some(folder.0.clone());
         if has_effect {
+            if !options.is_of_explore || run.exploration.is_some() {
+                bookmark::write(token, run);
+            }
             self.owner = Some((folder, options, report));
         }
         written
+    }
+
+    /// Joins the run of the token's last daemon, if that run goes on.
+    pub(super) fn rejoin(&mut self, daemon: &Daemon) -> Result<(), CliError> {
+        // All runs of `explore` have the same folders, but each numbers the tokens anew.
+        let goes_on = |run: &Run| {
+            run.exploration
+                .as_ref()
+                .is_none_or(|folder| run_folder::number_file(folder, daemon.slot()).exists())
+        };
+
+        match bookmark::read(daemon.named.path()).filter(goes_on) {
+            Some(run) if self.owner.is_none() => self.join(daemon, &run, true),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn state(&self) -> RunState {
@@ -87,13 +103,32 @@ impl Membership {
 }
 
 /// Applies options, and returns the address of the console if they have one.
-fn apply(home: &Home, options: &Options, exploration: Option<&Path>) -> Result<Option<String>, CliError> {
+fn apply(
+    daemon: &Daemon,
+    folder: &RunFolder,
+    options: &Options,
+    exploration: Option<&Path>,
+) -> Result<Option<String>, CliError> {
+    let Daemon { home, service, .. } = daemon;
+    let slot = daemon.slot();
+
     match (exploration, options.plan.clone()) {
-        (Some(folder), None) => own_clusters::load_next(folder, home, CLUSTER, true)?,
+        (Some(exploration), None) => {
+            own_clusters::load(exploration, run_folder::number(exploration, slot)?, home, CLUSTER, true)?;
+            service.share_counts(run_folder::counts(exploration, slot)?);
+        }
         (_, Some((source, text))) => {
             fault::send(home, CLUSTER, FaultPlanCommand::Load { source, text: text.into_bytes() })?;
+            service.share_counts(run_folder::counts(&folder.0, slot)?);
         }
         (None, None) => {}
+    }
+
+    if options.has_twin {
+        service.expect_twin();
+    }
+    if options.metrics {
+        service.export_figures(&folder.0);
     }
     if options.capacity.is_some() {
         call::<()>(

@@ -1,7 +1,6 @@
 //! `strongroom serve --token DIR`: the daemon that the module starts for a token.
 
 mod gate;
-mod import;
 mod lifetime;
 mod membership;
 
@@ -16,10 +15,10 @@ use strongroom_daemon::TokenService;
 use strongroom_daemon_home::Home;
 use strongroom_os::files::{self, Stamp, User};
 use strongroom_os::{on_demand, process};
+use strongroom_softhsm_files::homes::slot_of;
 use strongroom_softhsm_files::{AccessSecret, TokenDirectory};
 use strongroom_wire::token_gate::{Admission, READY, Request, SOCKET};
 
-use self::import::Import;
 use self::lifetime::Files;
 use self::membership::Membership;
 use super::homes::{self, Claim};
@@ -48,8 +47,6 @@ struct State {
     /// When the daemon last had a client; `None` once it's ending.
     last_use: Option<Instant>,
     membership: Membership,
-    /// What the next client tells the user.
-    warning: Option<String>,
 }
 
 /// Serves a token in the background, unless a daemon does. The module reads one line: [`READY`] or an error.
@@ -80,8 +77,12 @@ fn run(claim: &Claim, named: TokenDirectory, home: &Home) -> Result<(), CliError
     let _gate = gate::listen(&socket, Arc::clone(&daemon)).map_err(file_failure("created", &socket))?;
     on_demand::report(READY);
     process::on_stop_signals(move |_| _ = end.send(())).map_err(failure)?;
-    while ended.recv_timeout(POLL_INTERVAL).is_err() {
+    let mut pause = POLL_INTERVAL;
+    while ended.recv_timeout(pause).is_err() {
+        let begun = Instant::now();
         daemon.poll();
+        // A token that SoftHSM wrote has a file for each object.
+        pause = (20 * begun.elapsed()).clamp(POLL_INTERVAL, 10 * POLL_INTERVAL);
     }
     let mut state = daemon.state.lock();
     daemon.end(&mut state);
@@ -99,29 +100,24 @@ impl Daemon {
         end: Sender<()>,
     ) -> Result<Self, CliError> {
         let stamp = files::stamp(directory.path()).ok();
-        let is_of_softhsm = directory.is_of_softhsm();
-        let is_new = match is_of_softhsm {
-            true => !directory.import_marker().exists(),
-            false => !directory.has_token() && !TokenService::has_cluster(&directory),
-        };
-        let service = TokenService::start(home, &directory, is_new, end.clone()).map_err(failure)?;
+        let service = TokenService::start(home, &directory, end.clone()).map_err(failure)?;
         // Commands connect without a handshake.
         for user in User::current().id().into_iter().chain([0]) {
             service.admit(user);
         }
-        let mut warning = None;
-        if is_of_softhsm {
-            let import = Import::new(&service, home, &directory)?;
-            if is_new {
-                warning = service.importing(|| import.public_objects())?;
-            } else {
-                import.check_unchanged()?;
-            }
-        }
         let secret = directory.access_secret().ok_or_else(|| failure("it was deleted"))?;
-        let state =
-            Mutex::new(State { last_use: Some(Instant::now()), membership: Membership::default(), warning });
+        let state = Mutex::new(State { last_use: Some(Instant::now()), membership: Membership::default() });
         Ok(Self { service, home: home.clone(), named, directory, stamp, secret, end, state })
+    }
+
+    /// Returns the slot that follows from the token's serial number.
+    fn slot(&self) -> u64 {
+        slot_of(self.home.path()).expect("the claim has checked the name")
+    }
+
+    /// Returns the token's secret. It changes when an unprotected copy is deleted.
+    fn secret(&self) -> AccessSecret {
+        self.directory.access_secret().unwrap_or_else(|| self.secret.clone())
     }
 
     /// Admits a client. Returns `None` if the daemon is ending.
@@ -131,20 +127,24 @@ impl Daemon {
             return Ok(None);
         }
         if let Some(run) = request.run {
-            state.membership.join(&self.home, self.named.path(), run, AccessSecret::is_exempt(user))?;
+            state.membership.join(self, &run, AccessSecret::is_exempt(user))?;
+        } else {
+            state.membership.rejoin(self)?;
         }
         if let Some((role, pin)) = &request.pin {
-            let import = Import::new(&self.service, &self.home, &self.directory)?;
-            state.warning = self.service.importing(|| import.unlock(*role, pin))?;
+            self.service.unlock(*role, pin)?;
         }
         self.service.admit(user);
         state.last_use = Some(Instant::now());
-        Ok(Some(Admission { client_config: state.membership.client_config(), warning: state.warning.take() }))
+        Ok(Some(Admission {
+            client_config: state.membership.client_config(),
+            warning: self.service.warning(),
+        }))
     }
 
     /// Returns whether the daemon is ending.
     fn end_if_outdated(&self) -> bool {
-        // Whoever has the lock for long is importing, and the greeting must not wait for that.
+        // Whoever has the lock for long is loading objects, and the greeting must not wait for that.
         let Some(mut state) = self.state.try_lock_for(Duration::from_secs(1)) else { return false };
         if lifetime::is_outdated(self.files(), state.membership.state()) {
             self.end(&mut state);
@@ -154,13 +154,15 @@ impl Daemon {
 
     fn poll(&self) {
         // Halfway through `rm -r`, a token looks replaced.
-        if self.files() == Files::Replaced {
+        let mut files = self.files();
+        if files == Files::Replaced {
             thread::sleep(POLL_INTERVAL);
+            files = self.files();
         }
         let mut state = self.state.lock();
         match self.service.poll().zip(state.last_use) {
             Some((found, last_use))
-                if !lifetime::is_over(self.files(), state.membership.state(), found, last_use.elapsed()) =>
+                if !lifetime::is_over(files, state.membership.state(), found, last_use.elapsed()) =>
             {
                 state.last_use = Some(if found.has_clients { Instant::now() } else { last_use });
             }
@@ -183,7 +185,7 @@ impl Daemon {
             true => self.directory.is_writable(),
             false => files::stamp(self.directory.path()).ok() == self.stamp,
         };
-        if is_same_directory && self.service.is_current() {
+        if is_same_directory && self.service.is_current(&self.directory) {
             Files::Current
         } else if is_writable && !self.directory.has_token() && !self.named.has_token() {
             Files::Deleted

@@ -1,0 +1,90 @@
+//! Errors of a token's daemon. Only those about real damage advise deleting anything.
+
+use std::io;
+
+use strongroom_cluster::ClusterError;
+use strongroom_daemon_home::HomeError;
+use strongroom_model::Error;
+use strongroom_softhsm_files::TokenError;
+use strongroom_store::StoreError;
+
+use crate::manager::{ManagerError, StartError};
+
+/// Why a token can't be served. The message follows the token's path.
+#[derive(Debug, thiserror::Error)]
+pub enum TokenServiceError {
+    /// Its store or its key is damaged or missing.
+    #[error("{0}; restore the token from a copy, or delete it")]
+    Damaged(String),
+    /// The same for what Strongroom has added to a token that SoftHSM wrote.
+    #[error(
+        "{0}; restore the files strongroom.* from a copy, or move them away to get the token as SoftHSM left it"
+    )]
+    DamagedAddition(String),
+    /// Its files may be intact.
+    #[error("{0}")]
+    Unusable(String),
+    /// A new token's files can't be written.
+    #[error("its files can't be written: {0}")]
+    Unwritable(#[from] io::Error),
+    /// Its key or one of SoftHSM's files can't be read.
+    #[error(transparent)]
+    Key(#[from] TokenError),
+    /// The home directory can't be used.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    /// The daemon can't start.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// The nodes can't start.
+    #[error(transparent)]
+    Nodes(#[from] ManagerError),
+}
+
+impl TokenServiceError {
+    /// Says that the damage isn't in SoftHSM's files.
+    pub(super) fn in_addition(self) -> Self {
+        if let Self::Damaged(cause) = self { Self::DamagedAddition(cause) } else { self }
+    }
+}
+
+impl From<Error> for TokenServiceError {
+    fn from(error: Error) -> Self {
+        Self::Unusable(error.to_string())
+    }
+}
+
+// The usual messages advise a restore, but a token has no backups.
+impl From<StoreError> for TokenServiceError {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Full { .. } => Self::Unwritable(io::ErrorKind::StorageFull.into()),
+            StoreError::Io { operation, file, error } => {
+                let cause = format!("can't {operation} {}: {error}", file.display());
+                if error.kind() == io::ErrorKind::NotFound {
+                    Self::Damaged(cause)
+                } else {
+                    Self::Unusable(cause)
+                }
+            }
+            StoreError::Damaged { .. } => Self::Damaged(error.cause()),
+            error => Self::Unusable(error.cause()),
+        }
+    }
+}
+
+impl From<ClusterError> for TokenServiceError {
+    fn from(error: ClusterError) -> Self {
+        match error {
+            ClusterError::Store(error) => error.into(),
+            ClusterError::OtherRoot => {
+                Self::Damaged("strongroom.key is damaged, or belongs to another token".to_owned())
+            }
+            ClusterError::Empty => Self::Damaged("strongroom.store is truncated".to_owned()),
+            ClusterError::Damaged { what, .. } => {
+                Self::Damaged(format!("strongroom.store is damaged: {what}"))
+            }
+            error => Self::Unusable(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,290 @@
+//! Serves a token that SoftHSM wrote from a cluster in memory. The public objects are loaded at the start, and
+//! the private ones with the user's PIN. Each commit goes to the token's [`Overlay`].
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use strongroom_cluster::{Cluster, CreateOptions};
+use strongroom_crypto::password::HashCost;
+use strongroom_crypto::random;
+use strongroom_crypto::seal::SealingKey;
+use strongroom_model::{AttributeType as A, Attributes, Blob, Error, Handle, Result, ReturnCode, Role, hex};
+use strongroom_node::state::{MaskingKeys, Record, RecordKey, User, Written};
+use strongroom_node::{Clock, StoredObject};
+use strongroom_os::files::{self, Stamp};
+use strongroom_softhsm::{Edit, Keys, ObjectId, Overlay, Pin, Token, TokenError};
+use strongroom_softhsm_files::TokenDirectory;
+use strongroom_store::Store;
+
+use super::migration::UnprotectedCopy;
+use super::{TokenServiceError, uninitialized, user_name};
+
+/// The lowest handle of an object that a node creates. Those of other objects follow from their IDs, so each
+/// daemon has the same ones.
+const FIRST_NEW_HANDLE: u64 = 1 << 30;
+/// Stands for the name of an object in the overlay that another key has encrypted.
+const UNREADABLE_CHANGE: &str =
+    "one in strongroom.changes: restore the earlier token.object, or move that file away";
+
+/// A token that SoftHSM wrote.
+pub(crate) struct ImportedToken {
+    directory: TokenDirectory,
+    /// Commits lock this, so its holder must not commit.
+    state: Mutex<State>,
+    /// Makes other logins wait until the first has loaded all objects.
+    unlocking: Mutex<()>,
+}
+
+struct State {
+    overlay: Overlay,
+    copy: Option<UnprotectedCopy>,
+    stamps: Vec<(PathBuf, Option<Stamp>)>,
+    /// What each role's PIN has decrypted.
+    keys: BTreeMap<Role, Keys>,
+    ids: HashMap<Handle, ObjectId>,
+    /// The objects whose next commit only loads them.
+    loading: HashSet<Handle>,
+    /// The names of the objects that can't be loaded.
+    skipped: Vec<String>,
+}
+
+impl ImportedToken {
+    pub(super) fn read(directory: &TokenDirectory) -> Result<Arc<Self>, TokenServiceError> {
+        let stamps = stamps(directory);
+        let token =
+            Token::read(directory.path())?.ok_or_else(|| TokenError::NoToken(directory.path().into()))?;
+        let mut overlay =
+            Overlay::open(token).map_err(|error| TokenServiceError::from(error).in_addition())?;
+        let copy = UnprotectedCopy::read(directory, &mut overlay).map_err(TokenServiceError::in_addition)?;
+
+        let state = State {
+            overlay,
+            copy,
+            stamps,
+            keys: BTreeMap::new(),
+            ids: HashMap::new(),
+            loading: HashSet::new(),
+            skipped: Vec::new(),
+        };
+        Ok(Arc::new(Self {
+            directory: directory.clone(),
+            state: Mutex::new(state),
+            unlocking: Mutex::new(()),
+        }))
+    }
+
+    /// Creates the cluster with the public objects. Nobody knows its users' passwords.
+    pub(super) fn create_cluster(
+        self: &Arc<Self>,
+        store: Arc<dyn Store>,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Cluster, TokenServiceError> {
+        let state = self.state.lock();
+        let has_user = state.overlay.epoch(Role::CryptoUser).is_some()
+            || state.copy.as_ref().is_some_and(UnprotectedCopy::has_user);
+        let last_handle =
+            state.overlay.ids().filter(|id| !id.is_hash()).max().map_or(FIRST_NEW_HANDLE, |id| id.0);
+        drop(state);
+
+        let password = || Blob::from(hex(&random::bytes::<16>()).into_bytes());
+        let label = self.directory.header()?.map(|header| header.name().replace(char::is_control, "?"));
+        let options = CreateOptions {
+            label: label.filter(|label| !label.is_empty()),
+            officer_password: Some(password()),
+            crypto_users: has_user.then(|| (user_name(Role::CryptoUser), password())).into_iter().collect(),
+            uninitialized: false,
+            ..uninitialized()
+        };
+        let cluster = Cluster::create(store, &options, &SealingKey::generate(), clock, HashCost::Fast)?;
+        // A client may still have the handle of an object that an earlier daemon has deleted.
+        cluster.set_next_handle(last_handle + 1 + u64::from(u16::from_le_bytes(random::bytes())))?;
+
+        let token = Arc::clone(self);
+        let masking = cluster.masking_keys();
+        cluster.before_commit(move |writes| token.state.lock().commit(writes, &masking));
+        self.load(&cluster, None)?;
+        Ok(cluster)
+    }
+
+    /// Gives a role its PIN as password if it's the right one, and the user the private objects.
+    pub(crate) fn unlock(&self, cluster: &Cluster, role: Role, pin: &[u8]) -> Result<()> {
+        let _unlocking = self.unlocking.lock();
+        let mut state = self.state.lock();
+        if state.keys.contains_key(&role) {
+            return Ok(());
+        }
+        let Some(keys) = state.open(&self.directory, role, pin) else { return Ok(()) };
+
+        // Tickets are valid for each daemon that has got the PIN, and can't be forged without it.
+        if state.keys.is_empty() {
+            cluster.masking_keys().adopt(&keys.derive("masking").to_bytes(), &Default::default())?;
+        }
+        state.keys.insert(role, keys.clone());
+        drop(state);
+
+        if role == Role::CryptoUser {
+            self.load(cluster, Some(&keys))?;
+        }
+        let Some(epoch) = self.state.lock().overlay.epoch(role) else { return Ok(()) };
+        let user = User { epoch, ..User::with_password(pin, HashCost::Fast)? };
+        cluster.put(RecordKey::User(role, user_name(role)), Record::User(Arc::new(user)))
+    }
+
+    /// Returns whether the token's files have the content that the cluster was loaded from.
+    pub(super) fn is_current(&self) -> bool {
+        let stamps = stamps(&self.directory);
+        let mut state = self.state.lock();
+        if stamps != state.stamps {
+            match Token::read(self.directory.path()) {
+                Ok(Some(token)) if state.overlay.is_based_on(&token) => state.stamps = stamps,
+                // The next check sees what SoftHSM is writing.
+                Err(TokenError::InUse(_)) => {}
+                _ => return false,
+            }
+        }
+
+        state.overlay.is_current() && state.copy.is_some() == self.directory.has_unprotected_copy()
+    }
+
+    /// Returns what each program must tell its user.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let state = self.state.lock();
+        if let Some(first) = state.skipped.first() {
+            return Some(format!("{} of its objects can't be read, such as {first}", state.skipped.len()));
+        }
+        if state.copy.is_some() && !state.keys.is_empty() {
+            let line =
+                "strongroom.key there gives its keys without the PIN: log in once while it can be written";
+            return Some(line.to_owned());
+        }
+
+        state.overlay.has_diverged().then(|| {
+            "SoftHSM's files have changed or were restored, and the earlier changes in strongroom.changes still \
+             apply: move that file away to get only SoftHSM's objects and PINs"
+                .to_owned()
+        })
+    }
+
+    fn load(&self, cluster: &Cluster, keys: Option<&Keys>) -> Result<()> {
+        let masking = cluster.masking_keys();
+        let owner = keys.map(|_| user_name(Role::CryptoUser));
+        let objects = self.state.lock().overlay.objects(keys);
+
+        for (id, attributes) in objects {
+            let object =
+                attributes.map(|all| StoredObject::new(&masking, owner.clone(), completed(all), None));
+            let mut state = self.state.lock();
+            let Some(Ok(object)) = object else {
+                let name = state.overlay.name(id).unwrap_or(UNREADABLE_CHANGE).to_owned();
+                state.skipped.push(name);
+                continue;
+            };
+
+            let handle = state.begin_loading(id);
+            drop(state);
+            cluster.put(RecordKey::Object(handle), Record::Object(Arc::new(object)))?;
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    /// Returns what a PIN decrypts. The first right one also replaces an unprotected copy.
+    fn open(&mut self, directory: &TokenDirectory, role: Role, pin: &[u8]) -> Option<Keys> {
+        let keys = self.overlay.unlock(role, pin);
+        let Some(copy) = self.copy.as_ref().filter(|_| self.keys.is_empty()) else { return keys };
+
+        let keys = copy.merge(&mut self.overlay, role, pin, keys)?;
+        if self.overlay.commit(Vec::new()).is_ok() && UnprotectedCopy::delete(directory).is_ok() {
+            self.copy = None;
+        }
+        Some(keys)
+    }
+
+    fn begin_loading(&mut self, id: ObjectId) -> Handle {
+        let mut handle = Handle(if id.is_hash() { 1 + id.0 % (FIRST_NEW_HANDLE / 2) } else { id.0 });
+        while *self.ids.entry(handle).or_insert(id) != id {
+            handle.0 += 1;
+        }
+        self.loading.insert(handle);
+        handle
+    }
+
+    fn commit(&mut self, writes: &[Written], masking: &MaskingKeys) -> Result<()> {
+        // Only `C_InitToken` deletes the user. The cluster may lack the private objects then.
+        let user = RecordKey::User(Role::CryptoUser, user_name(Role::CryptoUser));
+        let is_reset = writes.iter().any(|write| write.key == user && write.record.is_none());
+        let mut edits = if is_reset { self.overlay.ids().map(Edit::Delete).collect() } else { Vec::new() };
+
+        for Written { key, record, .. } in writes {
+            edits.extend(self.edit(key, record.as_ref(), masking)?);
+        }
+        if !edits.is_empty() {
+            self.overlay.commit(edits)?;
+        }
+        Ok(())
+    }
+
+    /// Returns what the overlay must store of a write.
+    fn edit(
+        &mut self,
+        key: &RecordKey,
+        record: Option<&Record>,
+        masking: &MaskingKeys,
+    ) -> Result<Option<Edit>> {
+        let id = |handle: &Handle| self.ids.get(handle).copied().unwrap_or(ObjectId(handle.0));
+        Ok(match (key, record) {
+            (RecordKey::Object(handle), Some(Record::Object(object))) => {
+                if self.loading.remove(handle) {
+                    return Ok(None);
+                }
+                Some(Edit::Put(
+                    id(handle),
+                    object.unseal(masking)?,
+                    self.keys.get(&Role::CryptoUser).cloned(),
+                ))
+            }
+            (RecordKey::Object(handle), _) => Some(Edit::Delete(id(handle))),
+            (RecordKey::User(role, name), _) if *name != user_name(*role) => {
+                let message = "a token that SoftHSM wrote has only the users admin and app";
+                return Err(Error::new(ReturnCode::FUNCTION_NOT_SUPPORTED, message));
+            }
+            (RecordKey::User(role, _), Some(Record::User(user))) => {
+                if self.overlay.epoch(*role) == Some(user.epoch) {
+                    return Ok(None);
+                }
+                Some(Edit::SetPin(*role, Some(self.seal_keys(*role, user)?)))
+            }
+            (RecordKey::User(role, _), _) => Some(Edit::SetPin(*role, None)),
+            _ => None,
+        })
+    }
+
+    /// Encrypts a role's keys for its new PIN. The SO's serve for the user, unless objects would be lost.
+    fn seal_keys(&self, role: Role, user: &User) -> Result<Pin> {
+        let of_officer = || self.keys.get(&Role::Admin).filter(|keys| self.overlay.is_readable_with(keys));
+        let keys = self.keys.get(&role).or_else(of_officer);
+
+        keys.and_then(|keys| Pin::seal(keys, &user.password, user.epoch)).ok_or_else(|| {
+            let message = "only the present user PIN decrypts strongroom.changes: change it with C_SetPIN";
+            Error::new(ReturnCode::FUNCTION_FAILED, message)
+        })
+    }
+}
+
+/// Adds what older versions of SoftHSM don't store, and drops attributes that no client can ask for here.
+fn completed(mut attributes: Attributes) -> Attributes {
+    attributes.extract(|attribute| attribute.shape().is_none());
+    for flag in [A::PRIVATE, A::MODIFIABLE, A::COPYABLE, A::DESTROYABLE] {
+        if !attributes.contains(flag) {
+            attributes.set(flag, true);
+        }
+    }
+    attributes.with(A::TOKEN, true)
+}
+
+fn stamps(directory: &TokenDirectory) -> Vec<(PathBuf, Option<Stamp>)> {
+    directory.softhsm_files().into_iter().map(|file| (file.clone(), files::stamp(&file).ok())).collect()
+}

@@ -1,0 +1,162 @@
+//! The attributes of objects in SoftHSM's place. They follow `src/lib/P11Attributes.cpp` and `SoftHSM.cpp` of
+//! SoftHSM 2.6, and `tests/softhsm/test_differential.py` compares the two.
+
+use strongroom_crypto::digest::digest;
+use strongroom_crypto::{Key, curve_bits};
+use strongroom_model::{
+    AttributeType as A, Attributes, Blob, Error, Hash, KeyType, ObjectClass, Result, ReturnCode, Value, ck,
+    without_leading_zeros,
+};
+
+use super::apply::{Origin, Subject};
+use super::table::Motion;
+
+/// The type of SoftHSM's certificates for OpenPGP.
+const CKC_OPENPGP: u64 = 0x8050_4750;
+
+/// Returns the default of a flag, if it can differ from that of `standard`.
+pub(super) const fn default_of(attribute: A) -> Option<bool> {
+    match attribute {
+        A::ENCRYPT | A::DECRYPT | A::WRAP | A::UNWRAP => Some(true),
+        A::SIGN | A::VERIFY | A::SIGN_RECOVER | A::VERIFY_RECOVER => Some(true),
+        A::SENSITIVE | A::EXTRACTABLE => Some(false),
+        _ => None,
+    }
+}
+
+/// Returns how an attribute can change, given the rule of `standard`.
+pub(super) const fn motion(attribute: A, class: ObjectClass, usual: Motion) -> Motion {
+    match (attribute, class, usual) {
+        (A::PUBLIC_KEY_INFO, ObjectClass::PrivateKey, _) | (A::DESTROYABLE, _, Motion::Down) => Motion::Free,
+        _ => usual,
+    }
+}
+
+/// Returns whether SoftHSM takes a template for a certificate, whatever its values.
+pub(super) fn is_certificate(template: &Attributes) -> bool {
+    matches!(template.ulong(A::CERTIFICATE_TYPE), Some(ck::CKC_X_509 | CKC_OPENPGP))
+        && template.contains(A::SUBJECT)
+        && template.contains(A::VALUE)
+}
+
+/// Returns whether SoftHSM has keys of a type. Others follow the rules of `standard`.
+pub(crate) const fn has_keys(key_type: KeyType) -> bool {
+    use KeyType as K;
+    matches!(key_type, K::Rsa | K::Dsa | K::Dh | K::Ec | K::EcEdwards | K::EcMontgomery)
+        || matches!(key_type, K::Aes | K::Des | K::Des2 | K::Des3 | K::GenericSecret | K::Hmac(_))
+}
+
+/// Returns a key's real type. SoftHSM has keys on Montgomery curves as Edwards keys.
+pub(crate) fn real_type(stated: KeyType, attributes: &Attributes) -> KeyType {
+    if stated == KeyType::EcEdwards && curve_bits(KeyType::EcMontgomery, attributes) > 0 {
+        KeyType::EcMontgomery
+    } else {
+        stated
+    }
+}
+
+/// Returns the attributes that `C_CreateObject` adds to a key. Its values stay as they were given, and needn't
+/// form a key until it's used.
+pub(crate) fn created(class: ObjectClass, key_type: KeyType, template: &Attributes) -> Attributes {
+    let mut added = Attributes::new();
+    match (class, key_type) {
+        (ObjectClass::SecretKey, _) => {
+            let value = template.bytes(A::VALUE).unwrap_or_default();
+            let check_value = match key_type {
+                KeyType::GenericSecret | KeyType::Hmac(_) => Ok(hashed_check_value(value)),
+                _ => Key::from_attributes(class, key_type, template).and_then(|key| key.check_value()),
+            };
+            added.set(A::CHECK_VALUE, check_value.map(Vec::from).unwrap_or_default());
+            added.set(A::VALUE_LEN, value.len() as u64);
+        }
+        (ObjectClass::PublicKey, KeyType::Rsa) => {
+            added.set(A::MODULUS_BITS, template.bytes(A::MODULUS).map_or(0, super::bits));
+        }
+        (ObjectClass::PrivateKey, KeyType::Dh) => {
+            added.set(A::VALUE_BITS, template.bytes(A::VALUE).map_or(0, super::bits));
+        }
+        (ObjectClass::PrivateKey, KeyType::Rsa) => {
+            let optional =
+                [A::PUBLIC_EXPONENT, A::PRIME_1, A::PRIME_2, A::EXPONENT_1, A::EXPONENT_2, A::COEFFICIENT];
+            for attribute in optional.into_iter().filter(|attribute| !template.contains(*attribute)) {
+                added.set(attribute, Vec::new());
+            }
+        }
+        _ => {}
+    }
+    added
+}
+
+/// Gives the computed attributes of a new key the values that they have in SoftHSM.
+pub(super) fn adjust(subject: Subject, origin: Origin, template: &Attributes, key: &mut Attributes) {
+    let given = |attribute| Value::from(template.bytes(attribute).unwrap_or_default());
+
+    if matches!(subject.class, ObjectClass::PublicKey | ObjectClass::PrivateKey) {
+        key.remove(A::CHECK_VALUE);
+        key.set(A::PUBLIC_KEY_INFO, given(A::PUBLIC_KEY_INFO));
+    }
+
+    if subject.class == ObjectClass::PrivateKey && origin != Origin::Create {
+        if let Some(name) = key.bytes(A::EC_PARAMS).and_then(curve_name) {
+            key.set(A::EC_PARAMS, name);
+        }
+        if (subject.key, origin) == (Some(KeyType::Ec), Origin::Unwrap) {
+            key.set(A::VALUE, Blob::from(without_leading_zeros(key.bytes(A::VALUE).unwrap_or_default())));
+        }
+    }
+
+    if subject.class == ObjectClass::SecretKey && matches!(origin, Origin::Unwrap | Origin::Derive) {
+        key.set(A::VALUE_LEN, template.ulong(A::VALUE_LEN).unwrap_or(0));
+        if origin == Origin::Unwrap {
+            key.set(A::CHECK_VALUE, given(A::CHECK_VALUE));
+        }
+    }
+}
+
+/// Returns the part of an agreed secret that becomes a key: its last bytes, by default as many as fit.
+///
+/// # Errors
+///
+/// `CKR_FUNCTION_FAILED` if the secret is too short.
+pub(crate) fn agreed_key(secret: &[u8], key_type: Option<KeyType>, len: Option<usize>) -> Result<Blob> {
+    let len = len.unwrap_or_else(|| match key_type {
+        Some(KeyType::Aes) => (secret.len() / 8 * 8).clamp(16, 32),
+        _ => secret.len(),
+    });
+
+    let start = secret.len().checked_sub(len).ok_or_else(|| {
+        Error::new(ReturnCode::FUNCTION_FAILED, format!("the secret has {} bytes, not {len}", secret.len()))
+    })?;
+    Ok(Blob::from(&secret[start..]))
+}
+
+/// Returns the check value of a generic secret, which is also that of each derived key.
+pub(crate) fn hashed_check_value(secret: &[u8]) -> [u8; 3] {
+    *digest(Hash::Sha1, &[secret]).first_chunk().expect("SHA-1 is longer")
+}
+
+/// Returns the name of a curve of RFC 8410 as a PrintableString, given its OID.
+fn curve_name(oid: &[u8]) -> Option<&'static [u8]> {
+    match oid.strip_prefix(b"\x06\x03\x2b\x65")? {
+        [0x6e] => Some(b"\x13\x0acurve25519"),
+        [0x6f] => Some(b"\x13\x08curve448"),
+        [0x70] => Some(b"\x13\x0cedwards25519"),
+        [0x71] => Some(b"\x13\x0aedwards448"),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agreed_key_is_the_end_of_the_secret() {
+        let secret: Vec<u8> = (0..28).collect();
+
+        assert_eq!(*agreed_key(&secret, Some(KeyType::Aes), None).unwrap(), secret[4..]);
+        assert_eq!(*agreed_key(&secret, Some(KeyType::GenericSecret), None).unwrap(), secret[..]);
+        assert_eq!(*agreed_key(&secret, Some(KeyType::Aes), Some(16)).unwrap(), secret[12..]);
+        assert_eq!(agreed_key(&secret, None, Some(32)).unwrap_err().code, ReturnCode::FUNCTION_FAILED);
+    }
+}

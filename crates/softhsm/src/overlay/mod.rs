@@ -1,0 +1,305 @@
+//! A token that SoftHSM wrote, with the changes that programs have made in its place.
+//!
+//! A change names what it replaces by a hash of the content. If SoftHSM changes the same object or PIN, its
+//! new version appears, and no record is lost. `docs/internals/softhsm-mode.md` has the format.
+
+mod file;
+mod pins;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use strongroom_crypto::digest::digest;
+use strongroom_formats::{NEWEST, read, v2, write};
+use strongroom_model::{Attributes, Blob, Hash, Role};
+use strongroom_os::files;
+use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory, database, object_file};
+use strongroom_store::{StoreError, Write};
+
+use self::file::{BASE, OverlayFile};
+pub use self::pins::{Keys, Pin};
+use crate::Token;
+use crate::token::{decrypt, is_private};
+
+const ROLES: [Role; 2] = [Role::Admin, Role::CryptoUser];
+/// The first byte of an object's record. That of a deleted object is empty.
+const PUBLIC: u8 = 1;
+const PRIVATE: u8 = 2;
+/// The purpose of the key that seals private objects.
+const OBJECTS: &str = "objects";
+
+/// SoftHSM's token and the changes to it.
+pub struct Overlay {
+    token: Token,
+    /// The names of SoftHSM's objects.
+    names: BTreeMap<ObjectId, String>,
+    fingerprint: Vec<u8>,
+    file: OverlayFile,
+}
+
+/// Identifies an object: by its handle if a node has created it, or else by a hash with the highest bit set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ObjectId(pub u64);
+
+/// A change.
+pub enum Edit {
+    /// Creates or replaces an object. A private one needs the keys.
+    Put(ObjectId, Attributes, Option<Keys>),
+    /// Deletes an object.
+    Delete(ObjectId),
+    /// Gives a role another PIN, or none.
+    SetPin(Role, Option<Pin>),
+}
+
+/// Objects with their attributes; `None` for those that can't be decrypted.
+pub type Listing = Vec<(ObjectId, Option<Attributes>)>;
+
+/// How a token differs from what SoftHSM sees.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// The objects that SoftHSM lacks.
+    pub new: usize,
+    /// SoftHSM's objects with other attributes.
+    pub changed: usize,
+    /// SoftHSM's objects that were deleted.
+    pub deleted: usize,
+    /// The roles with another PIN.
+    pub pins: usize,
+}
+
+impl ObjectId {
+    /// Returns the ID of some content.
+    pub fn of(parts: &[&[u8]]) -> Self {
+        let hash = digest(Hash::Sha256, parts);
+        Self(u64::from_be_bytes(*hash.first_chunk().expect("SHA-256 is longer")) | (1 << 63))
+    }
+
+    /// Returns whether it's a result of [`Self::of`].
+    pub const fn is_hash(self) -> bool {
+        self.0 >> 63 == 1
+    }
+}
+
+impl Overlay {
+    /// Reads the changes to a token.
+    ///
+    /// # Errors
+    ///
+    /// Their file is unreadable or damaged.
+    pub fn open(token: Token) -> Result<Self, StoreError> {
+        let file = OverlayFile::open(TokenDirectory::new(token.path()))?;
+        let names = names(&token);
+        Ok(Self { fingerprint: fingerprint(&token, &names), token, names, file })
+    }
+
+    /// Returns whether a token has the same objects and PINs as the one below this overlay.
+    pub fn is_based_on(&self, token: &Token) -> bool {
+        fingerprint(token, &names(token)) == self.fingerprint
+    }
+
+    /// Returns whether the overlay's file is as this process has read or written it.
+    pub fn is_current(&self) -> bool {
+        self.file.is_current()
+    }
+
+    /// Returns the IDs of all objects.
+    pub fn ids(&self) -> impl Iterator<Item = ObjectId> {
+        let unchanged = self.names.keys().copied().filter(|id| self.record(*id).is_none());
+        unchanged.chain(self.records().filter(|(_, record)| !record.is_empty()).map(|(id, _)| id))
+    }
+
+    /// Returns the name of one of SoftHSM's objects.
+    pub fn name(&self, id: ObjectId) -> Option<&str> {
+        self.names.get(&id).map(String::as_str)
+    }
+
+    /// Returns the private objects if there are keys, or else the public ones.
+    pub fn objects(&self, keys: Option<&Keys>) -> Listing {
+        let mut objects = self.softhsm_objects(keys);
+        objects.retain(|(id, _)| self.record(*id).is_none());
+        objects.extend(self.own_objects(keys));
+        objects
+    }
+
+    /// As [`Self::objects`], without the changes.
+    pub fn softhsm_objects(&self, keys: Option<&Keys>) -> Listing {
+        let key = keys.map(Keys::softhsm);
+        let open = |attributes: &Attributes| match &key {
+            Some(key) => decrypt(key.as_ref()?, attributes).ok(),
+            None => Some(attributes.clone()),
+        };
+
+        let objects = self.names.iter().map(|(id, name)| (*id, &self.token.objects[name]));
+        let wanted = objects.filter(|(_, attributes)| is_private(attributes) == keys.is_some());
+        wanted.map(|(id, attributes)| (id, open(attributes))).collect()
+    }
+
+    /// As [`Self::objects`], with only the new and the changed ones.
+    pub fn own_objects(&self, keys: Option<&Keys>) -> Listing {
+        let key = keys.map(|keys| keys.derive(OBJECTS));
+        let decode = |format, bytes: &[u8]| read(format, bytes).ok().map(|v2::KeyMaterial(all)| all);
+
+        let objects = self.records().filter_map(|(id, record)| match (record, &key) {
+            ([PUBLIC, format, plain @ ..], None) => Some((id, decode(*format, plain))),
+            ([PRIVATE, format, sealed @ ..], Some(key)) => Some((
+                id,
+                key.open(&self.object_key(id), sealed).ok().and_then(|plain| decode(*format, &plain)),
+            )),
+            _ => None,
+        });
+        objects.collect()
+    }
+
+    /// Returns a number that changes with a role's PIN; `None` if it has no PIN.
+    pub fn epoch(&self, role: Role) -> Option<u64> {
+        match self.file.records.get(&self.pin_key(role)) {
+            Some(record) => Pin::decode(record).map(|pin| pin.epoch),
+            None => self.token.sealed_key(role).map(|key| ObjectId::of(&[&key.0]).0),
+        }
+    }
+
+    /// Returns what a PIN decrypts; `None` if it's wrong.
+    pub fn unlock(&mut self, role: Role, pin: &[u8]) -> Option<Keys> {
+        // The module puts a PIN with a line end between two zeros.
+        let raw = if let [0, raw @ .., 0] = pin { raw } else { pin };
+        let of_softhsm = || self.token.sealed_key(role)?.open(raw).map(|key| Keys::of_softhsm(&key));
+
+        let key = self.pin_key(role);
+        let Some(record) = self.file.records.get(&key) else { return of_softhsm() };
+        let mut own = Pin::decode(record)?;
+        if !own.is_tentative {
+            return own.open(pin);
+        }
+
+        own.is_tentative = false;
+        let (keys, value) = match of_softhsm().filter(|keys| self.is_readable_with(keys)) {
+            Some(keys) => (keys, None),
+            None => (own.open(pin)?, Some(own.encode())),
+        };
+        // On a read-only token, both PINs stay valid.
+        let _ = self.file.commit(vec![Write { key, value }]);
+        Some(keys)
+    }
+
+    /// Returns whether keys decrypt all new and changed objects.
+    pub fn is_readable_with(&self, keys: &Keys) -> bool {
+        self.own_objects(Some(keys)).iter().all(|(_, attributes)| attributes.is_some())
+    }
+
+    /// Writes changes, all or none.
+    ///
+    /// # Errors
+    ///
+    /// The token is read-only, another process has changed it, or the disk is full.
+    pub fn commit(&mut self, edits: Vec<Edit>) -> Result<(), StoreError> {
+        let mut writes: Vec<Write> = edits.into_iter().map(|edit| self.encode(edit)).collect();
+        writes.push(Write { key: BASE.to_vec(), value: Some(self.fingerprint.clone()) });
+        self.file.commit(writes)
+    }
+
+    /// Applies changes that are older than the overlay's own. The next commit writes them.
+    pub fn assume(&mut self, edits: Vec<Edit>) {
+        for edit in edits {
+            self.file.assume(self.encode(edit));
+        }
+    }
+
+    /// Counts the changes.
+    pub fn summary(&self) -> Summary {
+        let pins = ROLES.into_iter().filter(|role| self.has_own_pin(*role)).count();
+        let mut summary = Summary { pins, ..Summary::default() };
+        for (id, record) in self.records() {
+            match (self.names.contains_key(&id), record.is_empty()) {
+                (false, false) => summary.new += 1,
+                (true, false) => summary.changed += 1,
+                (true, true) => summary.deleted += 1,
+                (false, true) => {}
+            }
+        }
+        summary
+    }
+
+    /// Returns whether there are changes, and SoftHSM's files have changed or been restored since the last.
+    pub fn has_diverged(&self) -> bool {
+        if self.summary() == Summary::default() {
+            return false;
+        }
+
+        // A restored file has the same content, so only its time tells that a change was meant to be undone.
+        let changed = |path: PathBuf| files::stamp(&path).ok().map(|stamp| stamp.changed);
+        let last_change = changed(self.file.directory.overlay()).unwrap_or(i128::MAX);
+        let mut hidden: Vec<&str> = self.records().filter_map(|(id, _)| self.name(id)).collect();
+        if ROLES.into_iter().any(|role| self.has_own_pin(role)) {
+            hidden.push(TOKEN_FILE);
+        }
+        if !hidden.is_empty() {
+            hidden.push(database::FILE);
+        }
+
+        self.file.records.get(BASE).is_some_and(|base| *base != self.fingerprint)
+            || hidden.into_iter().any(|name| changed(self.token.path().join(name)) > Some(last_change))
+    }
+
+    fn encode(&self, edit: Edit) -> Write {
+        match edit {
+            Edit::Put(id, attributes, keys) => {
+                let key = self.object_key(id);
+                let keys =
+                    is_private(&attributes).then(|| keys.expect("only a login reaches private objects"));
+                let plain = write(&v2::KeyMaterial(attributes));
+                let value = match keys {
+                    Some(keys) => [&[PRIVATE, NEWEST], &*keys.derive(OBJECTS).seal(&key, &plain)].concat(),
+                    None => [&[PUBLIC, NEWEST], &*plain].concat(),
+                };
+                Write { key, value: Some(value) }
+            }
+            Edit::Delete(id) => Write { key: self.object_key(id), value: id.is_hash().then(Vec::new) },
+            Edit::SetPin(role, pin) => Write {
+                key: self.pin_key(role),
+                value: Some(pin.map(|pin| pin.encode()).unwrap_or_default()),
+            },
+        }
+    }
+
+    fn has_own_pin(&self, role: Role) -> bool {
+        let record = self.file.records.get(&self.pin_key(role));
+        record.is_some_and(|record| Pin::decode(record).is_none_or(|pin| !pin.is_tentative))
+    }
+
+    fn record(&self, id: ObjectId) -> Option<&Vec<u8>> {
+        self.file.records.get(&self.object_key(id))
+    }
+
+    fn records(&self) -> impl Iterator<Item = (ObjectId, &[u8])> {
+        let all = self.file.records.range(self.object_key(ObjectId(0))..=self.object_key(ObjectId(u64::MAX)));
+        all.filter_map(|(key, record)| Some((ObjectId(u64::from_be_bytes(*key.last_chunk()?)), &record[..])))
+    }
+
+    /// With the serial number, another token that is copied over this one doesn't get its objects.
+    fn object_key(&self, id: ObjectId) -> Vec<u8> {
+        [b"o", self.token.serial().as_bytes(), &id.0.to_be_bytes()].concat()
+    }
+
+    fn pin_key(&self, role: Role) -> Vec<u8> {
+        let replaced = ObjectId::of(&[self.token.sealed_key(role).map_or(&[], |key| &key.0)]);
+        let kind = if role == Role::Admin { b"s" } else { b"u" };
+        [kind, self.token.serial().as_bytes(), &replaced.0.to_be_bytes()].concat()
+    }
+}
+
+/// Leaves out the empty files of objects that SoftHSM didn't finish.
+fn names(token: &Token) -> BTreeMap<ObjectId, String> {
+    let objects = token.objects.iter().filter(|(_, attributes)| !attributes.is_empty());
+    objects
+        .map(|(name, attributes)| {
+            let content = Blob::from(object_file::encode(attributes));
+            (ObjectId::of(&[name.as_bytes(), &content]), name.clone())
+        })
+        .collect()
+}
+
+fn fingerprint(token: &Token, names: &BTreeMap<ObjectId, String>) -> Vec<u8> {
+    let ids: Vec<u8> = names.keys().flat_map(|id| id.0.to_be_bytes()).collect();
+    let [officer, user] = ROLES.map(|role| token.sealed_key(role).map_or(&[][..], |key| &key.0));
+    digest(Hash::Sha256, &[officer, user, &ids])
+}

@@ -23,7 +23,7 @@ podman() { command podman --storage-driver vfs --runtime crun --cgroup-manager c
 tar -cC "$1" . | podman import --change "ENV PATH=$PATH" - localhost/base
 # In one layer, the token keeps its inode, so the next step meets what the killed daemon has left.
 podman build --from localhost/base --pull-never --network none --layers=false \\
-    --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 --tag localhost/tests "$2"
+    --runtime-flag cgroup-manager=disabled --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 --tag localhost/tests "$2"
 podman run --network none --cgroups disabled --ulimit host --pull never localhost/tests sh -ec '
     id -un
     pkcs11-tool --module /usr/lib/softhsm/libsofthsm2.so --show-info

@@ -25,6 +25,11 @@ class Token(project.Project):
         self.stop_daemons()
         self.assertEqual(self.keys(), ["01", "02", "05"])
 
+    def test_released_changes_to_a_token_of_softhsm_apply(self):
+        self.sh(f"tar --no-same-owner -xzf {ARCHIVE.parents[1]}/token-changes-1/token.tar.gz")
+        self.assertEqual(self.keys(), ["03", "04", "05"])
+        self.sh("sign a 03; sign a 04; sign a 05; ! public a --pin 9999 -O")
+
     def test_copies_in_tokens_of_softhsm_get_the_protection_of_the_pin(self):
         self.sh(f"tar --no-same-owner -xzf {ARCHIVE.with_name('copies.tar.gz')}")
         self.assertEqual(self.sh("strongroom softhsm status --path $LIB").count("read without the PIN"), 3)

@@ -24,7 +24,9 @@ class Comparison(Project):
 
     def play(self, library):
         session = self.session(library)
-        return {(seed, name): result for seed in SEEDS for name, result in Scenario(session, seed).steps.items()}
+        steps = {(seed, name): result for seed in SEEDS for name, result in Scenario(session, seed).steps.items()}
+        session.library.finalize()
+        return steps
 
     def compare(self, library):
         """Checks the steps that SoftHSM accepts, and returns those that only the other library does."""
@@ -37,6 +39,20 @@ class Comparison(Project):
         self.assertEqual(different[:20], [])
         return [step for step in real if step not in accepted and not isinstance(ours[step], Refusal)]
 
+    def check_so(self, library):
+        session = self.session(library)
+        private = session.create(key("SECRET", "AES", VALUE=BLOCK, TOKEN=True, SENSITIVE=True))
+        self.assertRaisesRegex(Refusal, "TYPE_INVALID", session.read, private, "DIGESTED_VALUE")
+        # After a logout, the module itself would refuse the handle.
+        session.library.finalize()
+        session = open_session(library)
+        session.call("C_Login", CONSTANTS["CKU_SO"], b"123456", 6)
+        self.assertRaises(Refusal, session.run, "Encrypt", "AES_ECB", private, BLOCK)
+
+        public = session.create(key("SECRET", "AES", VALUE=BLOCK, PRIVATE=False, TRUSTED=True))
+        session.call("C_SetAttributeValue", public, *template({"LABEL": b"new"}))
+        self.assertEqual(session.run("Encrypt", "AES_ECB", public, BLOCK).hex()[:8], "0a940bb5")
+
 
 class Lenient(Comparison):
     def test_calls_that_softhsm_accepts_have_its_results(self):
@@ -44,18 +60,7 @@ class Lenient(Comparison):
 
     def test_so_uses_and_trusts_only_public_keys(self):
         for library in (SOFTHSM, self.library):
-            session = self.session(library)
-            private = session.create(key("SECRET", "AES", VALUE=BLOCK, TOKEN=True, SENSITIVE=True))
-            self.assertRaisesRegex(Refusal, "TYPE_INVALID", session.read, private, "DIGESTED_VALUE")
-            # After a logout, the module itself would refuse the handle.
-            session.library.finalize()
-            session = open_session(library)
-            session.call("C_Login", CONSTANTS["CKU_SO"], b"123456", 6)
-            self.assertRaises(Refusal, session.run, "Encrypt", "AES_ECB", private, BLOCK)
-
-            public = session.create(key("SECRET", "AES", VALUE=BLOCK, PRIVATE=False, TRUSTED=True))
-            session.call("C_SetAttributeValue", public, *template({"LABEL": b"new"}))
-            self.assertEqual(session.run("Encrypt", "AES_ECB", public, BLOCK).hex()[:8], "0a940bb5")
+            self.check_so(library)
 
 
 class Strict(Comparison):
@@ -64,6 +69,7 @@ class Strict(Comparison):
         self.sh(f"strongroom softhsm on --force --strict --path {library}", limit=300)
         self.assertTrue(self.data(f"softhsm status --path {library}")["strict"])
         self.assertEqual(self.compare(library), [])
+        self.check_so(library)
 
         self.sh(f"strongroom softhsm on --path {library}; LIB={library}; keygen a 01")
         self.sh(f"LIB={library} user a --sign -m ECDSA-SHA256 -i softhsm2.conf -o signature")

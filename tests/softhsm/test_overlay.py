@@ -35,7 +35,8 @@ class OfSoftHsm(Project):
 
         self.assertEqual(self.sh("user a -O --type privkey"), real)
         self.assertNotIn("Trouble", self.sh("strongroom softhsm with a status --human"))
-        self.sh("! public a --pin wrong -O; keygen a 02; for t in privkey pubkey; do user a -b -y $t -d 02; done")
+        self.sh("public a --pin wrong -O", ok=False)
+        self.sh("keygen a 02; for t in privkey pubkey; do user a -b -y $t -d 02; done")
         self.assertEqual(self.sh(LISTING), before)
 
     def test_no_file_gives_a_private_key_without_the_pin(self):

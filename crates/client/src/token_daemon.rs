@@ -33,6 +33,8 @@ const LOCK_ATTEMPTS: usize = 1000;
 #[derive(Debug)]
 pub struct TokenDaemon {
     directory: TokenDirectory,
+    /// Whether SoftHSM wrote the token. A process may lose the right to find that out.
+    is_of_softhsm: bool,
     slot: u64,
     command: PathBuf,
     run: Option<Run>,
@@ -87,6 +89,7 @@ impl TokenDaemon {
         let run = folder(gate::RUN_VARIABLE)
             .map(|run| Run { folder: run, exploration: folder(gate::EXPLORE_VARIABLE) });
         Ok(Arc::new(Self {
+            is_of_softhsm: directory.is_of_softhsm(),
             directory,
             slot,
             command: command.to_owned(),
@@ -145,7 +148,7 @@ impl TokenDaemon {
 
     /// Keeps the PIN of a login for later handshakes, or forgets it.
     pub fn set_login(&self, login: Option<(Role, &[u8])>) {
-        let login = login.filter(|_| self.directory.is_of_softhsm());
+        let login = login.filter(|_| self.is_of_softhsm);
         // Others hold the lock only for a moment, but after a fork it may stay taken.
         for _ in 0..LOCK_ATTEMPTS {
             if let Ok(mut pin) = self.pin.try_write() {
@@ -216,7 +219,7 @@ impl TokenDaemon {
         let secret = self.secret();
         // To read a token that SoftHSM wrote gives no right to learn its PIN.
         let is_proof = |proof| {
-            !self.directory.is_of_softhsm()
+            !self.is_of_softhsm
                 && secret.as_ref().is_some_and(|secret| secret.verify(Prover::Daemon, user, &proof))
         };
         match receive::<Greeting>(&mut stream, if is_exempt { GREETING_TIMEOUT } else { STRANGER_TIMEOUT }) {

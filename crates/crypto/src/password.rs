@@ -117,8 +117,8 @@ pub fn verify(password: &[u8], phc: &str, cost: HashCost) -> bool {
     matches(password, phc) | (typed.len() < password.len() && matches(typed, phc))
 }
 
-/// Returns a hash with zeros for its output. It has the salt and the cost for [`recompute`], and tells nothing
-/// about the password.
+/// Returns a hash with zeros for its output. It has the salt and the cost for [`recompute`], and tells
+/// nothing about the password.
 pub fn without_output(phc: &str) -> Option<String> {
     let parsed = PasswordHash::new(phc).ok()?;
     let zeros = Output::new(&vec![0; parsed.hash?.len()]).ok()?;

@@ -1,4 +1,5 @@
-//! The audit log of a token in SoftHSM's place. It's temporary, so it neither fills the disk nor fails a call.
+//! The audit log of a token in SoftHSM's place. It's temporary, so it neither fills the disk nor fails a
+//! call.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

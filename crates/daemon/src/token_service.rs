@@ -54,7 +54,8 @@ pub struct TokenState {
 }
 
 impl TokenService {
-    /// Serves a token. An empty directory gets a key and an uninitialized cluster. `strongroom down` sends `end`.
+    /// Serves a token. An empty directory gets a key and an uninitialized cluster. `strongroom down` sends
+    /// `end`.
     ///
     /// This changes the whole process, as [`serve`](crate::serve) does.
     ///

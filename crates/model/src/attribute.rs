@@ -166,8 +166,8 @@ impl AttributeType {
     /// The public key of either key of a pair, encoded as in `CKA_PUBLIC_KEY_INFO`. It isn't an attribute of PKCS#11: nodes return
     /// it under every profile, also where applications can't read `CKA_PUBLIC_KEY_INFO`.
     pub const PUBLIC_HALF: Self = Self(ck::CKA_VENDOR_DEFINED | 0x5352_0001);
-    /// `CKA_VALUE` for `C_DigestKey`, also of a sensitive key. Only a token in SoftHSM's place has it, and the
-    /// module never gives it to the application.
+    /// `CKA_VALUE` for `C_DigestKey`, also of a sensitive key. Only a token in SoftHSM's place has it, and
+    /// the module never gives it to the application.
     pub const DIGESTED_VALUE: Self = Self(ck::CKA_VENDOR_DEFINED | 0x5352_0002);
 
     /// Returns whether the attribute can have secret key material. (`VALUE` has it in keys, not in certificates and data.)

@@ -15,7 +15,8 @@ pub fn prevent() {
     glibc::prevent();
 }
 
-/// Calls a function before the library is unloaded, but not when the process exits. Only the first call counts.
+/// Calls a function before the library is unloaded, but not when the process exits. Only the first call
+/// counts.
 pub fn register_handler(handler: fn()) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     glibc::register_handler(handler);
@@ -74,8 +75,8 @@ mod glibc {
         }
     }
 
-    /// Registers fork handlers that the destructor removes. Those of the C library's function stay, unless the
-    /// linker has added GCC's startup files.
+    /// Registers fork handlers that the destructor removes. Those of the C library's function stay, unless
+    /// the linker has added GCC's startup files.
     pub(crate) unsafe fn pthread_atfork(
         before: ForkHandler,
         parent: ForkHandler,

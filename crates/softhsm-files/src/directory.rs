@@ -129,8 +129,8 @@ impl TokenDirectory {
     }
 
     /// Returns the home directory of the token's daemon. It depends on the inode, so a copy of the token gets
-    /// another daemon, and a move doesn't. A user who can't write has a daemon of their own. So does each user
-    /// of a token that SoftHSM wrote, because its daemon learns the PIN.
+    /// another daemon, and a move doesn't. A user who can't write has a daemon of their own. So does each
+    /// user of a token that SoftHSM wrote, because its daemon learns the PIN.
     pub fn home(&self, slot: u64) -> io::Result<PathBuf> {
         let user = (!self.has_shared_daemon()).then(User::current);
         Ok(homes::choose(&homes::first_name(system::status(&self.0)?.identity, slot, user)))

@@ -54,7 +54,8 @@ fn attributes(mut input: Input<'_>, nested: bool) -> Result<Attributes, String> 
     Ok(attributes)
 }
 
-/// Returns an object file with the bytes, numbers and flags among some attributes.
+/// Returns an object file with the bytes, numbers and flags among some attributes. Stored IDs of objects are
+/// hashes of the result, so it must never change.
 pub fn encode(attributes: &Attributes) -> Vec<u8> {
     let mut content = file(&[1], &[]);
     for (attribute, value) in attributes.iter() {

@@ -73,7 +73,8 @@ impl Digesting {
         Ok(After::GoesOn)
     }
 
-    /// `C_DigestKey`. The module needs the key's value for it, so the key must be readable.
+    /// `C_DigestKey`. The module needs the key's value for it, so the key must be readable, except in
+    /// SoftHSM's place.
     pub(crate) fn key(&mut self, nodes: &dyn Nodes, handle: Handle) -> Result<After> {
         let key = nodes.key(handle)?;
         let indigestible = || {

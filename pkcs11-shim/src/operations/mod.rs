@@ -315,7 +315,8 @@ fn end_message<T: Running>(
     result
 }
 
-/// Returns whether SoftHSM lets an operation go on after an error: a null pointer, or a key that it can't digest.
+/// Returns whether SoftHSM lets an operation go on after an error: a null pointer, or a key that it can't
+/// digest.
 fn is_harmless_in_softhsm(code: ReturnCode, uses: Uses) -> bool {
     let is_of_key = matches!(code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::KEY_INDIGESTIBLE);
     code == ReturnCode::ARGUMENTS_BAD || (is_of_key && uses.key.is_none())

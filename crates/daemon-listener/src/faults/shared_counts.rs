@@ -9,8 +9,8 @@ use strongroom_os::files;
 /// The most bytes that are read.
 const MAX_LEN: u64 = 1024 * 1024;
 
-/// Lets a judge decide with the counts in the file, and writes the new ones. If the file fails, the judge goes
-/// on with its own.
+/// Lets a judge decide with the counts in the file, and writes the new ones. If the file fails, the judge
+/// goes on with its own.
 pub(super) fn with<T>(file: &File, judge: &Judge, decide: impl FnOnce() -> T) -> T {
     if let Ok(content) = file.lock().and_then(|()| read(file))
         && let Some(Ok(progress)) = serde_json::Deserializer::from_slice(&content).into_iter().next()

@@ -1,5 +1,5 @@
-//! Serves a token that SoftHSM wrote from a cluster in memory. The public objects are loaded at the start, and
-//! the private ones with the user's PIN. Each commit goes to the token's [`Overlay`].
+//! Serves a token that SoftHSM wrote from a cluster in memory. The public objects are loaded at the start,
+//! and the private ones with the user's PIN. Each commit goes to the token's [`Overlay`].
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;

@@ -1,5 +1,5 @@
-//! Replaces what commit a2c6157c added to a token that SoftHSM wrote: a whole cluster, with its root key in clear.
-//! The differences between the two become the token's [`Overlay`].
+//! Replaces what commit a2c6157c added to a token that SoftHSM wrote: a whole cluster, with its root key in
+//! clear. The differences between the two become the token's [`Overlay`].
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;

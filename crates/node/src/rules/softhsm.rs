@@ -55,8 +55,8 @@ pub(crate) fn real_type(stated: KeyType, attributes: &Attributes) -> KeyType {
     }
 }
 
-/// Returns the attributes that `C_CreateObject` adds to a key. Its values stay as they were given, and needn't
-/// form a key until it's used.
+/// Returns the attributes that `C_CreateObject` adds to a key. Its values stay as they were given, and
+/// needn't form a key until it's used.
 pub(crate) fn created(class: ObjectClass, key_type: KeyType, template: &Attributes) -> Attributes {
     let mut added = Attributes::new();
     match (class, key_type) {

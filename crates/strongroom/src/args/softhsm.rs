@@ -27,7 +27,7 @@ pub(crate) enum SoftHsmCommand {
         force: bool,
         /// Also refuse what SoftHSM refuses, with its return codes
         ///
-        /// This probes SoftHSM's library with a temporary token, which takes some seconds.
+        /// This probes SoftHSM's library with a temporary token, which takes 10 to 30 seconds.
         #[arg(long)]
         strict: bool,
     },

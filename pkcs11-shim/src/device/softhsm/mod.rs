@@ -8,7 +8,7 @@ use std::sync::Arc;
 use cryptoki_sys::{CK_SLOT_INFO, CK_TOKEN_INFO};
 use strongroom_client::{NodeResponse, SendOptions};
 use strongroom_model::function::Operation;
-use strongroom_model::{Error, Family, Function, KeyType, MechanismType, Result, ReturnCode, leniency};
+use strongroom_model::{Error, Family, Function, KeyType, MechanismType, Result, ReturnCode, Role, leniency};
 use strongroom_wire::{MechanismEntry, Request};
 
 use super::twin::TwinDevice;
@@ -19,7 +19,8 @@ use crate::session::Session;
 use crate::slot::Slot;
 use crate::token_directory::{DirectorySlot, is_itself};
 
-/// SoftHSM. The nodes know its objects. With another device's twin, only its names and `slots.mechanisms` remain.
+/// SoftHSM. The nodes know its objects. With another device's twin, only its names and `slots.mechanisms`
+/// remain.
 pub(super) struct SoftHsm {
     pub(super) directory: DirectorySlot,
     pub(super) twin: Option<Arc<TwinDevice>>,
@@ -86,8 +87,10 @@ impl Device for SoftHsm {
         if self.is_strict(session.slot()) {
             strict::check_request(session, request)?;
 
-            // The nodes have SoftHSM's values already, which a twin only approximates.
-            if matches!(request, Request::GetAttributes { .. }) {
+            // The nodes have SoftHSM's values already, which a twin only approximates. And the probe has
+            // asked as the user, so its answers don't hold for the SO.
+            if matches!(request, Request::GetAttributes { .. }) || session.slot().role() == Some(Role::Admin)
+            {
                 let mut answer = session.send_unchanged(request, options)?;
                 strict::hide_attributes(session.slot(), request, &mut answer.response);
                 return Ok(answer);

@@ -105,8 +105,8 @@ impl LockedHome {
     }
 }
 
-/// Deletes the home directories of daemons that were killed together with their supervisors, and the bookmarks
-/// of runs that have ended.
+/// Deletes the home directories of daemons that were killed together with their supervisors, and the
+/// bookmarks of runs that have ended.
 pub(crate) fn remove_abandoned() {
     for path in [FOLDER, SPARE_FOLDER]
         .into_iter()

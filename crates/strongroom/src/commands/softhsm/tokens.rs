@@ -24,8 +24,8 @@ pub(super) fn check_none_is_real(switches: &[Switch]) -> Result<(), CliError> {
         return Ok(());
     };
     Err(failure(format!(
-        "this machine has the SoftHSM token {:?} in {}, and SoftHSM wouldn't see what programs change in it: move real keys \
-         with `strongroom import softhsm`, or add --force",
+        "this machine has the SoftHSM token {:?} in {}, and SoftHSM wouldn't see what programs change \
+         in it: move real keys with `strongroom import softhsm`, or add --force",
         header.name(),
         directory.path().display()
     )))
@@ -37,7 +37,8 @@ pub(super) fn unseen_by_softhsm(switches: &[Switch]) -> Vec<String> {
     tokens.filter_map(|(directory, header)| unseen::describe(&directory, &header.name())).collect()
 }
 
-/// Returns the tokens of a named configuration, and of those of the builds, the user and the caller of `sudo`.
+/// Returns the tokens of a named configuration, and of those of the builds, the user and the caller of
+/// `sudo`.
 fn known(switches: &[Switch], named: Option<PathBuf>) -> impl Iterator<Item = (TokenDirectory, Header)> {
     let (of_user, mut files) = places::softhsm_configs();
     files.extend([named, of_user, places::softhsm_config_of_sudo_user()].into_iter().flatten());

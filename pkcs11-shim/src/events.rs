@@ -29,12 +29,7 @@ type Presence = Option<Arc<str>>;
 /// `C_WaitForSlotEvent` (PKCS#11 3.2, section 5.5). If it blocks, it returns at the next event or after
 /// `C_Finalize`. The module has no threads, so the calling thread polls the clusters.
 pub(crate) fn wait(module: &Module, call: &Call<'_>, output: Dest<CK_SLOT_ID>, reserved: bool) -> Result<()> {
-    if token_directory::is_strict() && call.flags() & CKF_DONT_BLOCK == 0 {
-        return Err(Error::new(
-            ReturnCode::FUNCTION_NOT_SUPPORTED,
-            "`softhsm on --strict` needs CKF_DONT_BLOCK",
-        ));
-    }
+    token_directory::check_waiting(call.flags() & CKF_DONT_BLOCK == 0)?;
     if reserved {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pReserved must be NULL"));
     }

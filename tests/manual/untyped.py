@@ -8,6 +8,10 @@ PLAYED = {
     ("docs/guides/clients.md", "openssl req -key"): ("tests/manual/test_recipes.py", "provider"),
     ("docs/guides/clients.md", "openssl dgst -sign"): ("tests/manual/test_recipes.py", "provider"),
     ("docs/guides/containers.md", "COPY"): ("tests/packages/test_containers.py", "test_compose_application_signs"),
+    **{
+        ("docs/guides/softhsm.md", instruction): ("tests/packages/test_softhsm.py", "test_user_signs_with_roots_token")
+        for instruction in ("FROM", "COPY", "RUN", "ENV", "USER")
+    },
     ("docs/guides/explore.md", "strongroom explore --setup ./setup --server"): (
         "tests/explore/test_servers.py",
         "test_outage_ends_and_the_recovery_time_is_reported",
@@ -30,8 +34,6 @@ EXEMPT = {
     ("docs/start/first-key.md", "cargo "): "It builds the workspace.",
     ("docs/start/install.md", "cargo install"): "It builds the workspace.",
     ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages starts the image without that.",
-    ("docs/guides/softhsm.md", "COPY"): "It needs Docker's daemon.",
-    ("docs/guides/softhsm.md", "RUN"): "It needs Docker's daemon.",
     ("docs/guides/junit.md", "mvn install:"): "Maven downloads its plugins.",
     (
         "docs/guides/windows-ksp.md",

@@ -34,7 +34,7 @@ podman run --network none --cgroups disabled --ulimit host --pull never localhos
 class Dockerfile(Guide):
     page = "docs/guides/softhsm.md"
 
-    def test_user_signs_with_the_token_of_an_earlier_step(self):
+    def test_user_signs_with_roots_token(self):
         root = self.debian()
         context = self.folder / "context"
         context.mkdir()

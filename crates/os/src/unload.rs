@@ -46,14 +46,23 @@ mod glibc {
             owner: *const c_void,
         ) -> c_int;
         fn __cxa_finalize(owner: *const c_void);
+        static __dso_handle: u8;
     }
 
     static HANDLER: OnceLock<fn()> = OnceLock::new();
     static IS_EXITING: AtomicBool = AtomicBool::new(false);
 
+    /// The C runtime's destructor, which Zig doesn't link. Without it, handlers would outlive their code.
+    #[cfg(linked_by_zig)]
     #[used]
     #[unsafe(link_section = ".fini_array")]
-    static DESTRUCTOR: extern "C" fn() = destructor;
+    static DESTRUCTOR: extern "C" fn() = {
+        extern "C" fn finalize() {
+            // SAFETY: this runs and removes the library's own handlers.
+            unsafe { __cxa_finalize(library()) };
+        }
+        finalize
+    };
 
     pub(super) fn prevent() {
         let path = crate::library::loaded_path().unwrap_or_default();
@@ -64,40 +73,46 @@ mod glibc {
     }
 
     pub(super) fn register_handler(handler: fn()) {
-        /// `exit` runs this before the destructors of libraries, and `dlclose` doesn't.
-        extern "C" fn note_exit(_: *mut c_void) {
-            IS_EXITING.store(true, Ordering::Relaxed);
-        }
-
+        // `exit` runs both functions, the later one first. `dlclose` only runs that of the library.
         if HANDLER.set(handler).is_ok() {
-            // SAFETY: the destructor removes the function before its code is unmapped.
-            unsafe { __cxa_atexit(note_exit, ptr::null_mut(), owner()) };
+            // SAFETY: the C runtime removes the first before its code is unmapped, and that the other.
+            unsafe {
+                __cxa_atexit(end, ptr::null_mut(), library());
+                __cxa_atexit(note_exit, ptr::null_mut(), owner_of_note());
+            }
         }
     }
 
-    /// Registers fork handlers that the destructor removes. Those of the C library's function stay, unless
-    /// the linker has added GCC's startup files.
+    /// Registers fork handlers that end with the library. The C library's function takes the value of
+    /// `__dso_handle`, which only GCC's startup files set.
     pub(crate) unsafe fn pthread_atfork(
         before: ForkHandler,
         parent: ForkHandler,
         child: ForkHandler,
     ) -> c_int {
         // SAFETY: the caller guarantees the functions.
-        unsafe { __register_atfork(before, parent, child, owner()) }
+        unsafe { __register_atfork(before, parent, child, library()) }
     }
 
-    extern "C" fn destructor() {
+    extern "C" fn note_exit(_: *mut c_void) {
+        IS_EXITING.store(true, Ordering::Relaxed);
+    }
+
+    extern "C" fn end(_: *mut c_void) {
         if let Some(handler) = HANDLER.get()
             && !IS_EXITING.load(Ordering::Relaxed)
         {
             handler();
-            // SAFETY: this only runs `note_exit`, and removes it and the fork handlers.
-            unsafe { __cxa_finalize(owner()) };
+            // SAFETY: this only runs and removes `note_exit`.
+            unsafe { __cxa_finalize(owner_of_note()) };
         }
     }
 
-    /// Returns an address that identifies this library.
-    fn owner() -> *const c_void {
-        (&raw const DESTRUCTOR).cast()
+    fn library() -> *const c_void {
+        (&raw const __dso_handle).cast()
+    }
+
+    fn owner_of_note() -> *const c_void {
+        (&raw const IS_EXITING).cast()
     }
 }

@@ -9,7 +9,7 @@ use strongroom_wire::token_gate::SOCKET;
 /// Where they are. `TMPDIR` doesn't count, because all processes must agree.
 pub const FOLDER: &str = "/tmp";
 /// Where they are if that is full or read-only. It's often on the same disk as the tokens.
-pub const SPARE_FOLDER: &str = "/dev/shm";
+pub const SPARE_FOLDER: &str = strongroom_os::places::SHARED_MEMORY;
 /// The space that a daemon needs to start, in bytes.
 const MIN_SPACE: u64 = 1024 * 1024;
 const PREFIX: &str = "strongroom-token-";

@@ -78,6 +78,11 @@ pub(crate) trait Device: Send + Sync {
         false
     }
 
+    /// Reports whether an operation goes on after an error that ends it by the standard.
+    fn keeps_operation(&self, _code: ReturnCode, _has_key: bool) -> bool {
+        false
+    }
+
     /// Reports whether it overwrites the application's IV for `CKM_AES_GCM`.
     fn generates_iv(&self, _operation: Operation) -> bool {
         false

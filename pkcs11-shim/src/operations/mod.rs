@@ -34,7 +34,7 @@ use cryptoki_sys::{CK_FLAGS, CK_OBJECT_HANDLE};
 use strongroom_client::{NodeResponse, Route};
 use strongroom_model::function::Stage;
 use strongroom_model::{
-    Attributes, Function, Handle, MechanismType, ObjectInfo, Profile, Result, ReturnCode, leniency,
+    Attributes, Function, Handle, MechanismType, ObjectInfo, Profile, Result, ReturnCode,
 };
 use strongroom_wire::{Destination, Request, Response};
 
@@ -153,6 +153,11 @@ impl Operations {
 
 /// The cluster, as operations use it. [`Session`] implements this, at the end of the file; tests have a substitute.
 pub(crate) trait Nodes {
+    /// Reports whether an operation goes on after an error that ends it by the standard.
+    fn keeps_operation(&self, _code: ReturnCode, _has_key: bool) -> bool {
+        false
+    }
+
     /// Returns the object that the application means by a handle.
     fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
         Handle(widen(handle))
@@ -287,9 +292,7 @@ fn step<T: Running>(
     match call(running) {
         Ok(After::GoesOn) => Ok(()),
         Err(error) if error.code == ReturnCode::BUFFER_TOO_SMALL => Err(error),
-        Err(error) if leniency::is_enabled() && is_harmless_in_softhsm(error.code, running.uses()) => {
-            Err(error)
-        }
+        Err(error) if nodes.keeps_operation(error.code, running.uses().key.is_some()) => Err(error),
         over => {
             running.abandon(nodes);
             *slot = None;
@@ -315,14 +318,11 @@ fn end_message<T: Running>(
     result
 }
 
-/// Returns whether SoftHSM lets an operation go on after an error: a null pointer, or a key that it can't
-/// digest.
-fn is_harmless_in_softhsm(code: ReturnCode, uses: Uses) -> bool {
-    let is_of_key = matches!(code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::KEY_INDIGESTIBLE);
-    code == ReturnCode::ARGUMENTS_BAD || (is_of_key && uses.key.is_none())
-}
-
 impl Nodes for Session {
+    fn keeps_operation(&self, code: ReturnCode, has_key: bool) -> bool {
+        self.device().keeps_operation(code, has_key)
+    }
+
     fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
         self.slot().object(handle)
     }

@@ -79,9 +79,15 @@ pub(crate) fn mode() -> Option<&'static Mode> {
     MODE.get()?.as_ref()
 }
 
-/// Reports whether `on` had the option `--strict`.
-pub(crate) fn is_strict() -> bool {
-    mode().is_some_and(|mode| mode.twin.is_some())
+/// Refuses to wait for a slot's event after `on --strict`. That call has no slot, and so no device.
+pub(crate) fn check_waiting(blocks: bool) -> Result<()> {
+    if blocks && mode().is_some_and(|mode| mode.twin.is_some()) {
+        return Err(Error::new(
+            ReturnCode::FUNCTION_NOT_SUPPORTED,
+            "`softhsm on --strict` needs CKF_DONT_BLOCK",
+        ));
+    }
+    Ok(())
 }
 
 /// Reports whether a slot imitates SoftHSM, and not the twin of another device.

@@ -85,6 +85,9 @@ pub fn softhsm_config_of_sudo_user() -> Option<PathBuf> {
     None
 }
 
+/// A folder in memory in which all users of Linux can create files.
+pub const SHARED_MEMORY: &str = "/dev/shm";
+
 #[cfg(test)]
 mod tests {
     use super::*;

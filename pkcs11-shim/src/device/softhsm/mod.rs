@@ -106,6 +106,12 @@ impl Device for SoftHsm {
         })
     }
 
+    /// It survives a null pointer, and a key that can't be digested.
+    fn keeps_operation(&self, code: ReturnCode, has_key: bool) -> bool {
+        let is_of_key = matches!(code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::KEY_INDIGESTIBLE);
+        code == ReturnCode::ARGUMENTS_BAD || (is_of_key && !has_key)
+    }
+
     fn generates_iv(&self, operation: Operation) -> bool {
         self.inner().generates_iv(operation)
     }

@@ -24,6 +24,18 @@ date '+signed %s.%N'
 
 strongroom run --nodes 1 -- sh -c 'MODULE=$PKCS11_MODULE PIN=$PKCS11_PIN python3 /tmp/fork.py'
 
+# In SoftHSM's place, a client can unload the module. What happens then depends on the packages' linker.
+mkdir tokens
+echo 'directories.tokendir = tokens' >softhsm2.conf
+strongroom softhsm on --path libsofthsm2.so
+SOFTHSM2_CONF=softhsm2.conf python3 -c '
+import _ctypes, ctypes, os
+for _ in range(2):
+    library = ctypes.CDLL("./libsofthsm2.so")
+    assert library.C_Initialize(None) == 0
+    _ctypes.dlclose(library._handle)
+assert os.waitpid(os.fork() or os._exit(0), 0)[1] == 0'
+
 strongroom run --nodes 1 --openssl -- sh -ec '
     strongroom key generate-asymmetric-pair ec --curve secp256r1 --public-label web --private-label web --private-attributes sign=true
     strongroom key generate-file --encoding reference-pem --path web.key --filter attr.label=web attr.class=private-key

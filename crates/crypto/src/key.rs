@@ -315,6 +315,15 @@ pub fn curve_bits(key_type: KeyType, attributes: &Attributes) -> u32 {
     bits.unwrap_or(0)
 }
 
+/// Returns the type that fits a key's curve. SoftHSM has keys on Montgomery curves as Edwards keys.
+pub fn real_key_type(stated: KeyType, attributes: &Attributes) -> KeyType {
+    if stated == KeyType::EcEdwards && curve_bits(KeyType::EcMontgomery, attributes) > 0 {
+        KeyType::EcMontgomery
+    } else {
+        stated
+    }
+}
+
 /// Returns a number from the attributes that a parsed key has returned. Templates and other input must not come here.
 pub(crate) fn number_of(attributes: &Attributes, attribute: AttributeType) -> &[u8] {
     attributes.bytes(attribute).expect("a parsed key returns all its numbers")

@@ -56,7 +56,7 @@ pub use family::{Derived, Encapsulated, Parameters, Wanted};
 pub use ffi::prime::prime_search_cancellation;
 pub use generate::{KeyPair, generate_key, generate_pair, generate_parameters, generate_secret};
 pub use hashbased::HashBasedPublic;
-pub use key::{Key, complete_import, curve_bits};
+pub use key::{Key, complete_import, curve_bits, real_key_type};
 pub use mldsa::{MlDsaPrivate, MlDsaPublic};
 pub use mlkem::{MlKemPrivate, MlKemPublic};
 pub use montgomery::{MontgomeryPrivate, MontgomeryPublic};

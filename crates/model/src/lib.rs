@@ -49,4 +49,4 @@ pub use profile_settings::{
 };
 pub use quirks::{Quirk, QuirkSwitch, Quirks};
 pub use quorum::{KeyTerms, MtlsEnforcement, Service};
-pub use user::{FIRST_OFFICER, Profile, Role, UserName};
+pub use user::{FIRST_OFFICER, FIRST_USER, Profile, Role, UserName};

@@ -9,6 +9,8 @@ use crate::{Error, Result, ReturnCode};
 
 /// The crypto officer that every cluster begins with, and that `CKU_SO` logs in as.
 pub const FIRST_OFFICER: &str = "admin";
+/// The name of a crypto user who is created without one.
+pub const FIRST_USER: &str = "app";
 
 /// The role of a user (AWS CloudHSM User Guide, "Managing HSM users with CloudHSM CLI":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-hsm-users-chsm-cli.html>).
@@ -70,6 +72,11 @@ impl UserName {
     /// Returns the name of the officer that every cluster begins with.
     pub fn first_officer() -> Self {
         Self(FIRST_OFFICER.to_owned())
+    }
+
+    /// Returns the name of a crypto user who is created without one.
+    pub fn first_user() -> Self {
+        Self(FIRST_USER.to_owned())
     }
 
     /// Returns the name as text.

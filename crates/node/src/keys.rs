@@ -1,6 +1,6 @@
 //! Generates keys, and builds keys from imported, unwrapped or derived values.
 
-use strongroom_crypto::{self as crypto, Key};
+use strongroom_crypto::{self as crypto, Key, real_key_type};
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Error, KeyType, Mechanism, MechanismSpec, MechanismType,
     ObjectClass, Quirk, Result, ReturnCode, Value, ck,
@@ -11,7 +11,7 @@ use crate::access::Caller;
 use crate::derivation::set_parity;
 use crate::object::{StoredObject, key_type_of};
 use crate::objects::{complete, import, mark_foreign};
-use crate::rules::{self, Origin, softhsm};
+use crate::rules::{self, Origin};
 
 impl Caller<'_> {
     pub(crate) fn generate_key(&self, mechanism: &Mechanism, mut template: Attributes) -> Result<Response> {
@@ -148,7 +148,7 @@ impl Caller<'_> {
         };
         self.end_rehearsal()?;
         let for_montgomery = Mechanism::plain(MechanismType::EC_MONTGOMERY_KEY_PAIR_GEN);
-        let is_montgomery = self.node.imitates_softhsm() && softhsm::real_type(key_type, &public) != key_type;
+        let is_montgomery = self.node.imitates_softhsm() && real_key_type(key_type, &public) != key_type;
         let generator = if is_montgomery { &for_montgomery } else { mechanism };
         let pair =
             crypto::generate_pair(generator, &wanted).map_err(|error| self.after_prime_search(error))?;
@@ -187,7 +187,7 @@ impl Caller<'_> {
         };
         let subject = self.subject(class, Some(key_type));
         rules::must_exist(subject)?;
-        let real_type = if subject.is_softhsm { softhsm::real_type(key_type, &stated) } else { key_type };
+        let real_type = if subject.is_softhsm { real_key_type(key_type, &stated) } else { key_type };
         let (material, key) = import(class, real_type, &stated).map_err(invalid)?;
         let all = joined(stated.clone(), material.clone());
         rules::check_imported(self.profile_settings, key_type, &all).map_err(invalid)?;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use strongroom_crypto::seal::SealingKey;
-use strongroom_crypto::{Key, random};
+use strongroom_crypto::{Key, random, real_key_type};
 use strongroom_formats::{Unreadable, v2};
 use strongroom_model::{
     AttributeType as A, Attributes, Error, Handle, KeyTerms, KeyType, ObjectClass, ObjectInfo, Result,
@@ -12,7 +12,7 @@ use strongroom_model::{
 use strongroom_wire::AttributeResult;
 
 use crate::key_material::KeyMaterial;
-use crate::rules::{self, Origin, Provenance, Strength, Subject, softhsm};
+use crate::rules::{self, Origin, Provenance, Strength, Subject};
 use crate::state::MaskingKeys;
 
 /// The size of a secret key whose `CKA_VALUE_LEN` is 0 or missing, as it can be in SoftHSM's place. Clients
@@ -274,7 +274,7 @@ impl StoredObject {
 
     pub(crate) fn key_type(&self) -> Option<KeyType> {
         let stated = self.attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck)?;
-        Some(if leniency::is_enabled() { softhsm::real_type(stated, &self.attributes) } else { stated })
+        Some(if leniency::is_enabled() { real_key_type(stated, &self.attributes) } else { stated })
     }
 
     /// Whether a boolean attribute is true.

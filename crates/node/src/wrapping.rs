@@ -1,6 +1,6 @@
 //! Wraps and unwraps keys.
 
-use strongroom_crypto::{self as crypto, Key};
+use strongroom_crypto::{self as crypto, Key, real_key_type};
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Blob, Error, Handle, KeyType, Mechanism, MechanismSpec,
     MechanismType, ObjectClass, Profile, Result, ReturnCode, Value, ck,
@@ -11,7 +11,7 @@ use crate::access::Caller;
 use crate::key_access::KeyRole;
 use crate::keys::imposed;
 use crate::object::{class_of, key_type_of};
-use crate::rules::{self, Origin, softhsm};
+use crate::rules::{self, Origin};
 
 impl Caller<'_> {
     pub(crate) fn wrap(&self, mechanism: &Mechanism, wrapping: Handle, key: Handle) -> Result<Response> {
@@ -132,7 +132,7 @@ impl Caller<'_> {
                 let plain = crypto::unwrap(&key, mechanism, wrapped)?;
                 let (actual, attributes) = crypto::from_pkcs8(&plain)?;
                 let expected =
-                    if subject.is_softhsm { softhsm::real_type(key_type, &attributes) } else { key_type };
+                    if subject.is_softhsm { real_key_type(key_type, &attributes) } else { key_type };
                 if actual != expected {
                     return Err(Error::new(
                         ReturnCode::WRAPPED_KEY_INVALID,

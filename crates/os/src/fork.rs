@@ -56,7 +56,7 @@ impl ForkDetector {
 ///
 /// # Safety
 ///
-/// The caller has called one of the functions in [`crate::unload`].
+/// The library is never unloaded, or has called one of the functions in [`crate::unload`].
 pub unsafe fn register_handlers(before: Handler, in_parent: Handler, in_child: Handler) -> io::Result<()> {
     #[cfg(unix)]
     // SAFETY: by the contract, the functions stay loaded as long as they are registered.

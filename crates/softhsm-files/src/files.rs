@@ -51,6 +51,7 @@ pub fn entries(folder: &Path) -> Result<Vec<PathBuf>, TokenError> {
         entries.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()
     });
     let mut entries = entries.map_err(TokenError::io(folder))?;
-    entries.sort();
+    // Comparing paths by their components takes longer than listing them.
+    entries.sort_unstable_by(|a, b| a.as_os_str().cmp(b.as_os_str()));
     Ok(entries)
 }

@@ -1,8 +1,8 @@
 //! Checks a commit against the limits, and reduces it to the last write of each key.
 
-use strongroom_model::leniency;
-
 use std::collections::BTreeMap;
+
+use strongroom_model::leniency;
 
 use crate::{MAX_COMMIT, MAX_KEY, MAX_VALUE, Revision, StoreError, Write};
 

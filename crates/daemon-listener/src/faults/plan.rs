@@ -1,7 +1,5 @@
 //! Fault plans of clusters: a plan that is loaded, and the events that it causes.
 
-use super::shared_counts;
-
 use std::fs::File;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -10,6 +8,8 @@ use std::{fmt, io};
 use parking_lot::{Condvar, Mutex};
 use strongroom_faults::{DueEvent, Event, Fault, Judge, Outcome, Plan};
 use strongroom_monitor::{Moment, short};
+
+use super::shared_counts;
 
 /// How often a thread that a plan delays checks whether its connection was closed.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

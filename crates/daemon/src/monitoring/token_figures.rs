@@ -4,7 +4,6 @@
 //! adds up those with the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
@@ -14,6 +13,7 @@ use strongroom_daemon_home::Home;
 use strongroom_daemon_home::files::PUBLIC;
 use strongroom_monitor::ClusterFigures;
 use strongroom_os::files;
+use strongroom_softhsm_files::files::entries;
 use strongroom_softhsm_files::homes;
 use strongroom_wire::token_gate::{CLUSTER, RUN_FOLDER_PREFIX};
 
@@ -57,7 +57,9 @@ pub(super) fn collect(home: &Home) -> Vec<ClusterFigures> {
     let is_run_folder = |path: &PathBuf| {
         path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(RUN_FOLDER_PREFIX))
     };
-    let Some(folder) = entries(home.path()).find(is_run_folder) else { return Vec::new() };
+    let Some(folder) = entries(home.path()).into_iter().flatten().find(is_run_folder) else {
+        return Vec::new();
+    };
 
     for home in read(&folder).map(|(_, saved)| saved.home).collect::<BTreeSet<_>>() {
         // A daemon that has ended has saved its figures already.
@@ -77,16 +79,12 @@ pub(super) fn collect(home: &Home) -> Vec<ClusterFigures> {
 
 /// Returns the saved figures with their slots, the oldest first.
 fn read(folder: &Path) -> impl Iterator<Item = (u64, Saved)> {
-    let mut paths: Vec<_> =
-        entries(folder).filter(|path| path.extension() == Some(EXTENSION.as_ref())).collect();
+    let mut paths = entries(folder).unwrap_or_default();
+    paths.retain(|path| path.extension() == Some(EXTENSION.as_ref()));
     paths.sort_by_cached_key(|path| files::stamp(path).ok().map(|stamp| stamp.changed));
 
     paths.into_iter().filter_map(|path| {
         let saved: Saved = serde_json::from_slice(&files::read_regular(&path, 1).ok()?).ok()?;
         Some((homes::slot_of(&saved.home)?, saved))
     })
-}
-
-fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> {
-    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
 }

@@ -106,7 +106,7 @@ fn has_cluster(directory: &TokenDirectory) -> bool {
 
 /// Returns the name of the SO or the user.
 fn user_name(role: Role) -> UserName {
-    if role == Role::Admin { UserName::first_officer() } else { "app".parse().expect("the name is valid") }
+    if role == Role::Admin { UserName::first_officer() } else { UserName::first_user() }
 }
 
 fn create_files(directory: &TokenDirectory) -> Result<(FileStore, SealingKey), TokenServiceError> {

@@ -1,8 +1,8 @@
 //! The attributes of objects in SoftHSM's place. They follow `src/lib/P11Attributes.cpp` and `SoftHSM.cpp` of
 //! SoftHSM 2.6, and `tests/softhsm/test_differential.py` compares the two.
 
+use strongroom_crypto::Key;
 use strongroom_crypto::digest::digest;
-use strongroom_crypto::{Key, curve_bits};
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Error, Hash, KeyType, ObjectClass, Result, ReturnCode, Value, ck,
     without_leading_zeros,
@@ -44,15 +44,6 @@ pub(crate) const fn has_keys(key_type: KeyType) -> bool {
     use KeyType as K;
     matches!(key_type, K::Rsa | K::Dsa | K::Dh | K::Ec | K::EcEdwards | K::EcMontgomery)
         || matches!(key_type, K::Aes | K::Des | K::Des2 | K::Des3 | K::GenericSecret | K::Hmac(_))
-}
-
-/// Returns a key's real type. SoftHSM has keys on Montgomery curves as Edwards keys.
-pub(crate) fn real_type(stated: KeyType, attributes: &Attributes) -> KeyType {
-    if stated == KeyType::EcEdwards && curve_bits(KeyType::EcMontgomery, attributes) > 0 {
-        KeyType::EcMontgomery
-    } else {
-        stated
-    }
 }
 
 /// Returns the attributes that `C_CreateObject` adds to a key. Its values stay as they were given, and

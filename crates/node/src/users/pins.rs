@@ -8,9 +8,6 @@ use strongroom_wire::{Login, Response};
 use crate::access::Caller;
 use crate::state::{Change, CommitConstraint, Expect, Policy, RecordKey, User};
 
-/// The crypto user that `C_InitPIN` creates if there is none.
-const FIRST_USER: &str = "app";
-
 impl Caller<'_> {
     pub(crate) fn init_token(&self, password: &[u8], label: String) -> Result<Response> {
         self.must_be_standard("C_InitToken")?;
@@ -78,7 +75,7 @@ impl Caller<'_> {
         self.check_new_password(password)?;
         let name = match user.or_else(|| self.node.info().default_user) {
             Some(name) => name,
-            None => UserName::try_from(FIRST_USER.to_owned())?,
+            None => UserName::first_user(),
         };
         if self.node.replica.read().user(Role::CryptoUser, &name).is_some() {
             self.replace_password(Role::CryptoUser, &name, password, None, false)?;

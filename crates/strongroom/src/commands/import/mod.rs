@@ -9,7 +9,7 @@ mod text;
 use serde_json::{Value, json};
 use strongroom_daemon_control::Status;
 use strongroom_daemon_home::Home;
-use strongroom_model::FIRST_OFFICER;
+use strongroom_model::{FIRST_OFFICER, FIRST_USER};
 
 use self::journal::Journal;
 use self::source::Source;
@@ -82,8 +82,8 @@ fn import(
                 },
             )?,
         };
-        let pin = (!source.is_pin_unseen).then(|| format!("{}:{}", target::USER, *source.pin));
-        report["crypto_user"] = json!({ "username": target::USER, "pin": pin });
+        let pin = (!source.is_pin_unseen).then(|| format!("{FIRST_USER}:{}", *source.pin));
+        report["crypto_user"] = json!({ "username": FIRST_USER, "pin": pin });
         report["officer"] = json!({ "username": FIRST_OFFICER, "password_file": home.secrets() });
         report["skipped"] = is_skipped.into();
         clusters.push(report);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
-use strongroom_crypto::{bare_point, curve_bits};
+use strongroom_crypto::{bare_point, real_key_type};
 use strongroom_model::{
     AttributeType as A, Attributes, Handle, KeyType, ObjectClass, ReturnCode, Value, limits,
 };
@@ -109,9 +109,8 @@ fn create(session: &Session, attributes: &Attributes) -> Result<Handle, SkipReas
     let is_set = |(attribute, _): &(A, &Value)| !NOT_SET.contains(attribute) && attribute.shape().is_some();
     let mut template: Attributes =
         attributes.iter().filter(is_set).map(|(attribute, value)| (attribute, value.clone())).collect();
-    // SoftHSM has keys of these curves as Edwards keys.
-    if curve_bits(KeyType::EcMontgomery, attributes) > 0 {
-        template.set(A::KEY_TYPE, KeyType::EcMontgomery.to_ck());
+    if let Some(stated) = attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck) {
+        template.set(A::KEY_TYPE, real_key_type(stated, attributes).to_ck());
     }
     let size: usize =
         template.iter().map(|(_, value)| if let Value::Bytes(value) = value { value.len() } else { 0 }).sum();

@@ -22,9 +22,6 @@ use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::session::Session;
 use crate::{client_config, daemon, password};
 
-/// The crypto user who gets the token's user PIN. A PIN without a name is the password of this user.
-pub(super) const USER: &str = "app";
-
 /// The cluster that a token becomes.
 pub(super) struct Target {
     slot: usize,
@@ -156,7 +153,7 @@ fn officer(
 
 fn user(source: &Source) -> Result<UserSecret, CliError> {
     Ok(UserSecret {
-        username: USER.parse()?,
+        username: UserName::first_user(),
         password: source.pin.to_string(),
         is_unseen: source.is_pin_unseen,
     })

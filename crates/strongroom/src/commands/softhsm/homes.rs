@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_os::files::{self, PRIVATE_FOLDER};
 use strongroom_softhsm_files::TokenDirectory;
+use strongroom_softhsm_files::files::entries;
 use strongroom_softhsm_files::homes::{FOLDER, SPARE_FOLDER, choose, has_daemon, is_home};
 use strongroom_wire::token_gate::SOCKET;
 
@@ -108,13 +109,7 @@ impl LockedHome {
 /// Deletes the home directories of daemons that were killed together with their supervisors, and the
 /// bookmarks of runs that have ended.
 pub(crate) fn remove_abandoned() {
-    for path in [FOLDER, SPARE_FOLDER]
-        .into_iter()
-        .flat_map(fs::read_dir)
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path())
-    {
+    for path in [FOLDER, SPARE_FOLDER].map(Path::new).into_iter().flat_map(entries).flatten() {
         bookmark::remove_if_outdated(&path);
         if is_of_daemon(&path)
             && let Ok(Some(home)) = LockedHome::lock(&path)

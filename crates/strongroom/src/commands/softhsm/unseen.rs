@@ -1,9 +1,8 @@
 //! Describes what SoftHSM doesn't see of a token that was used in its place.
 
+use strongroom_explore::report::count;
 use strongroom_softhsm::{Overlay, Summary, Token};
 use strongroom_softhsm_files::TokenDirectory;
-
-use strongroom_explore::report::count;
 
 /// Returns sentences about a token; `None` if both libraries see the same.
 pub(crate) fn describe(directory: &TokenDirectory, label: &str) -> Option<String> {

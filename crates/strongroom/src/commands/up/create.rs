@@ -12,8 +12,6 @@ use crate::password::{self, blob};
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::twin;
 
-const DEFAULT_CRYPTO_USER: &str = "app";
-
 /// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
 pub(super) fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
     let users = new_users(new, secrets.of(&new.cluster))?;
@@ -85,7 +83,7 @@ fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<Clust
             })
         };
     let officer = secret(UserName::first_officer(), new.officer_password.as_ref())?;
-    let usual = [CryptoUser { name: DEFAULT_CRYPTO_USER.parse()?, password: None }];
+    let usual = [CryptoUser { name: UserName::first_user(), password: None }];
     let asked: &[CryptoUser] = if new.crypto_users.is_empty() { &usual } else { &new.crypto_users };
     let crypto_users = asked
         .iter()

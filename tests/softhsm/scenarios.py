@@ -35,6 +35,7 @@ FLAGS = f"{USAGES} {PROTECTION}".split()
 FACTS = f"CLASS KEY_TYPE LABEL ID VALUE_LEN MODULUS_BITS PUBLIC_EXPONENT EC_PARAMS {HISTORY}".split()
 MATERIAL = ["VALUE", "CHECK_VALUE", "PUBLIC_KEY_INFO", "MODULUS", "PRIME_1", "EC_POINT"]
 CONSTANTS.setdefault("CKA_PUBLIC_KEY_INFO", 0x129)
+CONSTANTS.setdefault("CKA_ALLOWED_MECHANISMS", 0x40000600)
 
 
 def structure(*fields):
@@ -63,6 +64,7 @@ CREATED = [
     (key("SECRET", "GENERIC_SECRET", VALUE=b"s" * 21), HMAC_USES),
     (key("PRIVATE", "RSA", **RSA_PRIVATE), RSA_USES),
     (key("PUBLIC", "RSA", **{name: b"\0" + value for name, value in RSA.items()}), [("Encrypt", "RSA_X_509")]),
+    (key("PUBLIC", "RSA", **RSA, ALLOWED_MECHANISMS=structure(CONSTANTS["CKM_RSA_PKCS"])), [("Encrypt", "RSA_X_509")]),
     (key("PRIVATE", "EC", EC_PARAMS=P256, VALUE=b"\0" + BLOCK * 2), [("Sign", "ECDSA")]),
     (key("PRIVATE", "EC_EDWARDS", EC_PARAMS=ED25519, VALUE=BLOCK * 2), [("Sign", "EDDSA")]),
     (key("PUBLIC", "EC", EC_PARAMS=P256, EC_POINT=POINT), None),

@@ -5,8 +5,8 @@
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::KeyType;
 use crate::algorithm_sizes::{DH_PRIME_BITS, DSA_PRIME_BITS, MIN_RSA_BITS};
+use crate::{KeyType, MechanismType};
 
 /// SoftHSM's smallest modulus or prime, in bits.
 const MIN_BITS: u32 = 512;
@@ -44,4 +44,9 @@ pub fn prime_bits(key_type: KeyType) -> RangeInclusive<u32> {
 /// Returns the shortest tag of AES-GCM, in bits. Without a tag, no decryption succeeds.
 pub fn min_gcm_tag_bits() -> u8 {
     if is_enabled() { 0 } else { 8 }
+}
+
+/// Returns whether a mechanism can encrypt although `CKA_ALLOWED_MECHANISMS` or `slots.mechanisms` lacks it.
+pub fn encrypts_unlisted(mechanism: MechanismType) -> bool {
+    is_enabled() && mechanism.spec().is_some_and(|spec| spec.key_type == Some(KeyType::Rsa))
 }

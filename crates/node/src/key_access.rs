@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_crypto::{Key, SecretKey};
 use strongroom_model::{
     Algorithm, AttributeType as A, Error, Handle, KeyTerms, KeyType, Library, Mechanism, MechanismSpec,
-    Result, ReturnCode, Service, Value,
+    Result, ReturnCode, Service, Value, leniency,
 };
 
 use crate::access::{Caller, Located};
@@ -80,6 +80,7 @@ impl Caller<'_> {
             ));
         }
         match object.attributes.get(A::ALLOWED_MECHANISMS) {
+            _ if is_softhsm && usage == A::ENCRYPT && leniency::encrypts_unlisted(mechanism.kind) => {}
             Some(Value::Mechanisms(kinds)) if !kinds.is_empty() && !kinds.contains(&mechanism.kind.0) => {
                 return Err(Error::new(
                     ReturnCode::MECHANISM_INVALID,

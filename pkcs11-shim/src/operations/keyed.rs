@@ -9,7 +9,7 @@ use strongroom_model::ck::{
 use strongroom_model::function::Stage;
 use strongroom_model::{
     AttributeType, Blob, Error, Function, Handle, Mechanism, MechanismSpec, ObjectClass, ObjectInfo, Result,
-    ReturnCode,
+    ReturnCode, leniency,
 };
 use strongroom_wire::{Operation, StreamKind};
 
@@ -127,7 +127,8 @@ pub(crate) fn check_use(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo
             format!("key {} can't {verb}: its {usage} isn't true", key.handle),
         ));
     }
-    if !key.allowed_mechanisms.is_empty() && !key.allowed_mechanisms.contains(&spec.kind.0) {
+    let is_exempt = purpose == Purpose::Encrypt && leniency::encrypts_unlisted(spec.kind);
+    if !is_exempt && !key.allowed_mechanisms.is_empty() && !key.allowed_mechanisms.contains(&spec.kind.0) {
         return Err(Error::new(
             ReturnCode::MECHANISM_INVALID,
             format!("{} isn't among the CKA_ALLOWED_MECHANISMS of key {}", spec.name, key.handle),

@@ -63,6 +63,7 @@ impl Device for SoftHsm {
             && let Some(mechanism) = call.mechanism()
             && call.function().uses_key()
             && !filter.allows(mechanism.kind())
+            && !(call.function() == Function::C_EncryptInit && leniency::encrypts_unlisted(mechanism.kind()))
         {
             let message = format!("slots.mechanisms in softhsm2.conf excludes {}", mechanism.kind());
             return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));

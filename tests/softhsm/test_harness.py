@@ -95,7 +95,9 @@ class Explore(Project):
 
     def test_suite_is_not_blamed_for_its_setup(self):
         self.sh("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
-        setup = "init a >/dev/null; util --import key.pem --token a --label k --id 01 --pin 1234 >/dev/null"
+        # With two tokens of one label, the result of a second run would depend on their random slots.
+        setup = "rm -rf tokens/*; init a >/dev/null; "
+        setup += "util --import key.pem --token a --label k --id 01 --pin 1234 >/dev/null"
         self.script("tests", f"{setup} || true; for n in $(seq 6); do sign a || failed=1; done; exit ${{failed:-0}}")
         self.assertEqual(self.explore("--calls C_CreateObject --failures error", ok=True)["findings"], [])
 

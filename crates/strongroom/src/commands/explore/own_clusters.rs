@@ -1,7 +1,8 @@
 //! Lets a new cluster take part in the exploration that runs this process.
 
 use strongroom_daemon_home::Home;
-use strongroom_explore_runner::own_clusters::{folder, load, next_number};
+use strongroom_explore_runner::own_clusters::folder;
+pub(crate) use strongroom_explore_runner::own_clusters::{load, next_number};
 
 use crate::commands::trace;
 use crate::error::CliError;

@@ -15,6 +15,8 @@ pub(crate) fn run(_: Explore, printer: Printer) -> Output {
 pub(crate) fn supervise() {}
 
 pub(super) mod own_clusters {
+    use std::path::Path;
+
     use strongroom_daemon_home::Home;
 
     use crate::error::CliError;
@@ -25,7 +27,12 @@ pub(super) mod own_clusters {
     }
 
     /// The same.
-    pub(crate) fn load_next(_: &std::path::Path, _: &Home, _: &str, _: bool) -> Result<(), CliError> {
+    pub(crate) fn load(_: &Path, _: u32, _: &Home, _: &str, _: bool) -> Result<(), CliError> {
         Ok(())
+    }
+
+    /// Returns a number that no cluster has.
+    pub(crate) fn next_number(_: &Path) -> Result<u32, CliError> {
+        Ok(0)
     }
 }

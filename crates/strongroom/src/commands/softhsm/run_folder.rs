@@ -13,7 +13,6 @@ use strongroom_crypto::random;
 use strongroom_daemon_control::FaultPlanStatus;
 use strongroom_daemon_home::files::PUBLIC;
 use strongroom_daemon_home::{Home, make_directory};
-use strongroom_explore_runner::own_clusters::next_number;
 use strongroom_model::{HsmType, Profile, hex};
 use strongroom_os::files::{is_at, read_regular, set_mode};
 use strongroom_softhsm_files::homes;
@@ -21,6 +20,7 @@ use strongroom_wire::token_gate::{NODES, RUN_FOLDER_PREFIX};
 
 use super::{bookmark, file_failure};
 use crate::args::NewCluster;
+use crate::commands::explore::own_clusters::next_number;
 use crate::error::CliError;
 
 const OPTIONS_FILE: &str = "options";

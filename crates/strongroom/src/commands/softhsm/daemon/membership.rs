@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use strongroom_daemon_control::{ControlRequest, FaultPlanCommand, call};
 use strongroom_daemon_home::Home;
-use strongroom_explore_runner::own_clusters;
 use strongroom_wire::token_gate::{CLUSTER, Run};
 
 use super::Daemon;
 use super::lifetime::RunState;
+use crate::commands::explore::own_clusters;
 use crate::commands::softhsm::run_folder::{self, Options, Report, RunFolder};
 use crate::commands::softhsm::{bookmark, failure, lossy};
 use crate::commands::{console, fault};

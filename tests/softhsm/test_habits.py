@@ -23,6 +23,9 @@ for _ in range(3):
     thread.join()
 os.waitpid(os.fork() or os._exit(0), 0)
 """
+MAPS_AFTER_DLCLOSE = """import _ctypes, ctypes, sys
+_ctypes.dlclose(ctypes.CDLL(sys.argv[1])._handle)
+print(open("/proc/self/maps").read())"""
 
 
 def mechanisms(module):
@@ -168,7 +171,11 @@ class Habits(Project):
 
     def test_unloading_resets_the_library_and_leaks_no_descriptor(self):
         (self.folder / "reload.py").write_text(RELOAD)
-        printed = self.same_output(f"init a >/dev/null; {sys.executable} reload.py $LIB")
+        script = f"init a >/dev/null; {sys.executable} reload.py $LIB"
+
+        # Whether SoftHSM can be unloaded depends on how it was built. The module must reset either way.
+        stays_loaded = "libsofthsm2.so" in self.sh(f"{sys.executable} -c '{MAPS_AFTER_DLCLOSE}' $SOFTHSM")
+        printed = self.sh(script) if stays_loaded else self.same_output(script)
         self.assertEqual(printed, "[0, 0, 0] 0\n" * 3)
 
 

@@ -11,7 +11,7 @@ use crate::common::{ended, plan, run, second, stack, state};
 
 type Tried = (FailureKind, Observation);
 
-fn found(usual: &Observation, runs: &[Tried], known: &[&str]) -> Vec<Finding> {
+pub(crate) fn found(usual: &Observation, runs: &[Tried], known: &[&str]) -> Vec<Finding> {
     let baseline = Baseline::new(usual);
     let judged = runs.iter().map(|(failure, run)| {
         let plan = plan("C_Sign", *failure);
@@ -34,11 +34,11 @@ fn after_errors(calls: &str, indexes: &[usize], end: impl Fn(&str) -> Observatio
     found(&run(0, calls), &runs, &[])
 }
 
-fn ignoring(calls: &str) -> Observation {
+pub(crate) fn ignoring(calls: &str) -> Observation {
     Observation { check: Some(ended(1, "")), ..run(0, calls) }
 }
 
-fn serving(works: bool, calls: &str) -> Observation {
+pub(crate) fn serving(works: bool, calls: &str) -> Observation {
     let server = ServerRun {
         ready_after: Some(0.1),
         is_listening: true,
@@ -50,11 +50,11 @@ fn serving(works: bool, calls: &str) -> Observation {
     Observation { server: Some(server), ..run((!works).into(), calls) }
 }
 
-fn stuck(failure: FailureKind, code: &str) -> Tried {
+pub(crate) fn stuck(failure: FailureKind, code: &str) -> Tried {
     (failure, serving(false, &format!("!C_Sign={code} C_SignInit={code}")))
 }
 
-fn of_server(runs: &[Tried], known: &[&str]) -> Vec<Finding> {
+pub(crate) fn of_server(runs: &[Tried], known: &[&str]) -> Vec<Finding> {
     found(&serving(true, "C_SignInit C_Sign"), runs, known)
 }
 

@@ -5,3 +5,4 @@ mod common;
 mod findings;
 mod judge;
 mod planner;
+mod released_ids;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use strongroom_explore::report::{count, duration};
-use strongroom_explore::{FailureKind, History, Planner, Plans, Recording, RunResult, Test};
+use strongroom_explore::{Effect, History, Planner, Plans, Recording, RunResult, Test};
 
 use crate::agenda::{Agenda, Need};
 use crate::baselines::Baselines;
@@ -95,7 +95,7 @@ fn job_count(context: &Context) -> usize {
 fn looks_at_codes(results: &Results) -> bool {
     let mut seen = HashMap::new();
     let runs = results.runs.values().map(|judged| &judged.run);
-    let mut returns = runs.filter(|run| matches!(run.plan.failure, FailureKind::Error | FailureKind::Code));
+    let mut returns = runs.filter(|run| run.plan.failure.spec().effect == Effect::ReturnCode);
     returns.any(|run| *seen.entry(run.plan.place).or_insert(run.result) != run.result)
 }
 

@@ -79,7 +79,7 @@ impl Subject {
     pub(crate) fn expected_seconds(&self, plan: &Plan) -> f64 {
         // Most runs of a command that changes the token are followed by a second.
         let again = if self.first.has_changed_token { self.first.run.ended.seconds / 2.0 } else { 0.0 };
-        self.seconds + again + plan.failure.delay().as_secs_f64()
+        self.seconds + again + plan.failure.spec().delay().as_secs_f64()
     }
 }
 

@@ -11,7 +11,7 @@ use crate::former_ids::run_id;
 use crate::ids::Ids;
 use crate::remedy::remedy;
 use crate::report::{Detail, Finding, Run, count};
-use crate::{Cause, Exit, FailureKind, Known, Mistake, Observation, Plan, RunResult, Verdict, detail};
+use crate::{Cause, Exit, FailureKind, Known, Mistake, Observation, Plan, RunResult, Span, Verdict, detail};
 
 /// The length of an id, in bytes.
 const ID_LENGTH: usize = 6;
@@ -96,8 +96,11 @@ pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, V
         }
         let first = &runs[members[0]];
         let mut headline = cause.headline(&first.reason);
-        if cause.mistake == Mistake::NoReconnect && id != cause.id {
-            headline.insert_str(cause.title.len(), &format!(" after losing {}", first.plan.failure.loss()));
+        if cause.mistake == Mistake::NoReconnect
+            && id != cause.id
+            && let Some(loss) = first.plan.failure.spec().loss
+        {
+            headline.insert_str(cause.title.len(), &format!(" after losing {loss}"));
         }
         let (remedy, remedy_link) = remedy(cause.mistake, &first.plan);
         let failures = distinct(members.iter().map(|at| runs[*at].plan.failure));
@@ -148,7 +151,7 @@ pub(crate) fn groups<K: Eq + Hash>(length: usize, key: impl Fn(usize) -> Option<
 
 /// Says with which clients a finding matters, if some never show any of its failures.
 fn condition(failures: &[FailureKind]) -> Option<String> {
-    let habits: Vec<_> = failures.iter().map(|failure| failure.hidden_by()).collect::<Option<_>>()?;
+    let habits: Vec<_> = failures.iter().map(|failure| failure.spec().hidden_by).collect::<Option<_>>()?;
     Some(format!("it matters unless your HSM's client {}", distinct(habits.into_iter()).join(", and ")))
 }
 
@@ -169,8 +172,10 @@ pub fn hints(judged: &[Judged]) -> Vec<String> {
                 .then(|| format!("The command leaks sessions: {}", one.run.reason))
         }),
         hint(&|one| {
-            let failed =
-                one.run.failed_tests.filter(|failed| *failed > 1 && !one.run.plan.failure.is_permanent())?;
+            let failed = one
+                .run
+                .failed_tests
+                .filter(|failed| *failed > 1 && one.run.plan.failure.spec().span != Span::Run)?;
             Some(format!(
                 "One fault fails {failed} tests, so they may share a session or a key that nothing restores"
             ))

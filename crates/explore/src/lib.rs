@@ -28,7 +28,7 @@ mod stack;
 mod test_results;
 
 pub use baseline::Baseline;
-pub use catalogue::FailureKind;
+pub use catalogue::{Effect, FailureKind, FailureSpec, Span, Tried};
 pub use coverage::coverage;
 pub use detail::printed;
 pub use findings::{Judged, digest, findings, hints};

@@ -2,7 +2,8 @@
 
 use strongroom_model::AwsService;
 
-use crate::{FailureKind, Mistake, Plan};
+use crate::catalogue::Loss;
+use crate::{Effect, Mistake, Plan};
 
 /// The page that remedies link to.
 const PAGE: &str = "docs/guides/surviving-hsm-failures.md";
@@ -10,9 +11,9 @@ const PAGE_TEXT: &str = include_str!("../../../docs/guides/surviving-hsm-failure
 
 /// Returns two sentences, and the link to their section of the manual.
 pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
-    use FailureKind as Failure;
+    let failure = plan.failure.spec();
     let is_aws = AwsService::of(&plan.function).is_some();
-    let (anchor, text) = match (mistake, plan.failure) {
+    let (anchor, text) = match (mistake, failure.effect) {
         (Mistake::EarlyOverwrite, _) => (
             "replace-results-atomically",
             "Keep the earlier file or key until the new one is complete. Write to a temporary file, and rename \
@@ -41,12 +42,12 @@ pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
             "If loading the key fails, load it again for a later request. Or exit, so that a supervisor restarts \
              the server.",
         ),
-        (Mistake::StaleState | Mistake::NoRollback | Mistake::NoRetry, Failure::Stale) => (
+        (Mistake::StaleState | Mistake::NoRollback | Mistake::NoRetry, Effect::NotVisible) => (
             "wait-for-new-keys",
             "AWS is eventually consistent, so retry for some seconds if a new resource isn't visible yet. If you \
              give up, delete what you have created.",
         ),
-        (Mistake::NoRollback, _) | (Mistake::Duplicate | Mistake::NoRetry, Failure::LostReply) => (
+        (Mistake::NoRollback, _) | (Mistake::Duplicate | Mistake::NoRetry, Effect::LostReply) => (
             "make-changes-idempotent",
             "A failed change may have been carried out, so check for its result before you retry it. Undo \
              half-finished work, or let the next run complete it.",
@@ -56,7 +57,7 @@ pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
             "Check the result of this call, and don't treat an error as an empty result. Retry, or fail with \
              a message and a nonzero exit code.",
         ),
-        (_, Failure::Reinitialize) => (
+        _ if failure.loss == Some(Loss::Connection) => (
             "reconnect",
             "If new sessions fail too, call C_Finalize and C_Initialize, log in, and search for the key again. \
              If you can't, exit, so that a supervisor restarts the process.",
@@ -85,6 +86,7 @@ pub(crate) fn section(link: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::FailureKind;
 
     #[test]
     fn each_remedy_has_two_sentences_and_a_section() {

@@ -1,6 +1,6 @@
 //! Which calls and failures the user wants.
 
-use crate::{FailureKind, functions};
+use crate::{FailureKind, Tried, functions};
 
 /// The options that choose plans.
 #[derive(Clone, Debug, Default)]
@@ -21,13 +21,14 @@ impl Selection {
     }
 
     pub(crate) fn has_failure(&self, failure: FailureKind) -> bool {
-        match failure {
-            _ if !self.failures.is_empty() => self.failures.contains(&failure),
-            // Every program without a time limit of its own would hang.
-            FailureKind::Hang => false,
-            // The next start of a command initializes the module anyway.
-            FailureKind::Reinitialize => self.has_server,
-            _ => true,
+        if !self.failures.is_empty() {
+            return self.failures.contains(&failure);
+        }
+
+        match failure.spec().tried {
+            Tried::ByAll | Tried::ByExplore => true,
+            Tried::OnServers => self.has_server,
+            Tried::OnRequest => false,
         }
     }
 }

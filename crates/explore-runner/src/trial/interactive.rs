@@ -13,7 +13,7 @@ use strongroom_explore::{Plan, Recording};
 use strongroom_model::AwsService;
 use strongroom_os::terminal::quoted_path;
 
-use super::requests::{DURING_OUTAGE, must_be_ended};
+use super::requests::DURING_OUTAGE;
 use super::{Run, Trial};
 use crate::debugger::{Debugger, GDB_SCRIPT, simple_command};
 use crate::job::Job;
@@ -107,7 +107,7 @@ impl Run<'_> {
                 continue;
             }
             since_fault += usize::from(since_fault > 0 || self.has_happened()?);
-            if since_fault == DURING_OUTAGE + 1 && must_be_ended(plan.failure) {
+            if since_fault == DURING_OUTAGE + 1 && plan.failure.spec().outlasts_waiting() {
                 self.end_fault()?;
             }
             self.job

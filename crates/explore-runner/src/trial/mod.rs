@@ -301,7 +301,7 @@ impl<'a> Run<'a> {
 
     /// Describes a program whose calls are recorded.
     fn recorded(&self, words: &[OsString], limit: Duration) -> Program {
-        let limit = limit + self.trial.plan.map_or(Duration::ZERO, |plan| plan.failure.delay());
+        let limit = limit + self.trial.plan.map_or(Duration::ZERO, |plan| plan.failure.spec().delay());
         let mut program = self.job.program(self.context, words, limit, self.template.size);
         program.environment.extend(self.variables.iter().cloned());
         program.recording = Some((self.job.folder.join(RECORDING).into(), self.trial.recording_limit));

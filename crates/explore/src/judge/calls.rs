@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, HashSet};
 
 use super::Case;
 use crate::baseline::Difference;
-use crate::catalogue::REMOVAL;
 use crate::recording::RecordedCall;
 use crate::report::count;
-use crate::{Exit, FailureKind, Limit, RunResult, functions};
+use crate::{Effect, Exit, Limit, RunResult, Span, functions};
 
 /// From how many failed calls on a failure lasts.
 const LASTING: usize = 3;
@@ -54,7 +53,7 @@ impl Case<'_> {
     /// Reports whether the HSM did what a call asked for. It did if only the reply was lost.
     pub(super) fn has_worked(&self, call: &RecordedCall) -> bool {
         call.is_ok()
-            || (self.plan.failure == FailureKind::LostReply && self.is_fault(call))
+            || (self.failure.effect == Effect::LostReply && self.is_fault(call))
             || self.only_cancels(call)
     }
 
@@ -78,7 +77,7 @@ impl Case<'_> {
                 calls.iter().filter(|call| call.nth.is_some() && !functions::closes(&call.function)),
             )
             .next(),
-            _ if !self.plan.failure.lingers() => None,
+            _ if !self.failure.lingers() => None,
             // Which calls of other threads fail before a deadlock is a race, and ids must not depend on it.
             RunResult::Hang
                 if self.run.ended.exit == Exit::Stopped(Limit::Time) && !self.goes_on_calling() =>
@@ -86,7 +85,7 @@ impl Case<'_> {
                 None
             }
             RunResult::Crash => failed.next_back(),
-            RunResult::Lasting if self.plan.failure == FailureKind::Outage => None,
+            RunResult::Lasting if self.failure.is_outage() => None,
             RunResult::Hang | RunResult::Lasting => {
                 most_repeated(failed.clone()).next().or_else(|| failed.next())
             }
@@ -108,13 +107,13 @@ impl Case<'_> {
     /// Returns the calls that began when the HSM worked again.
     fn after_fault(&self, at: usize) -> impl Iterator<Item = &RecordedCall> {
         let calls = &self.run.recording.calls;
-        let is_part = |call: &RecordedCall| match self.plan.failure {
-            FailureKind::Busy => self.is_fault(call),
-            FailureKind::Removed => call.result == "CKR_TOKEN_NOT_PRESENT",
-            _ => false,
+        let is_part = |call: &RecordedCall| match self.failure.span {
+            Span::Burst => self.is_fault(call),
+            Span::Time(_) => call.result == "CKR_TOKEN_NOT_PRESENT",
+            Span::Call | Span::UntilRestored | Span::Run => false,
         };
         let end = calls.iter().rposition(is_part).unwrap_or(at).max(at);
-        let lasts = if self.plan.failure == FailureKind::Removed { REMOVAL.as_secs_f64() } else { 0.0 };
+        let lasts = if let Span::Time(time) = self.failure.span { time.as_secs_f64() } else { 0.0 };
         let later = calls[end + 1..].iter().filter(move |call| calls[at].seconds_until(call) >= lasts);
         later.filter(|call| !functions::closes(&call.function))
     }
@@ -180,7 +179,7 @@ impl Case<'_> {
     /// Finds a command that goes on with its work after a single fault, and fails at all of it.
     pub(super) fn lasting(&self) -> Option<Difference> {
         let calls = &self.run.recording.calls;
-        let at = self.fault().filter(|_| !self.plan.failure.is_permanent())?;
+        let at = self.fault().filter(|_| self.failure.span != Span::Run)?;
         let fault = &calls[at];
         let done =
             calls[..=at].iter().filter(|call| call.nth.is_some() && call.function == fault.function).count();
@@ -212,8 +211,7 @@ impl Case<'_> {
     /// Finds a command that goes through the rest of its loop after a fault, and never obtains its result
     /// again. No call needs to fail for that: a search can find nothing.
     pub(super) fn never_works_again(&self) -> Option<Difference> {
-        let at =
-            self.fault().filter(|_| !self.plan.failure.is_permanent() && !self.run.ended.is_success())?;
+        let at = self.fault().filter(|_| self.failure.span != Span::Run && !self.run.ended.is_success())?;
         let (before, after) = self.run.recording.calls.split_at(at);
         // A command that gives up and cleans up searches for its keys, too.
         if after.iter().any(|call| call.is_ok() && functions::changes(&call.function)) {

@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::place::Place;
 use super::{Case, STAYS_DOWN, Verdict, WAITS};
 use crate::baseline::EXTRA_OBJECTS;
+use crate::catalogue::Loss;
 use crate::former_ids::FormerId;
 use crate::recording::RecordedCall;
-use crate::{FailureKind, RunResult, digest, functions};
+use crate::{Effect, RunResult, digest, functions};
 
 /// The mistake that a run shows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,7 +90,7 @@ impl Case<'_> {
         };
         verdict.has_recurring_code = stall.failure.is_some();
         let id = digest(&format!("{mistake:?} {}", place.name));
-        let loss = self.plan.failure.loss();
+        let loss = Loss::id(self.failure.loss);
         let variant = if mistake == Mistake::NoReconnect { loss } else { "" };
         let lines: String =
             place.lines.iter().map(|(line, file)| format!("{file}:{};", line.unwrap_or(0))).collect();
@@ -132,7 +133,7 @@ impl Case<'_> {
             RunResult::Leftover => self.leftover_cause(culprit),
             _ => {
                 let mut diagnosis = at_culprit(Mistake::NoRetry, "gives up after a failed");
-                diagnosis.place.name += self.plan.failure.loss();
+                diagnosis.place.name += Loss::id(self.failure.loss);
                 diagnosis
             }
         }
@@ -194,8 +195,8 @@ impl Case<'_> {
         if change.is_none() {
             return self.at_call(Mistake::NoRollback, "doesn't clean up after a failed", culprit);
         }
-        let words = match self.plan.failure {
-            FailureKind::LostReply => "overlooks the effect of a failed",
+        let words = match self.failure.effect {
+            Effect::LostReply => "overlooks the effect of a failed",
             _ => "leaves its work half done after",
         };
         let mut diagnosis = self.at_call(Mistake::NoRollback, words, change);
@@ -209,7 +210,7 @@ impl Case<'_> {
         let destroys =
             |call: &&RecordedCall| functions::changes(&call.function) && functions::closes(&call.function);
         match self.since_fault().iter().find(destroys).filter(|call| call.has_failed()) {
-            _ if self.plan.failure == FailureKind::LostReply => {
+            _ if self.failure.effect == Effect::LostReply => {
                 let mut diagnosis = self.half_done(culprit);
                 diagnosis.place.name += " lost";
                 diagnosis
@@ -224,7 +225,7 @@ impl Case<'_> {
         let key = self.plan.key.as_deref().filter(|_| culprit.is_some_and(RecordedCall::is_known_by_key));
         let site =
             culprit.map_or_else(|| self.plan.function.clone(), RecordedCall::site) + key.unwrap_or_default();
-        let loss = if verdict.result == RunResult::Lasting { self.plan.failure.loss() } else { "" };
+        let loss = if verdict.result == RunResult::Lasting { Loss::id(self.failure.loss) } else { "" };
         FormerId::new(
             self.plan,
             verdict.result,

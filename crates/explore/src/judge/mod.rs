@@ -13,10 +13,12 @@ use serde::{Deserialize, Serialize};
 
 pub use self::cause::{Cause, Mistake};
 use crate::baseline::{Difference, Strictness};
+use crate::catalogue::CleanError;
 use crate::recording::RecordedCall;
 use crate::report::duration;
 use crate::{
-    Baseline, Crash, Ended, Exit, FailureKind, Frame, Limit, Observation, Plan, Recording, RunResult, Stack,
+    Baseline, Crash, Effect, Ended, Exit, FailureSpec, Frame, Limit, Observation, Plan, Recording, RunResult,
+    Stack,
 };
 
 /// The rule for a command that hangs without making calls.
@@ -79,12 +81,13 @@ pub struct Verdict {
 struct Case<'a> {
     baseline: &'a Baseline,
     plan: &'a Plan,
+    failure: &'static FailureSpec,
     run: &'a Observation,
 }
 
 /// Judges a run with a fault.
 pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect) -> Verdict {
-    let case = Case { baseline, plan, run };
+    let case = Case { baseline, plan, failure: plan.failure.spec(), run };
     if !run.has_happened && case.fault().is_none() {
         return Verdict::harmless(RunResult::NotReached, String::new());
     }
@@ -243,7 +246,7 @@ impl Case<'_> {
 
     fn output(&self) -> Option<Verdict> {
         // A program that finds the key after a lost reply rightly says that it exists.
-        if !self.run.ended.is_success() || self.plan.failure == FailureKind::LostReply {
+        if !self.run.ended.is_success() || self.failure.effect == Effect::LostReply {
             return None;
         }
         let differences = self.baseline.output.compare(&self.run.ended, self.strictness());
@@ -281,10 +284,7 @@ impl Case<'_> {
 
     fn clean_error(&self, reason: String, expect: Expect) -> Verdict {
         let mut verdict = Verdict::harmless(RunResult::Error, reason);
-        // No program succeeds without an HSM, or without permission.
-        if expect == Expect::Success
-            && !matches!(self.plan.failure, FailureKind::Outage | FailureKind::Denied)
-        {
+        if expect == Expect::Success && self.failure.clean_error != CleanError::Excused {
             verdict.rule = Some(self.plan.failure.to_string());
             verdict.reason += if self.run.server.is_some() {
                 ", despite --expect success"

@@ -4,7 +4,7 @@ use super::calls::STORM;
 use super::{Case, Expect, STAYS_DOWN, Verdict, failed_check};
 use crate::baseline::Difference;
 use crate::report::{count, duration};
-use crate::{Exit, FailureKind, Limit, Recovery, RunResult, ServerRun};
+use crate::{Effect, Exit, Limit, Recovery, RunResult, ServerRun};
 
 impl Case<'_> {
     pub(super) fn judge_server(&self, server: &ServerRun, expect: Expect) -> Verdict {
@@ -68,7 +68,7 @@ impl Case<'_> {
     fn floods(&self, server: &ServerRun) -> Option<Verdict> {
         let failed = self.run.recording.calls.iter().filter(|call| call.has_failed()).count();
         // A server may poll an absent HSM in the background, and the run's length decides how often.
-        let is_absent = matches!(self.plan.failure, FailureKind::Outage | FailureKind::Removed);
+        let is_absent = self.failure.effect == Effect::Unreachable;
         let polls = if is_absent { STORM * self.run.ended.seconds.ceil() as usize } else { 0 };
         let text = format!("{failed} failed calls for {}", count(server.requests, "request"));
         let is_storm = failed > server.requests * (3 * self.baseline.calls + STORM) + polls;

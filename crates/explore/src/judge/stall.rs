@@ -5,8 +5,9 @@ use super::calls::MIN_LOOP_CALLS;
 use super::cause::{Diagnosis, Mistake};
 use super::place::Place;
 use super::{Case, Verdict};
+use crate::catalogue::Loss;
 use crate::recording::RecordedCall;
-use crate::{Exit, FailedRequest, FailureKind, RunResult, ServerRun, functions};
+use crate::{Exit, FailedRequest, RunResult, ServerRun, functions};
 
 /// A request has run into its own timeout if it fails after three times the usual time, and these seconds.
 const OWN_TIMEOUT: f64 = 0.8;
@@ -122,13 +123,13 @@ impl Case<'_> {
     /// Returns the function that a program needs after losing its login, and never tries.
     fn missing_step(&self, stall: &Stall<'_>) -> Option<&'static str> {
         // A program that has given up does so after an outage, too.
-        if !self.plan.failure.disconnects() || !stall.makes_calls || self.tried_too_early() {
+        if !self.failure.disconnects() || !stall.makes_calls || self.tried_too_early() {
             return None;
         }
-        let step = match self.plan.failure {
+        let step = match self.failure.loss {
             _ if !self.tries_to_reconnect() => "C_Login",
-            FailureKind::Reinitialize => "C_Initialize",
-            FailureKind::Logout => "C_Login",
+            Some(Loss::Connection) => "C_Initialize",
+            Some(Loss::Login) => "C_Login",
             _ if self.tries("C_OpenSession") => "C_Login",
             _ => "C_OpenSession",
         };
@@ -137,7 +138,7 @@ impl Case<'_> {
 
     /// Reports whether the program has reacted to the loss of its login.
     pub(super) fn tries_to_reconnect(&self) -> bool {
-        self.plan.failure.disconnects() && (self.tries("C_Login") || self.tries("C_Initialize"))
+        self.failure.disconnects() && (self.tries("C_Login") || self.tries("C_Initialize"))
     }
 
     /// Reports whether the last attempt to open a session came while the token was still removed.

@@ -4,7 +4,7 @@ use strongroom_model::{AwsService, ISSUED_CERTIFICATE};
 
 use super::{Case, Verdict, failed_check};
 use crate::baseline::Difference;
-use crate::{FailureKind, Object, RunResult, SecondRun, functions};
+use crate::{Effect, Object, RunResult, SecondRun, functions};
 
 impl Case<'_> {
     pub(super) fn extra_objects(&self) -> Option<Difference> {
@@ -16,7 +16,7 @@ impl Case<'_> {
     /// Reports whether a sound program would have no extra object of this kind. On AWS, the SDK's retry
     /// creates one behind its back, and a key that an outage has left without an alias can't be found again.
     fn could_avoid(&self, object: &Object) -> bool {
-        let is_helpless = matches!(self.plan.failure, FailureKind::LostReply | FailureKind::Outage);
+        let is_helpless = self.failure.effect == Effect::LostReply || self.failure.is_outage();
         !(object.is_aws && (is_helpless || object.class == ISSUED_CERTIFICATE))
     }
 
@@ -85,8 +85,7 @@ impl Case<'_> {
                 two.extra_objects(&second.state, |object| self.could_avoid(object)).is_none()
             });
         is_as_after_two
-            && (self.plan.failure.is_permanent()
-                || self.plan.failure == FailureKind::Busy
+            && (self.failure.outlasts_waiting()
                 || (functions::closes(&self.plan.function) && self.has_done_all_work()))
     }
 }

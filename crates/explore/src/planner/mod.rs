@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use self::conditions::{Conditions, numbers};
 pub use self::order::History;
+use crate::catalogue::{Action, Targets};
 use crate::recording::{RecordedCall, Recording};
 use crate::{FailureKind, Plan, Selection, digest, functions};
 
@@ -166,7 +167,7 @@ impl<'a> Planner<'a> {
             }
         }
         for (at, call, group) in self.selected(recording) {
-            if self.failures().all(|failure| failure.actions(call, nodes).is_empty()) {
+            if self.failures().all(|failure| failure.spec().actions(call, nodes).is_empty()) {
                 continue;
             }
             let members = self.planned.groups.entry(digest(&format!("{group:?}")));
@@ -222,12 +223,12 @@ impl<'a> Planner<'a> {
             *turns.entry(call.function.clone()).and_modify(|turn| *turn += 1).or_default()
         });
         for failure in self.failures() {
-            let actions = failure.actions(call, nodes);
+            let actions = failure.spec().actions(call, nodes);
             let is_wanted = match spare_turn {
                 _ if actions.is_empty() => false,
                 Some(_) => failure.round() == 1 || self.selection.failures.contains(&failure),
                 None => {
-                    !failure.is_once_for_function()
+                    failure.spec().targets != Targets::EachFunction
                         || self.planned.served.insert((call.function.clone(), failure))
                         || self.selection.thorough
                 }
@@ -235,11 +236,11 @@ impl<'a> Planner<'a> {
             if !is_wanted {
                 continue;
             }
-            for (code, action) in actions {
+            for Action { variant, text } in actions {
                 let plan = Plan {
                     name: format!(
                         "{name}: {failure}{}",
-                        code.map(|code| format!(" {code}")).unwrap_or_default()
+                        variant.map(|variant| format!(" {variant}")).unwrap_or_default()
                     ),
                     call: name.clone(),
                     place: self.planned.calls - 1,
@@ -249,10 +250,10 @@ impl<'a> Planner<'a> {
                     caller: call.frames.as_ref().and_then(|stack| stack.caller()).cloned(),
                     at_start: self.selection.has_server && !self.request_sites.contains(&call.site()),
                     failure,
-                    code: code.map(str::to_owned),
+                    code: if is_probe(failure) { variant.map(str::to_owned) } else { None },
                     test: test.map(str::to_owned),
                     cluster,
-                    text: format!("{lines}{action}\n"),
+                    text: format!("{lines}{text}\n"),
                 };
                 let plans = if spare_turn.is_some() { &mut self.spare } else { &mut self.plans };
                 plans.push(((failure.round(), turn, functions::priority(&call.function), plan.place), plan));
@@ -262,15 +263,16 @@ impl<'a> Planner<'a> {
 
     /// Returns the plans that were added since the last time.
     pub fn finish(&mut self) -> Plans {
-        // The failures that mostly test the module come after the codes.
-        self.plans.sort_by_key(|(rank, plan)| (rank.0, plan.failure > FailureKind::Code, *rank));
-        let tries_all = self.selection.thorough || self.selection.failures.contains(&FailureKind::Code);
+        self.plans.sort_by_key(|(rank, plan)| {
+            (rank.0, plan.failure.spec().targets == Targets::EachFunction, *rank)
+        });
+        let tries_all = self.selection.thorough || self.selection.failures.iter().copied().any(is_probe);
         let probes = &mut self.planned.probes;
         let (required, optional) = self.plans.drain(..).map(|(_, plan)| plan).partition(|plan| {
-            if plan.failure == FailureKind::Code && probes.len() < CODE_PROBES {
+            if is_probe(plan.failure) && probes.len() < CODE_PROBES {
                 probes.insert(plan.place);
             }
-            plan.failure != FailureKind::Code || tries_all || probes.contains(&plan.place)
+            !is_probe(plan.failure) || tries_all || probes.contains(&plan.place)
         });
         self.spare.sort_by_key(|(rank, _)| *rank);
         let spare = self.spare.drain(..).map(|(_, plan)| plan).collect();
@@ -285,6 +287,10 @@ impl Selection {
         let calls = &recording.calls;
         !self.thorough && self.calls.is_empty() && calls.iter().any(is_setup) && !calls.iter().all(is_setup)
     }
+}
+
+fn is_probe(failure: FailureKind) -> bool {
+    failure.spec().targets == Targets::Probes
 }
 
 fn is_setup(call: &RecordedCall) -> bool {

@@ -4,7 +4,7 @@ use strongroom_model::AwsService;
 
 use super::{Finding, Report, Used};
 use crate::findings::distinct;
-use crate::{FailureKind, Plan, RunResult};
+use crate::{Effect, Plan, RunResult};
 
 /// The most names in a list. The page has all.
 const MAX_NAMES: usize = 6;
@@ -55,7 +55,7 @@ pub(super) fn reason_or_meaning(reason: &str, result: RunResult) -> &str {
 pub(super) fn fault_clause(plan: &Plan) -> String {
     match &plan.code {
         Some(code) => format!("this one call returns {code}"),
-        None if plan.failure == FailureKind::Error => match AwsService::of(&plan.function) {
+        None if plan.failure.spec().effect == Effect::ReturnCode => match AwsService::of(&plan.function) {
             Some(service) => format!("every attempt of this call gets {}", service.internal),
             None => "this one call returns CKR_DEVICE_ERROR".to_owned(),
         },

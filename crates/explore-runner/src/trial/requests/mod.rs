@@ -8,7 +8,7 @@ mod tests;
 use std::ops::Range;
 use std::time::Duration;
 
-use strongroom_explore::{Exit, FailedRequest, FailureKind, Limit, Recovery, ServerRun};
+use strongroom_explore::{Effect, Exit, FailedRequest, FailureKind, FailureSpec, Limit, Recovery, ServerRun};
 
 /// So many successes in a row show that a server works. One could come from its only sound worker.
 const SUCCESSES_IN_A_ROW: usize = 3;
@@ -74,7 +74,7 @@ pub(super) struct Response {
 #[derive(Debug)]
 pub(super) struct Requests {
     /// `None` in a baseline.
-    failure: Option<FailureKind>,
+    failure: Option<&'static FailureSpec>,
     times: Times,
     phase: Phase,
     /// A step that comes before the next request.
@@ -107,14 +107,9 @@ struct Wait {
     next_diagnosis: Duration,
 }
 
-/// Reports whether a failure stays until it's ended. A burst counts calls, so it would outlast any wait for a
-/// server that pauses between its attempts.
-pub(super) fn must_be_ended(failure: FailureKind) -> bool {
-    failure.is_permanent() || failure == FailureKind::Busy
-}
-
 impl Requests {
     pub(super) fn new(failure: Option<FailureKind>, times: Times) -> Self {
+        let failure = failure.map(FailureKind::spec);
         let phase = if failure.is_some() { Phase::BeforeFault } else { Phase::Baseline };
         let server = ServerRun::default();
         Self { failure, times, phase, due: None, successes: 0, pause: Duration::ZERO, server, ready_at: 0 }
@@ -134,7 +129,9 @@ impl Requests {
             Phase::Done => return Step::Stop,
             Phase::AfterFault => self.phase = Phase::Recovering(self.begin_wait(now)),
             Phase::BeforeFault | Phase::DuringFault { .. }
-                if matches!(self.failure, Some(FailureKind::Outage | FailureKind::Hang)) =>
+                if self
+                    .failure
+                    .is_some_and(|failure| failure.is_outage() || failure.effect == Effect::Block) =>
             {
                 timeout = 3 * self.times.usual_request + PATIENCE;
             }
@@ -187,12 +184,12 @@ impl Requests {
 
     fn after_firing(&mut self, response: &Response) -> Phase {
         self.server.recovery = Some(Recovery::default());
-        if self.failure.is_some_and(must_be_ended) {
+        if self.failure.is_some_and(FailureSpec::outlasts_waiting) {
             return self.during_fault(DURING_OUTAGE, response);
         }
         // The check needs the HSM, too.
         self.due =
-            (self.successes > 0 && !self.failure.is_some_and(FailureKind::lingers)).then_some(Step::Check);
+            (self.successes > 0 && !self.failure.is_some_and(FailureSpec::lingers)).then_some(Step::Check);
         Phase::AfterFault
     }
 
@@ -208,7 +205,7 @@ impl Requests {
         self.successes = 0;
         let start =
             if self.server.ready_after.is_none() { 3 * self.times.usual_start } else { Duration::ZERO };
-        let excused_until = now + start + self.failure.map(FailureKind::duration).unwrap_or_default();
+        let excused_until = now + start + self.failure.map(FailureSpec::duration).unwrap_or_default();
         Wait { since: now, excused_until, unexcused_failures: 0, next_diagnosis: now }
     }
 

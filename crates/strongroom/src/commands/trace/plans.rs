@@ -8,7 +8,7 @@ use std::thread;
 use serde_json::json;
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
-use strongroom_explore::{FailureKind, MAX_RECORDING, Plan, Planner, Recording, Selection};
+use strongroom_explore::{FailureKind, MAX_RECORDING, Plan, Planner, Recording, Selection, Tried};
 use strongroom_os::terminal::END_OF_INPUT;
 
 use super::{PAUSE, fetch};
@@ -89,13 +89,9 @@ fn plans(bytes: &[u8], choice: &Choice, nodes: usize) -> Result<Output, CliError
         return Err(CliError::new(ErrorCode::Explore, message));
     }
     let mut selection: Selection = choice.selection();
-    // Tests run with each commit, and round 1 finds the most. Existing tests assert what they expect of each
-    // failure of a PKCS#11 call, so `restart` is only added on request.
     if selection.failures.is_empty() {
-        selection.failures = FailureKind::ALL
-            .into_iter()
-            .filter(|error| error.round() == 1 && *error != FailureKind::Restart)
-            .collect();
+        selection.failures =
+            FailureKind::ALL.into_iter().filter(|failure| failure.spec().tried == Tried::ByAll).collect();
     }
     let calls = recording.len();
     let mut planner = Planner::new(&selection);

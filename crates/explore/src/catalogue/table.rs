@@ -1,0 +1,304 @@
+//! One row for each kind of failure.
+
+use std::time::Duration;
+
+use strongroom_model::AWS_THROTTLING;
+
+use super::actions::{always, does_work, lose_reply, needs_login, never, other_codes, returns, when};
+use super::{CleanError, Effect, FailureSpec, Loss, Span, Targets, Tried};
+
+const REMOVAL: Duration = Duration::from_millis(500);
+const DELAY: Duration = Duration::from_secs(3);
+const BLOCKS: &str = "hang = \"120s\"";
+const RESTORES_SESSIONS: &str = "restores sessions and logins by itself";
+
+pub(super) const ERROR: FailureSpec = FailureSpec {
+    name: "error",
+    round: 1,
+    meaning: "this one call fails with CKR_DEVICE_ERROR, or on AWS with status 500",
+    tried: Tried::ByAll,
+    targets: Targets::EachGroup,
+    effect: Effect::ReturnCode,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |_, _| always(returns("CKR_DEVICE_ERROR")),
+    aws: |_, service| always(returns(service.internal)),
+};
+
+pub(super) const OUTAGE: FailureSpec = FailureSpec {
+    name: "outage",
+    round: 1,
+    meaning: "the HSM is unreachable, so this call and all later ones fail",
+    tried: Tried::ByAll,
+    targets: Targets::EachGroup,
+    effect: Effect::Unreachable,
+    span: Span::Run,
+    loss: None,
+    clean_error: CleanError::Excused,
+    hidden_by: None,
+    pkcs11: |_, _| always(returns("CKR_DEVICE_ERROR") + "\nonwards = true"),
+    aws: |_, service| always(returns(service.internal) + "\nonwards = true"),
+};
+
+pub(super) const LOST_REPLY: FailureSpec = FailureSpec {
+    name: "lost-reply",
+    round: 1,
+    meaning: "the HSM does the work, but its reply is lost",
+    tried: Tried::ByAll,
+    targets: Targets::EachGroup,
+    effect: Effect::LostReply,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |call, _| lose_reply(call),
+    aws: |call, _| lose_reply(call),
+};
+
+pub(super) const LOGOUT: FailureSpec = FailureSpec {
+    name: "logout",
+    round: 1,
+    meaning: "the login ends before this call",
+    tried: Tried::ByAll,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::UntilRestored,
+    loss: Some(Loss::Login),
+    clean_error: CleanError::Allowed,
+    hidden_by: Some(RESTORES_SESSIONS),
+    pkcs11: |call, _| when(needs_login(call), "forget = \"login\""),
+    aws: never,
+};
+
+pub(super) const RESTART: FailureSpec = FailureSpec {
+    name: "restart",
+    round: 1,
+    meaning: "the HSM restarts before this call, which ends all sessions and the login",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::UntilRestored,
+    loss: Some(Loss::Sessions),
+    clean_error: CleanError::Allowed,
+    hidden_by: Some(RESTORES_SESSIONS),
+    pkcs11: |call, _| when(does_work(call), "forget = \"sessions\""),
+    aws: never,
+};
+
+pub(super) const THROTTLED: FailureSpec = FailureSpec {
+    name: "throttled",
+    round: 1,
+    meaning: "every attempt of this call gets ThrottlingException",
+    tried: Tried::ByAll,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: never,
+    aws: |_, _| always(returns(AWS_THROTTLING)),
+};
+
+pub(super) const STALE: FailureSpec = FailureSpec {
+    name: "stale",
+    round: 1,
+    meaning: "this call doesn't yet see what the command has just created",
+    tried: Tried::ByAll,
+    targets: Targets::EachGroup,
+    effect: Effect::NotVisible,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: never,
+    aws: |call, _| call.if_stale.map_or_else(Vec::new, |exception| always(returns(exception))),
+};
+
+pub(super) const REMOVED: FailureSpec = FailureSpec {
+    name: "removed",
+    round: 2,
+    meaning: "the token is removed for half a second, which closes all sessions",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Unreachable,
+    span: Span::Time(REMOVAL),
+    loss: Some(Loss::Sessions),
+    clean_error: CleanError::Allowed,
+    hidden_by: Some(RESTORES_SESSIONS),
+    pkcs11: |call, _| {
+        when(needs_login(call), format!("remove_token = true\nfor = \"{}ms\"", REMOVAL.as_millis()))
+    },
+    aws: never,
+};
+
+pub(super) const NO_SESSION_KEYS: FailureSpec = FailureSpec {
+    name: "no-session-keys",
+    round: 2,
+    meaning: "the HSM loses its session keys and unfinished operations",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::UntilRestored,
+    loss: Some(Loss::SessionKeys),
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |call, _| when(call.uses_key(), "forget = \"session-keys\""),
+    aws: never,
+};
+
+pub(super) const NO_KEY: FailureSpec = FailureSpec {
+    name: "no-key",
+    round: 2,
+    meaning: "the HSM that gets this call lacks the key",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |call, _| when(call.uses_key(), "forget = \"key\""),
+    aws: never,
+};
+
+pub(super) const SLOW: FailureSpec = FailureSpec {
+    name: "slow",
+    round: 2,
+    meaning: "this call takes three seconds",
+    tried: Tried::ByExplore,
+    targets: Targets::EachFunction,
+    effect: Effect::Delay(DELAY),
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |_, _| always(format!("delay = \"{}s\"", DELAY.as_secs())),
+    aws: |_, _| always(format!("delay = \"{}s\"", DELAY.as_secs())),
+};
+
+pub(super) const REINITIALIZE: FailureSpec = FailureSpec {
+    name: "reinitialize",
+    round: 2,
+    meaning: "all calls fail until C_Finalize and C_Initialize",
+    // The next start of a command initializes the module anyway.
+    tried: Tried::OnServers,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::UntilRestored,
+    loss: Some(Loss::Connection),
+    clean_error: CleanError::Allowed,
+    hidden_by: Some("reconnects without C_Initialize"),
+    // The libraries for OpenSSL and Java have neither sessions nor C_Finalize.
+    pkcs11: |call, _| when(does_work(call) && call.arguments.session.is_some(), "forget = \"clients\""),
+    aws: never,
+};
+
+pub(super) const BUSY: FailureSpec = FailureSpec {
+    name: "busy",
+    round: 2,
+    meaning: "this call and the next two return CKR_FUNCTION_FAILED",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::Burst,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |call, _| when(does_work(call), returns("CKR_FUNCTION_FAILED") + "\nburst = 3"),
+    aws: never,
+};
+
+pub(super) const FULL: FailureSpec = FailureSpec {
+    name: "full",
+    round: 2,
+    meaning: "the HSM has no session left for this call",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |call, _| when(call.function == "C_OpenSession", "full = \"sessions\""),
+    aws: never,
+};
+
+pub(super) const DENIED: FailureSpec = FailureSpec {
+    name: "denied",
+    round: 3,
+    meaning: "this one call is denied",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Refusal,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Excused,
+    hidden_by: None,
+    pkcs11: never,
+    aws: |_, service| always(returns(service.denied)),
+};
+
+pub(super) const CODE: FailureSpec = FailureSpec {
+    name: "code",
+    round: 3,
+    meaning: "this one call returns another error code",
+    tried: Tried::ByExplore,
+    targets: Targets::Probes,
+    effect: Effect::ReturnCode,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: Some("never returns these codes for a session that still works"),
+    pkcs11: |call, _| other_codes(call),
+    aws: never,
+};
+
+pub(super) const NODE: FailureSpec = FailureSpec {
+    name: "node",
+    round: 3,
+    meaning: "one HSM of the cluster crashes",
+    tried: Tried::ByExplore,
+    targets: Targets::EachFunction,
+    effect: Effect::Failover,
+    span: Span::Run,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    // The module answers a call without a node by itself.
+    pkcs11: |call, nodes| call.node.map_or_else(Vec::new, |node| when(nodes > 1, format!("stop = {node}"))),
+    aws: never,
+};
+
+pub(super) const BROKEN: FailureSpec = FailureSpec {
+    name: "broken",
+    round: 3,
+    meaning: "the connection breaks before the HSM gets this call",
+    tried: Tried::ByExplore,
+    targets: Targets::EachFunction,
+    effect: Effect::Failover,
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |call, _| when(call.node.is_some(), "drop = \"before\"\ntimes = 1"),
+    aws: never,
+};
+
+pub(super) const HANG: FailureSpec = FailureSpec {
+    name: "hang",
+    round: 3,
+    meaning: "this call gets no response for two minutes",
+    // Every program without a time limit of its own would hang.
+    tried: Tried::OnRequest,
+    targets: Targets::EachFunction,
+    effect: Effect::Block,
+    span: Span::Run,
+    loss: None,
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: |_, _| always(BLOCKS),
+    aws: |_, _| always(BLOCKS),
+};

@@ -24,6 +24,7 @@ mod module;
 mod object_cache;
 mod objects;
 mod operations;
+mod other_slots;
 mod session;
 mod slot;
 mod slot_list;

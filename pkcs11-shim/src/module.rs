@@ -10,6 +10,7 @@ use cryptoki_sys::{CK_SESSION_HANDLE, CK_SLOT_ID};
 use strongroom_model::{Error, Result, ReturnCode, slot_alias};
 
 use crate::abi::{Call, Dest, IS_NARROW, narrow, widen};
+use crate::other_slots::OtherSlot;
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::slot_list::SlotList;
@@ -70,7 +71,9 @@ impl Module {
     /// `SLOT_ID_INVALID`.
     pub(crate) fn slot(&self, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
         let found = self.slots().iter().find(|slot| [slot.id(), slot_alias(slot.id())].contains(&widen(id)));
-        found.ok_or_else(|| device::unknown_slot(self, id))
+        found.ok_or_else(|| {
+            OtherSlot::with_id(id).map_or_else(|| device::unknown_slot(self, id), OtherSlot::refusal)
+        })
     }
 
     /// Returns a session.

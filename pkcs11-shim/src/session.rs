@@ -42,6 +42,8 @@ pub(crate) struct Session {
     has_node_state: AtomicBool,
     /// True if the session was removed from the table.
     closed: AtomicBool,
+    /// True in a forked child, if its parent has opened the session.
+    pub(crate) is_inherited: bool,
 }
 
 impl Session {
@@ -94,6 +96,7 @@ impl Session {
             random: Mutex::default(),
             has_node_state: AtomicBool::new(false),
             closed: AtomicBool::new(false),
+            is_inherited: false,
         }
     }
 
@@ -274,7 +277,7 @@ impl Session {
         let search = self.search.try_lock().ok().and_then(|mut search| search.take());
         let child = Self::with(self.handle, slot.clone(), client, self.read_write, ops);
         let deferred = self.deferred.try_lock().map(|deferred| deferred.clone()).unwrap_or_default();
-        Some(Self { search: Mutex::new(search), deferred: Mutex::new(deferred), ..child })
+        Some(Self { search: Mutex::new(search), deferred: Mutex::new(deferred), is_inherited: true, ..child })
     }
 }
 

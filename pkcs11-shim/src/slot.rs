@@ -106,7 +106,7 @@ impl Slot {
         Self {
             index,
             initial_profile: ProfileSettings::default(),
-            rotation: Rotation::default(),
+            rotation: Rotation::of_slot(index),
             config,
             directory: None,
             client,

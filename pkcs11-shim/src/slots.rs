@@ -1,5 +1,7 @@
 //! The functions behind the entry points for slots, tokens and mechanisms.
 
+use std::sync::Arc;
+
 use cryptoki_sys::{
     CK_EFFECTIVELY_INFINITE, CK_FLAGS, CK_INFO, CK_MECHANISM_INFO, CK_MECHANISM_TYPE, CK_SLOT_ID,
     CK_SLOT_INFO, CK_TOKEN_INFO, CK_UNAVAILABLE_INFORMATION, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS,
@@ -7,14 +9,16 @@ use cryptoki_sys::{
     CKF_TOKEN_INITIALIZED, CKF_TOKEN_PRESENT, CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_FINAL_TRY,
     CKF_USER_PIN_INITIALIZED, CKF_USER_PIN_LOCKED,
 };
-use strongroom_model::{Limits, MechanismType, Profile, Result};
+use strongroom_model::{Limits, MechanismType, Profile, Result, UnusualAnswer};
 use strongroom_wire::ClusterInfo;
 
 use crate::abi::{Dest, List, narrow, narrow_limit, widen};
 use crate::login::MAX_PIN;
 use crate::module::Module;
+use crate::other_slots::{self, OtherSlot};
 use crate::slot::Slot;
 use crate::token_directory::token;
+use crate::watched;
 
 const MANUFACTURER: &str = "Strongroom";
 /// The version of the module and of the nodes, which are released together.
@@ -40,14 +44,21 @@ pub(crate) fn list(module: &Module, present: bool, list: List<CK_SLOT_ID>) -> Re
     if list.only_counts() {
         module.add_spare_slot();
     }
-    let slots = module.slots().iter().filter(|slot| !present || slot.is_present());
-    let ids = slots.map(|slot| narrow(slot.id())).collect::<Result<Vec<_>>>()?;
+
+    let mut ids =
+        if watched::must_answer(UnusualAnswer::OtherSlot) { other_slots::list(present) } else { Vec::new() };
+    for slot in module.slots().iter().filter(|slot| !present || slot.is_present()) {
+        ids.push(narrow(slot.id())?);
+    }
     list.fill(&ids)
 }
 
 /// `C_GetSlotInfo`.
 pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_INFO>) -> Result<()> {
     info.check()?;
+    if let Some(other) = OtherSlot::with_id(slot) {
+        return info.put(other.info());
+    }
     let slot = module.slot(slot)?;
 
     // By the standard, a slot without CKF_REMOVABLE_DEVICE always has its token. Some applications poll slots with
@@ -57,19 +68,30 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };
     let mut described = CK_SLOT_INFO {
         slotDescription: padded(&slot.description()),
-        manufacturerID: padded(MANUFACTURER),
         flags: hardware | presence,
-        hardwareVersion: VERSION,
-        firmwareVersion: VERSION,
+        ..blank_slot()
     };
 
     slot.device().describe_slot(module, slot, &mut described);
     info.put(described)
 }
 
+/// Returns what all slots have in common.
+pub(crate) fn blank_slot() -> CK_SLOT_INFO {
+    CK_SLOT_INFO {
+        manufacturerID: padded(MANUFACTURER),
+        hardwareVersion: VERSION,
+        firmwareVersion: VERSION,
+        ..CK_SLOT_INFO::default()
+    }
+}
+
 /// `C_GetTokenInfo`.
 pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_INFO>) -> Result<()> {
     info.check()?;
+    if let Some(other) = OtherSlot::with_id(slot).and_then(OtherSlot::token_info) {
+        return info.put(other);
+    }
     let slot = module.slot(slot)?;
 
     let mut described = if slot.directory.is_some() { token::info(slot)? } else { cluster_token(slot)? };
@@ -120,7 +142,7 @@ pub(crate) fn blank_token() -> CK_TOKEN_INFO {
 /// `C_GetMechanismList`.
 pub(crate) fn mechanisms(module: &Module, slot: CK_SLOT_ID, list: List<CK_MECHANISM_TYPE>) -> Result<()> {
     list.check()?;
-    let slot = module.slot(slot)?;
+    let slot = slot_for_mechanisms(module, slot)?;
 
     let of_nodes = slot.mechanisms()?;
     let entries = slot.device().mechanisms(&of_nodes);
@@ -136,7 +158,7 @@ pub(crate) fn mechanism_info(
     info: Dest<CK_MECHANISM_INFO>,
 ) -> Result<()> {
     info.check()?;
-    let slot = module.slot(slot)?;
+    let slot = slot_for_mechanisms(module, slot)?;
 
     let of_nodes = slot.mechanisms()?;
     let entry = slot.device().mechanism(&of_nodes, MechanismType(widen(kind)))?;
@@ -145,6 +167,14 @@ pub(crate) fn mechanism_info(
         ulMaxKeySize: narrow_limit(entry.max_key),
         flags: narrow(entry.flags)?,
     })
+}
+
+/// Returns the slot whose mechanisms a slot has. A token of the same module has the same ones.
+fn slot_for_mechanisms(module: &Module, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
+    match (OtherSlot::with_id(id), module.slots().first()) {
+        (Some(OtherSlot { has_token: true }), Some(first)) => Ok(first),
+        _ => module.slot(id),
+    }
 }
 
 /// Returns the token's flags. Some applications decide by them which functions to call.

@@ -1,11 +1,15 @@
 //! Announces calls for a fault plan or a recording, and reports them to whoever records them. Only `C_Initialize` and failed calls come here
 //! otherwise.
 
+use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use strongroom_client::{CallStart, Client, Route, Scope, SendOptions, take_request_failure, trace_file};
 use strongroom_model::function::{self, Stage};
-use strongroom_model::{Error, Function, Handle, MechanismType, Result, ReturnCode};
+use strongroom_model::{
+    Error, Function, Handle, MechanismType, NEEDS_REINITIALIZATION, Result, ReturnCode, UnusualAnswer,
+};
 use strongroom_wire::{AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord};
 
 use crate::abi::{Call, RawMechanism, narrow, widen};
@@ -14,6 +18,14 @@ use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::{login, objects, operations, state};
+
+thread_local! {
+    /// The answer that a fault plan wants for this thread's present call.
+    static ANSWER: Cell<Option<UnusualAnswer>> = const { Cell::new(None) };
+}
+
+/// Whether the application has asked for an interface that lets a child use its parent's sessions.
+static WANTS_FORK_SAFETY: AtomicBool = AtomicBool::new(false);
 
 /// A call that a daemon or the user wants to know about.
 pub(crate) struct WatchedCall<'a> {
@@ -26,6 +38,8 @@ pub(crate) struct WatchedCall<'a> {
     is_recorded: bool,
     /// Whether a fault plan has ended the sessions of the process.
     has_restarted: bool,
+    /// Whether a forked child uses its parent's initialization or session, which PKCS#11 doesn't promise.
+    is_inherited: bool,
     start: CallStart,
 }
 
@@ -39,6 +53,7 @@ impl<'a> WatchedCall<'a> {
             clusters: Vec::new(),
             is_recorded: trace_file::is_on(),
             has_restarted: false,
+            is_inherited: false,
             start: CallStart::now(),
         }
     }
@@ -51,6 +66,8 @@ impl<'a> WatchedCall<'a> {
     pub(crate) fn announce(&mut self) -> Result<()> {
         let Ok(module) = state::module() else { return Ok(()) };
         self.find_session_and_slot(&module);
+        self.is_inherited = !WANTS_FORK_SAFETY.load(Ordering::Relaxed)
+            && (module.is_inherited() || self.session.as_ref().is_some_and(|session| session.is_inherited));
 
         // A query for a length is no call of its own for a fault plan.
         let function = self.call.function();
@@ -69,6 +86,14 @@ impl<'a> WatchedCall<'a> {
             self.has_restarted || (self.session.is_some() && code == Some(ReturnCode::DEVICE_REMOVED));
         if has_lost_sessions && let Some(slot) = &self.slot {
             module.close_all_sessions(narrow(slot.id())?)?;
+        }
+
+        let needs_reinitialization =
+            result.as_ref().is_err_and(|error| error.message == NEEDS_REINITIALIZATION);
+        if (has_lost_sessions || needs_reinitialization)
+            && let Some(slot) = &self.slot
+        {
+            slot.rotation.renew();
         }
 
         if code.is_some_and(|code| code != ReturnCode::BUFFER_TOO_SMALL) {
@@ -136,9 +161,13 @@ impl<'a> WatchedCall<'a> {
             notes::begin();
         }
 
+        // A plan can change the number of slots.
+        let counts_slots = self.call.function() == Function::C_GetSlotList;
         let is_asked = |client: &Client| match question {
             // A daemon that the process hasn't reached has no numbers for it.
-            CallQuery::Facts => is_recorded && client.cluster().is_some(),
+            CallQuery::Facts => {
+                (is_recorded || (counts_slots && client.has_plan())) && client.cluster().is_some()
+            }
             _ => trace_file::is_on() || client.wants_records() || client.has_plan(),
         };
         if !is_recorded && !self.clusters.iter().any(|(client, _)| is_asked(client)) {
@@ -167,6 +196,7 @@ impl<'a> WatchedCall<'a> {
             let announced = client.announce(&call, scope, options);
             *facts = announced.facts;
             self.has_restarted |= announced.has_restarted;
+            ANSWER.set(ANSWER.get().or(announced.answer));
             announced.failure.map_or(Ok(()), Err)?;
         }
         Ok(())
@@ -174,27 +204,37 @@ impl<'a> WatchedCall<'a> {
 
     /// Reports the call.
     pub(crate) fn end(self, result: ReturnCode) {
+        ANSWER.set(None);
         if !self.is_recorded {
             return;
         }
 
         let function = self.call.function();
         let mut arguments = self.call.recorded();
-        if result == ReturnCode::OK
-            && function.stage() == Stage::Final
-            && let Some(len) = self.call.returned_len()
-        {
-            arguments.push(("returned_len".to_owned(), Argument::Number(len)));
+        let mut handles = Vec::new();
+        if result == ReturnCode::OK {
+            if function.stage() == Stage::Final
+                && let Some(len) = self.call.returned_len()
+            {
+                arguments.push(("returned_len".to_owned(), Argument::Number(len)));
+            }
+            if let Some(count) = self.call.returned_count() {
+                arguments.push(("returned_count".to_owned(), Argument::Number(widen(count))));
+            }
+            handles = self.call.returned_handles();
         }
 
-        let record = CallRecord {
+        let mut record = CallRecord {
             arguments,
             mechanism: self.mechanism,
             facts: self.main_facts().cloned().unwrap_or_default(),
             ..self.start.record(function.name(), result)
         };
+        if self.is_inherited {
+            record.note_inherited();
+        }
         let target = self.slot.as_deref().map(|slot| Target { slot, session: self.session.as_deref() });
-        let record = notes::complete(record, self.call, target);
+        let record = notes::complete(record.with_handles(&handles), self.call, target);
 
         if trace_file::is_on() {
             trace_file::write(&record);
@@ -227,6 +267,16 @@ impl<'a> WatchedCall<'a> {
         }
         (self.call.mechanism().map(RawMechanism::kind), named)
     }
+}
+
+/// Reports whether a fault plan wants this answer for the present call.
+pub(crate) fn must_answer(answer: UnusualAnswer) -> bool {
+    ANSWER.get() == Some(answer)
+}
+
+/// Notes that the application has asked for `CKF_INTERFACE_FORK_SAFE`.
+pub(crate) fn note_fork_safe_interface() {
+    WANTS_FORK_SAFETY.store(true, Ordering::Relaxed);
 }
 
 /// Reports a failed call to the consoles that run, unless a node has seen it fail. A call without a slot concerns all clusters.

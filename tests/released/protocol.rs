@@ -13,8 +13,11 @@ use strongroom_testkit::Cluster;
 use strongroom_wire::*;
 
 const MESSAGES: &str = include_str!("protocol-13/messages.txt");
-const ADDITIONS: &str =
-    concat!(include_str!("protocol-14/messages.txt"), include_str!("protocol-15/messages.txt"));
+const ADDITIONS: &str = concat!(
+    include_str!("protocol-14/messages.txt"),
+    include_str!("protocol-15/messages.txt"),
+    include_str!("protocol-16/messages.txt")
+);
 const CONVERSATION: &str = include_str!("protocol-13/conversation.txt");
 
 #[test]

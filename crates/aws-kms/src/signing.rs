@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::Exception;
 use strongroom_crypto::x509::{ecdsa_der, ecdsa_numbers};
-use strongroom_model::{Blob, Error, ObjectClass, ReturnCode};
+use strongroom_model::{Blob, Error, ObjectClass, ReturnCode, UnusualAnswer};
 use strongroom_wire::{Operation, Request};
 
 use crate::access::{Facts, Found};
@@ -46,7 +46,9 @@ pub(crate) struct MacInput {
 impl Kms {
     pub(crate) fn sign(&self, call: &ApiCall<'_>, input: SignInput) -> Result<Value, Exception> {
         let (found, signing) = self.signer(call, &input)?;
-        let signature = self.sign_with(&found, &signing, is_digested(&input), &input.message.0)?;
+        let signature = UnusualAnswer::sign(call.caller.chosen_signature, signing.mechanism.kind, || {
+            self.sign_with(&found, &signing, is_digested(&input), &input.message.0)
+        })?;
         let signature = match found.core.spec.family() {
             Family::Ec => ecdsa_der(&signature)
                 .ok_or_else(|| errors::internal("The cluster returned a malformed signature."))?,

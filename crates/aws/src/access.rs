@@ -68,7 +68,14 @@ impl Access {
             })?,
             _ => self.region.clone(),
         };
-        Ok(Caller { account, region, identity, request_id: request_id.to_owned(), origin })
+        Ok(Caller {
+            account,
+            region,
+            identity,
+            request_id: request_id.to_owned(),
+            origin,
+            chosen_signature: None,
+        })
     }
 
     /// Checks the host name of an unsigned call. Otherwise a web page could call the API through a DNS name

@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use strongroom_model::UnusualAnswer;
 
 use crate::Region;
 
@@ -25,6 +26,8 @@ pub struct Caller {
     pub request_id: String,
     /// Where the call came from.
     pub origin: Origin,
+    /// The signature that a fault plan wants for this call.
+    pub chosen_signature: Option<UnusualAnswer>,
 }
 
 /// Where a call came from, for records.
@@ -41,7 +44,14 @@ pub struct Origin {
 impl Caller {
     /// Creates a caller without a name.
     pub fn new(account: AccountId, region: Region, request_id: impl Into<String>) -> Self {
-        Self { account, region, identity: None, request_id: request_id.into(), origin: Origin::default() }
+        Self {
+            account,
+            region,
+            identity: None,
+            request_id: request_id.into(),
+            origin: Origin::default(),
+            chosen_signature: None,
+        }
     }
 
     /// Returns the ARN of the user or the role, or that of the account.

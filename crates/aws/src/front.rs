@@ -1,6 +1,7 @@
 //! Handles one call, from the bytes of the request to those of the response. [`crate::server`] has the
 //! sockets.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Instant;
@@ -8,6 +9,7 @@ use std::time::Instant;
 use rand::RngExt;
 use serde_json::Value;
 use strongroom_http::{HeaderMap, HttpRequest};
+use strongroom_model::UnusualAnswer;
 
 use crate::access::Access;
 use crate::idempotency::{Attempt, ResponseCache};
@@ -104,14 +106,22 @@ impl Front {
             .check(api, protocol.read_input(request.body, operation.input)?)
             .inspect_err(|exception| service.refused(&caller, operation, exception))?;
         let resource = resource(&input);
+        let signing_algorithm = input.get("SigningAlgorithm").and_then(Value::as_str).map(str::to_owned);
         let input = RefCell::new(Some(input));
         let resource_names =
             &|| input.borrow().as_ref().map_or_else(Vec::new, |input| service.resource_names(&caller, input));
-        let call = ApiCall { api, operation, resource, resource_names, request };
+        let call = ApiCall { api, operation, resource, signing_algorithm, resource_names, request };
         let mut perform_once = |delivery| {
             let is_stored = operation.changes && delivery == Delivery::Sent;
             let attempt = is_stored.then(|| Attempt::of(request, &caller, operation.name)).flatten();
-            let input = input.take().expect("an attempt is carried out once");
+            let mut input = input.take().expect("an attempt is carried out once");
+
+            let mut caller = Cow::Borrowed(&caller);
+            match (delivery, operation.page_size()) {
+                (Delivery::Unusual(UnusualAnswer::ShortPage), Some(member)) => input[member] = 1.into(),
+                (Delivery::Unusual(answer), _) => caller.to_mut().chosen_signature = Some(answer),
+                (Delivery::Sent | Delivery::Lost, _) => {}
+            }
             Ok(self.responses.once(attempt, || perform(service, operation, &caller, input, protocol))?.body)
         };
         let result = match &self.interceptor {

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use strongroom_http::HttpRequest;
+use strongroom_model::UnusualAnswer;
 
 use crate::idempotency::{invocation_id, is_repeated};
 use crate::{Api, Exception, Operation};
@@ -27,6 +28,8 @@ pub enum Delivery {
     Sent,
     /// It's lost. A retry is carried out again, as on AWS.
     Lost,
+    /// It does, and is this answer.
+    Unusual(UnusualAnswer),
 }
 
 /// An attempt at a call that the API's model allows.
@@ -37,6 +40,8 @@ pub struct ApiCall<'a> {
     pub operation: Operation,
     /// The ID of the key, CA or cluster that it names, or the name of the alias.
     pub resource: Option<String>,
+    /// The `SigningAlgorithm` that it names.
+    pub signing_algorithm: Option<String>,
     /// Looks up [`Service::resource_names`](crate::Service::resource_names), before the call is performed.
     pub resource_names: &'a dyn Fn() -> Vec<String>,
     /// Its request.

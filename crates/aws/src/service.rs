@@ -65,6 +65,13 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// Returns the member that limits a page, if the operation returns a list in pages.
+    pub fn page_size(&self) -> Option<&'static str> {
+        self.input.iter().map(|member| member.name).find(|name| ["Limit", "MaxResults"].contains(name))
+    }
+}
+
+impl Operation {
     /// Checks a request against the model. Returns it without what the model doesn't know.
     ///
     /// # Errors

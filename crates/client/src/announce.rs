@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use strongroom_model::{Error, NodeId, Profile, Result, ReturnCode};
+use strongroom_model::{Error, NodeId, Profile, Result, ReturnCode, UnusualAnswer};
 use strongroom_wire::{
     AnnouncedCall, CallFacts, CallQuery, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, NoForecast,
     Objection, Request, Response, UnexpectedResponse,
@@ -33,6 +33,8 @@ pub struct Announced {
     pub failure: Option<Error>,
     /// Whether the process has lost its sessions before the call.
     pub has_restarted: bool,
+    /// The answer that the module must give.
+    pub answer: Option<UnusualAnswer>,
 }
 
 impl Client {
@@ -63,7 +65,10 @@ impl Client {
         let failure = match verdict {
             Ok(CallVerdict::Fails(error)) if !has_restarted => Some(error),
             // The request of the call goes to the same node, since the plan may have a fault for that one.
-            Ok(_) => return Announced { facts, failure: None, has_restarted },
+            Ok(verdict) => {
+                let answer = if let CallVerdict::Answers(answer) = verdict { Some(answer) } else { None };
+                return Announced { facts, failure: None, has_restarted, answer };
+            }
             // A node that is busy says no more than that.
             Err(error) if error.code == ReturnCode::FUNCTION_FAILED => {
                 facts =
@@ -80,7 +85,7 @@ impl Client {
             // The node has had its turn.
             self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
         }
-        Announced { facts, failure, has_restarted }
+        Announced { facts, failure, has_restarted, answer: None }
     }
 
     /// Makes calls go to the nodes in turn after a new plan, beginning with the first, so that the same calls

@@ -1,11 +1,14 @@
 //! Checks that the members of a fault fit together.
 
-use strongroom_model::AwsService;
+use strongroom_model::{AwsService, UnusualAnswer};
 use toml::de::DeTable;
 
 use crate::matching::Part;
 use crate::parse::{ACTIONS, ATTEMPTS, BURST, LASTS, ONWARDS};
 use crate::plan::{Action, Fault, Forgotten};
+
+/// The conditions that AWS calls lack.
+pub(crate) const PKCS11_CONDITIONS: [&str; 5] = ["mechanism", "user", "node", "process", "session"];
 
 /// Checks a fault. Returns the member that doesn't fit, with the reason.
 pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, String)> {
@@ -69,8 +72,39 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
     if fault.burst.is_some() && (fault.onwards || !can_happen_to_all(fault)) {
         return fail(BURST, "`burst` needs `return`, `delay`, `hang` or `drop`, without `onwards`");
     }
+    if let Some(Action::Answer(answer)) = action {
+        check_answer(fault, *answer, table)?;
+    }
     check_aws(fault, table)?;
     if fault.onwards { check_onwards(fault) } else { Ok(()) }
+}
+
+/// Checks that the fault's calls can give its answer.
+fn check_answer(
+    fault: &Fault,
+    answer: UnusualAnswer,
+    table: &DeTable<'_>,
+) -> Result<(), (&'static str, String)> {
+    let name = answer.name();
+    if let Some(other) = fault.when.functions.iter().find(|function| !answer.suits_function(function)) {
+        let suitable: Vec<_> =
+            crate::words::failing().filter(|function| answer.suits_function(function)).collect();
+        return Err((
+            "function",
+            format!("{other} can't answer with \"{name}\", only {}", suitable.join(", ")),
+        ));
+    }
+    if let Some(other) = fault.when.mechanisms.iter().find(|kind| !answer.suits_mechanism(Some(**kind))) {
+        return Err(("mechanism", format!("\"{name}\" is for ECDSA, not for {other}")));
+    }
+
+    // A program asks for the number of slots and then for their list, and the two must agree.
+    let counting =
+        ["nth", "every", "probability", "times"].into_iter().find(|name| table.contains_key(*name));
+    if let (UnusualAnswer::OtherSlot, Some(member)) = (answer, counting) {
+        return Err((member, format!("\"{name}\" applies to every list of slots: leave `{member}` out")));
+    }
+    Ok(())
 }
 
 fn can_happen_to_all(fault: &Fault) -> bool {
@@ -99,8 +133,7 @@ fn check_aws(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, St
         return Err(("return", format!("only AWS calls can fail with {}: {advice}", exception.name)));
     }
     let Some(function) = when.aws_function() else { return Ok(()) };
-    let mut unknown = ["mechanism", "user", "node", "process", "session"].into_iter();
-    if let Some(name) = unknown.find(|name| table.contains_key(*name)) {
+    if let Some(name) = PKCS11_CONDITIONS.into_iter().find(|name| table.contains_key(*name)) {
         return Err((
             name,
             format!("a call of {function} has no {name} that a plan knows: leave `{name}` out"),

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
-use strongroom_model::{Error, MechanismType, NodeId, ReturnCode};
+use strongroom_model::{Error, MechanismType, NEEDS_REINITIALIZATION, NodeId, ReturnCode, UnusualAnswer};
 
 use crate::counting::{Counter, Numbers};
 use crate::plan::{Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, Plan};
@@ -61,6 +61,8 @@ pub enum Verdict {
     Forget(Forgotten),
     /// Something happens to the cluster. Then the call goes on.
     Event(DueEvent),
+    /// The call goes on, and gives this answer.
+    Answer(UnusualAnswer),
 }
 
 /// An event that is due. It counts as happened unless [`Judge::note_impossible`] is called.
@@ -281,9 +283,21 @@ impl Judge {
         state.outcome(at, &faults[at], call, previous.numbers)
     }
 
-    /// Returns the numbers that the process and the session of a call have, and counts nothing.
-    pub fn look_up(&self, call: &InterceptedCall<'_>) -> Numbers {
-        self.state.lock().counter.look_up(call)
+    /// Decides about a call that isn't counted, such as a query for a length. No fault hits it, except that
+    /// the number of slots includes the other slots of the list.
+    pub fn look_up(&self, call: &InterceptedCall<'_>, now: Duration) -> Outcome {
+        let mut state = self.state.lock();
+        let numbers = state.counter.look_up(call);
+        let adds_slots = self.plan.faults.iter().position(|fault| {
+            fault.action == Some(Action::Answer(UnusualAnswer::OtherSlot))
+                && fault.when.include(call, numbers, now)
+        });
+        let Some(at) = adds_slots else { return Outcome::without_fault(numbers) };
+
+        let state = &mut state.faults[at];
+        state.matched += 1;
+        state.happened += 1;
+        state.outcome(at, &self.plan.faults[at], call, numbers)
     }
 
     /// Returns the events that are due without a call, each once.
@@ -405,12 +419,13 @@ impl FaultState {
                 None => fail(call.no_key(), "the node doesn't have the key"),
             },
             Some(Action::Forget(Forgotten::Clients)) => {
-                fail(ReturnCode::DEVICE_ERROR, "the HSM has restarted: call C_Finalize and C_Initialize")
+                Verdict::Fail(Error::new(ReturnCode::DEVICE_ERROR, NEEDS_REINITIALIZATION))
             }
             Some(Action::Forget(Forgotten::User)) => {
                 fail(ReturnCode::PIN_INCORRECT, "the node doesn't have the user")
             }
             Some(Action::Forget(what)) => Verdict::Forget(*what),
+            Some(Action::Answer(answer)) => Verdict::Answer(*answer),
             Some(Action::Event { event, lasts }) => {
                 Verdict::Event(DueEvent { event: event.clone(), lasts: *lasts, fault: at })
             }

@@ -57,6 +57,9 @@ impl Fault {
         if self.event().is_some() && self.when.is_timed() {
             return false;
         }
+        if let Action::Answer(answer) = action {
+            return answer.suits_mechanism(call.mechanism);
+        }
         let needs_key = *action == Action::Forget(Forgotten::Key);
         (!needs_key || call.key.is_some() || self.when.key.is_some())
             && action.functions().is_none_or(|applies| Function::named(call.function).is_some_and(applies))

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use strongroom_model::{NodeId, ReturnCode, UserName};
+use strongroom_model::{AwsService, NodeId, ReturnCode, UnusualAnswer, UserName};
 use toml::de::{DeTable, DeValue};
 
-use crate::consistency::check;
+use crate::consistency::{PKCS11_CONDITIONS, check};
 use crate::plan::{
     Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_FAULTS, MAX_PLAN, Nodes, Place, Plan,
     Resource,
@@ -32,13 +32,14 @@ const CONDITIONS: [&str; 13] = [
     "until",
 ];
 /// The members that say what happens. A fault has one of them.
-pub const ACTIONS: [&str; 12] = [
+pub const ACTIONS: [&str; 13] = [
     "return",
     "hang",
     "drop",
     "rate",
     "forget",
     "full",
+    "answer",
     "stop",
     "disconnect",
     "clock",
@@ -113,7 +114,7 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>, number: usize) -> Result<Fault, 
     };
     let known: Vec<_> = fault_members().collect();
     text.check_members(table, &known)?;
-    let when = conditions(text, table)?;
+    let mut when = conditions(text, table)?;
     let delay = table.get("delay").map(|value| delay(text, value)).transpose()?;
     let mut given = ACTIONS.iter().filter(|name| **name != "delay" && table.contains_key(**name));
     let action = match (given.next(), given.next()) {
@@ -125,6 +126,10 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>, number: usize) -> Result<Fault, 
             return Err(text.problem(&span, message));
         }
     };
+    if let Some(Action::Answer(answer)) = action {
+        when.functions = answering_functions(answer, when.functions, table);
+    }
+
     let onwards = table.get(ONWARDS).map_or(Ok(false), |value| text.boolean(ONWARDS, value))?;
     let burst = table.get(BURST).map(|value| text.integer(BURST, value, 1)).transpose()?;
     let attempts = table.get(ATTEMPTS).map(|value| text.integer(ATTEMPTS, value, 1)).transpose()?;
@@ -148,6 +153,23 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>, number: usize) -> Result<Fault, 
         text.problem(&span, message)
     })?;
     Ok(fault)
+}
+
+/// Returns the functions for an answer: those of the named ones that can give it, or without names all that
+/// can. If no named one can, they stay for [`check`] to refuse.
+fn answering_functions(
+    answer: UnusualAnswer,
+    named: Vec<&'static str>,
+    table: &DeTable<'_>,
+) -> Vec<&'static str> {
+    let mut suitable: Vec<_> = words::failing().filter(|function| answer.suits_function(function)).collect();
+    if !named.is_empty() {
+        suitable.retain(|function| named.contains(function));
+    } else if PKCS11_CONDITIONS.iter().any(|name| table.contains_key(*name)) {
+        suitable.retain(|function| AwsService::of(function).is_none());
+    }
+
+    if suitable.is_empty() { named } else { suitable }
 }
 
 /// Returns the members as the plan has them, on one line.
@@ -284,6 +306,9 @@ fn action(
             "disk" => event(Event::FullDisk),
             _ => event(Event::FullAuditLog),
         },
+        "answer" => text
+            .choice(name, value, &UnusualAnswer::ALL.map(|answer| (answer.name(), answer)))
+            .map(Action::Answer),
         "stop" => event(Event::Stop(nodes(text, name, value)?)),
         "disconnect" => event(Event::Disconnect(nodes(text, name, value)?)),
         "clock" => event(Event::Clock(shift(text, value)?)),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use strongroom_model::{AwsService, MechanismType, NodeId, ReturnCode};
+use strongroom_model::{AwsService, MechanismType, NodeId, ReturnCode, UnusualAnswer};
 
 use crate::AwsException;
 
@@ -120,6 +120,8 @@ pub enum Action {
     Forget(Forgotten),
     /// The HSMs have run out of something that the call needs.
     Full(Resource),
+    /// The call succeeds with an answer that is correct, but rare.
+    Answer(UnusualAnswer),
     /// Something happens to the cluster.
     Event {
         /// What happens.
@@ -203,6 +205,7 @@ impl Fault {
             Some(Action::Rate(_)) => "rate",
             Some(Action::Forget(_)) => "forget",
             Some(Action::Full(_)) => "full",
+            Some(Action::Answer(_)) => "answer",
             Some(Action::Event { event, .. }) => match event {
                 Event::Stop(_) => "stop",
                 Event::Disconnect(_) => "disconnect",

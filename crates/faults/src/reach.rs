@@ -41,7 +41,8 @@ impl Fault {
                 | Action::Drop(_)
                 | Action::Rate(_)
                 | Action::Forget(_)
-                | Action::Full(_),
+                | Action::Full(_)
+                | Action::Answer(_),
             ) => None,
         };
         by_calls.or(how.map(|how| (self.kind(), how)))

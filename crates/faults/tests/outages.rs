@@ -62,10 +62,10 @@ fn a_plan_with_the_numbers_of_a_call_meets_only_that_call() {
 #[test]
 fn looking_up_counts_nothing() {
     let judge = Judge::default();
-    assert_eq!(judge.look_up(&call("C_Sign", 1, 5)), Numbers::default());
+    assert_eq!(judge.look_up(&call("C_Sign", 1, 5), Duration::ZERO).numbers, Numbers::default());
     let first = judge.decide(&call("C_Sign", 2, 6), Duration::ZERO).numbers;
     assert_eq!(first, Numbers { nth: Some(1), process: Some(1), session: Some(1) });
-    assert_eq!(judge.look_up(&call("C_Sign", 2, 6)), Numbers { nth: None, ..first });
+    assert_eq!(judge.look_up(&call("C_Sign", 2, 6), Duration::ZERO).numbers, Numbers { nth: None, ..first });
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use strongroom_faults::{Break, DueEvent, Event, InterceptedCall, Inventory, Judge, Nodes, Plan, Verdict};
-use strongroom_model::{MechanismType, NodeId, ReturnCode};
+use strongroom_model::{MechanismType, NodeId, ReturnCode, UnusualAnswer};
 
 const CALL: InterceptedCall<'static> = InterceptedCall {
     function: "C_Sign",
@@ -256,4 +256,34 @@ fn a_plan_may_be_saved_by_any_editor() {
     assert_eq!(Plan::parse(format!("\u{feff}{plan}").as_bytes()).unwrap(), expected);
     assert_eq!(Plan::parse(plan.replace("\r\n", "\n").as_bytes()).unwrap(), expected);
     assert!(Plan::parse(&vec![b'#'; 2 << 20]).unwrap_err().message.contains("allowed"));
+}
+
+#[test]
+fn answer_hits_only_the_calls_that_can_give_it() {
+    let verdict =
+        |fault: &str, call| judge(&format!("[[fault]]\n{fault}")).decide(&call, Duration::ZERO).verdict;
+    let rsa = InterceptedCall { mechanism: Some(MechanismType::RSA_PKCS), ..CALL };
+    let list = InterceptedCall::of_aws("kms:ListKeys", None, &[]);
+
+    assert_eq!(verdict("answer = 'leading-zero'", CALL), Verdict::Answer(UnusualAnswer::LeadingZeroR));
+    assert_eq!(verdict("answer = 'leading-zero'", rsa), Verdict::GoOn);
+    assert_eq!(verdict("answer = 'short-page'", CALL), Verdict::GoOn);
+    for fault in ["answer = 'short-page'", "answer = 'short-page'\nfunction = 'kms:*'"] {
+        assert_eq!(verdict(fault, list), Verdict::Answer(UnusualAnswer::ShortPage));
+    }
+    assert_eq!(verdict("answer = 'short-page'\nuser = 'app'", list), Verdict::GoOn);
+}
+
+#[test]
+fn answer_that_cannot_happen_is_refused() {
+    for (fault, reason) in [
+        ("answer = 'leading-zero'\nfunction = 'C_Login'", "only C_Sign,"),
+        ("answer = 'leading-zero'\nmechanism = 'CKM_RSA_PKCS'", "is for ECDSA"),
+        ("answer = 'other-slot'\nnth = 2", "leave `nth` out"),
+        ("answer = 'short-page'\nonwards = true", "`onwards` needs"),
+        ("answer = 'short'", "one of \"leading-zero\""),
+    ] {
+        let message = Plan::parse(format!("[[fault]]\n{fault}").as_bytes()).unwrap_err().message;
+        assert!(message.contains(reason), "{message}");
+    }
 }

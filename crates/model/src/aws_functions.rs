@@ -23,6 +23,8 @@ pub struct AwsService {
     pub reading: &'static [&'static str],
     /// The functions that create, change or delete something.
     pub changing: &'static [&'static str],
+    /// The functions that return a list in pages.
+    pub paged: &'static [&'static str],
     /// Its exception with the status 500.
     pub internal: &'static str,
     /// Its exception for a caller without permission.
@@ -49,6 +51,10 @@ impl AwsService {
             RetireGrant RevokeGrant RotateKeyOnDemand ScheduleKeyDeletion TagResource UntagResource
             UpdateAlias UpdateCustomKeyStore UpdateKeyDescription UpdatePrimaryRegion
         },
+        paged: functions! { "kms":
+            DescribeCustomKeyStores ListAliases ListGrants ListKeyPolicies ListKeyRotations ListKeys
+            ListResourceTags ListRetirableGrants
+        },
         internal: "KMSInternalException",
         denied: "AccessDeniedException",
         not_found: "NotFoundException",
@@ -70,6 +76,10 @@ impl AwsService {
             ImportCertificateAuthorityCertificate IssueCertificate PutPolicy RestoreCertificateAuthority
             RevokeCertificate TagCertificateAuthority UntagCertificateAuthority UpdateCertificateAuthority
         },
+        paged: functions! { "acm-pca":
+            ListCertificateAuthorities ListCertificateAuthorityAssociations ListCertificateAuthorityReplicas
+            ListPermissions ListTags
+        },
         internal: "InternalFailure",
         denied: "AccessDeniedException",
         not_found: "ResourceNotFoundException",
@@ -85,6 +95,7 @@ impl AwsService {
             DeleteResourcePolicy InitializeCluster ModifyBackupAttributes ModifyCluster PutResourcePolicy
             RestoreBackup TagResource UntagResource
         },
+        paged: functions! { "cloudhsm": DescribeBackups DescribeClusters ListTags },
         internal: "CloudHsmInternalFailureException",
         denied: "CloudHsmAccessDeniedException",
         not_found: "CloudHsmResourceNotFoundException",

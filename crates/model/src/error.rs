@@ -6,6 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::ck;
 
+/// The message of all calls after a fault plan's `forget = "clients"`. The module learns of the restart by it.
+pub const NEEDS_REINITIALIZATION: &str =
+    "the HSM has restarted: call C_Finalize and C_Initialize (fault plan)";
+
 /// A PKCS#11 return value (`CK_RV`, PKCS#11 3.2 section 5.1).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ReturnCode(pub u64);

@@ -3,6 +3,7 @@
 
 #![forbid(unsafe_code)]
 
+mod answer;
 mod attribute;
 mod aws_functions;
 mod backup;
@@ -26,13 +27,14 @@ mod time;
 mod user;
 
 pub use self::time::{DateTime, SECONDS_PER_DAY};
+pub use answer::UnusualAnswer;
 pub use attribute::{AttributeType, Attributes, Shape, Value};
 pub use aws_functions::{AWS_NO_REPLY, AWS_OK, AWS_THROTTLING, AwsService, ISSUED_CERTIFICATE};
 pub use backup::{BackupInfo, BackupOrigin, BackupParts, BackupReason, BackupState};
 pub use blob::{Blob, wipe};
 pub use bounded::at_most;
 pub use cluster_names::{CA_CLUSTER, KMS_CLUSTER, is_managed_cluster, is_service_cluster, split_serial};
-pub use error::{Error, Result, ReturnCode};
+pub use error::{Error, NEEDS_REINITIALIZATION, Result, ReturnCode};
 pub use function::Function;
 pub use handle::{Handle, NodeId, ObjectLocation};
 pub use hex::{hex, parse_hex, unhex};

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use strongroom_model::{Error, MechanismType, ProfileSettings, Quirk, Result, ReturnCode, ck};
+use strongroom_model::{Error, MechanismType, ProfileSettings, Quirk, Result, ReturnCode, UnusualAnswer, ck};
 use strongroom_wire::{Attach, Envelope, Extras, Hello, MechanismEntry, Readiness, Reply, Request, Response};
 
 use crate::access::Caller;
@@ -34,6 +34,8 @@ pub struct Connection {
     pub(crate) staleness: RequestStaleness,
     /// Of the present request.
     approvals: VerifiedApprovals,
+    /// The signature that a fault plan wants for the present request.
+    chosen_signature: Option<UnusualAnswer>,
 }
 
 impl Connection {
@@ -49,12 +51,18 @@ impl Connection {
             connection_id,
             staleness: RequestStaleness::default(),
             approvals: VerifiedApprovals::default(),
+            chosen_signature: None,
         }
     }
 
     /// Names the client's address or process, for the audit records of its failed logins.
     pub fn set_peer(&mut self, peer: Arc<dyn Display + Send + Sync>) {
         self.peer = Some(peer);
+    }
+
+    /// Makes the next requests return signatures of this kind. Only a fault plan may ask for that.
+    pub fn choose_signatures(&mut self, answer: Option<UnusualAnswer>) {
+        self.chosen_signature = answer;
     }
 
     /// Returns whether a user was logged in at the last request.
@@ -304,7 +312,7 @@ impl Connection {
             Request::Decapsulate { mechanism, private, ciphertext, template } => {
                 caller.decapsulate(&mechanism, private, &ciphertext, template)
             }
-            Request::Sign { operation, digested } => caller.sign(&operation, digested),
+            Request::Sign { operation, digested } => caller.sign(&operation, digested, self.chosen_signature),
             Request::Verify { operation, digested, signature } => {
                 caller.verify(&operation, digested, &signature)
             }

@@ -1,7 +1,7 @@
 //! Signs, verifies, encrypts and decrypts, in one call or in parts.
 
 use strongroom_crypto::{self as crypto, Input, Stream};
-use strongroom_model::{AttributeType as A, Error, MechanismType, Result, ReturnCode, ck};
+use strongroom_model::{AttributeType as A, Error, MechanismType, Result, ReturnCode, UnusualAnswer, ck};
 use strongroom_wire::{Operation, Response, StreamKind};
 
 use crate::access::Caller;
@@ -17,13 +17,19 @@ pub(crate) struct PartLimit {
 }
 
 impl Caller<'_> {
-    pub(crate) fn sign(&self, operation: &Operation, digested: bool) -> Result<Response> {
+    pub(crate) fn sign(
+        &self,
+        operation: &Operation,
+        digested: bool,
+        chosen: Option<UnusualAnswer>,
+    ) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(*key, A::SIGN, mechanism, ck::CKF_SIGN, KeyRole::Key)?
             .with_data(counted_len(data, digested))?
             .key(self)?;
-        Ok(Response::Bytes(crypto::sign(&key, mechanism, input(data, digested))?))
+        UnusualAnswer::sign(chosen, mechanism.kind, || crypto::sign(&key, mechanism, input(data, digested)))
+            .map(Response::Bytes)
     }
 
     pub(crate) fn verify(&self, operation: &Operation, digested: bool, signature: &[u8]) -> Result<Response> {

@@ -3,7 +3,7 @@
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use strongroom_model::DateTime;
 
-use crate::calls::{Argument, CallRecord, NO_FORECAST, TWIN, TemplateValue};
+use crate::calls::{Argument, CallRecord, HANDLES, INHERITED, NO_FORECAST, TWIN, TemplateValue};
 
 /// A record and the name of its stack, to be written as a line of JSON.
 #[derive(Clone, Copy, Debug)]
@@ -24,9 +24,12 @@ impl Serialize for CallLine<'_> {
         if_known(&mut line, "cloudhsm", self.0.cloudhsm.map(|code| code.to_string()))?;
         let reason = arguments.iter().find(|(name, _)| name == NO_FORECAST);
         if_known(&mut line, NO_FORECAST, reason.map(|(_, text)| Value(text)))?;
-        let refusals = arguments.iter().filter(|(name, _)| name == TWIN);
-        let refusals: Vec<_> = refusals.map(|(_, text)| Value(text)).collect();
-        if_known(&mut line, TWIN, Some(refusals).filter(|refusals| !refusals.is_empty()))?;
+        for list in [TWIN, HANDLES] {
+            let items = arguments.iter().filter(|(name, _)| name == list);
+            let items: Vec<_> = items.map(|(_, item)| Value(item)).collect();
+            if_known(&mut line, list, Some(items).filter(|items| !items.is_empty()))?;
+        }
+        if_known(&mut line, INHERITED, arguments.iter().any(|(name, _)| name == INHERITED).then_some(true))?;
         if_known(&mut line, "program", self.0.program.as_ref())?;
         if_known(&mut line, "nth", facts.nth)?;
         if_known(&mut line, "process_number", facts.process)?;
@@ -55,7 +58,7 @@ impl Serialize for Arguments<'_> {
         to.collect_map(
             self.0
                 .iter()
-                .filter(|(name, _)| name != TWIN && name != NO_FORECAST)
+                .filter(|(name, _)| ![TWIN, NO_FORECAST, HANDLES, INHERITED].contains(&name.as_str()))
                 .map(|(name, value)| (name, Value(value))),
         )
     }

@@ -1,7 +1,7 @@
 //! What the module tells a node about calls of PKCS#11 functions, while the cluster has a fault plan or is recorded.
 
 use serde::{Deserialize, Serialize};
-use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, at_most};
+use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, UnusualAnswer, at_most};
 
 use crate::Objection;
 
@@ -98,8 +98,26 @@ const REFUSAL: &str = "refusal";
 pub(crate) const TWIN: &str = "twin";
 /// The argument that says why there is no forecast, for the same reason.
 pub(crate) const NO_FORECAST: &str = "no_forecast";
+/// The argument for each handle that the call has returned, for the same reason.
+pub(crate) const HANDLES: &str = "handles";
+/// The argument of a forked child's call that uses what its parent has set up, for the same reason.
+pub(crate) const INHERITED: &str = "inherited";
+/// The most returned handles in a record.
+pub const MAX_RECORDED_HANDLES: usize = 16;
 
 impl CallRecord {
+    /// Adds the handles that the call has returned.
+    #[must_use]
+    pub fn with_handles(mut self, handles: &[u64]) -> Self {
+        self.arguments.extend(handles.iter().map(|handle| (HANDLES.to_owned(), Argument::Number(*handle))));
+        self
+    }
+
+    /// Notes that a forked child has used its parent's initialization or session.
+    pub fn note_inherited(&mut self) {
+        self.arguments.push((INHERITED.to_owned(), Argument::Null));
+    }
+
     /// Adds the forecast for CloudHSM.
     #[must_use]
     pub fn with_forecast(mut self, objection: Option<Objection>) -> Self {
@@ -180,12 +198,19 @@ pub enum CallVerdict {
     /// A fault takes time, or may stop the node. So the module gets the facts first, and then asks for the
     /// [`CallQuery::Rest`].
     Waits(u64),
+    /// It begins, and the module gives this answer. It needs protocol 16.
+    Answers(UnusualAnswer),
 }
 
 /// The message that makes a failure the notice of a restart.
 const RESTARTED: &str = "the HSM has restarted (fault plan)";
 
 impl CallVerdict {
+    /// Returns the verdict that makes a module give an answer; `None` if its protocol is too old.
+    pub fn answers(answer: UnusualAnswer, protocol: u16) -> Option<Self> {
+        (protocol >= 16).then_some(Self::Answers(answer))
+    }
+
     /// Returns the notice that the process has lost its sessions, after which the call begins. It has the
     /// form of a failure, so that older modules close their sessions, too.
     pub fn restarted() -> Self {

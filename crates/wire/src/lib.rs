@@ -37,7 +37,7 @@ mod watch_page;
 pub use call_line::{CallLine, recorded_time};
 pub use calls::{
     AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS,
-    MAX_TEXT, TemplateValue,
+    MAX_RECORDED_HANDLES, MAX_TEXT, TemplateValue,
 };
 pub use forecast::{NoForecast, Objection};
 pub use frame::{Frames, GOODBYE, append, decode, encode, encode_before_data, encode_secret, renumber};

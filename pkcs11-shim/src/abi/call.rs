@@ -8,11 +8,11 @@ use cryptoki_sys::{
     CK_ATTRIBUTE, CK_FLAGS, CK_OBJECT_HANDLE, CK_SESSION_HANDLE, CK_SLOT_ID, CK_ULONG, CK_USER_TYPE,
 };
 use strongroom_model::{AttributeType, Function, MechanismType, Value};
-use strongroom_wire::{Argument, MAX_TEXT, TemplateValue};
+use strongroom_wire::{Argument, MAX_RECORDED_HANDLES, MAX_TEXT, TemplateValue};
 
 use super::params::message::{Aead, MessageParams};
 use super::template::Template;
-use super::{Block, RawMechanism, widen};
+use super::{Block, InitializeArguments, RawMechanism, length, widen};
 
 /// The length of a single-part operation's input.
 pub(super) type DataLength = CK_ULONG;
@@ -124,6 +124,33 @@ impl<'a> Call<'a> {
         self.output(false).map(|length| widen(unsafe { length.read_unaligned() }))
     }
 
+    /// Returns the number of objects that `C_FindObjects` has returned, after it has succeeded.
+    pub(crate) fn returned_count(&self) -> Option<CK_ULONG> {
+        let (Function::C_FindObjects, [.., (_, RawArgument::Length(count))]) =
+            (self.function, self.arguments)
+        else {
+            return None;
+        };
+        // SAFETY: the function has written it.
+        Some(unsafe { count.read_unaligned() })
+    }
+
+    /// Returns the first handles that the function has returned, after it has succeeded.
+    pub(crate) fn returned_handles(&self) -> Vec<u64> {
+        let count = self.returned_count().map_or(1, length).min(MAX_RECORDED_HANDLES);
+
+        let mut handles = Vec::new();
+        for argument in self.values() {
+            if let RawArgument::Handles(start) = argument
+                && !start.is_null()
+            {
+                // SAFETY: the function has written so many.
+                handles.extend((0..count).map(|at| widen(unsafe { start.add(at).read_unaligned() })));
+            }
+        }
+        handles
+    }
+
     /// Returns the arguments as a recording has them. Data and results are left out.
     pub(crate) fn recorded(&self) -> Vec<(String, Argument)> {
         let mut recorded = Vec::with_capacity(self.arguments.len());
@@ -137,6 +164,11 @@ impl<'a> Call<'a> {
                     recorded_template(unsafe { Template::new(start, count) })
                 }
                 _ if argument.is_null() => Argument::Null,
+                (RawArgument::Untyped(start), _) if self.function == Function::C_Initialize => {
+                    // SAFETY: guaranteed by the constructor's caller.
+                    recorded.extend(recorded_locking(&unsafe { InitializeArguments::read(start) }));
+                    continue;
+                }
                 _ => continue,
             };
             recorded.push((name.to_owned(), value));
@@ -179,6 +211,8 @@ pub(super) enum RawArgument<'a> {
         is_null: bool,
     },
     Length(*const CK_ULONG),
+    /// Room for the handles of sessions or objects.
+    Handles(*const CK_ULONG),
     Untyped(*const c_void),
     Callback {
         is_null: bool,
@@ -193,7 +227,7 @@ impl RawArgument<'_> {
         match self {
             Self::Number(..) | Self::Template(_) => false,
             Self::Mechanism(mechanism) => mechanism.is_none(),
-            Self::Length(pointer) => pointer.is_null(),
+            Self::Length(pointer) | Self::Handles(pointer) => pointer.is_null(),
             Self::Untyped(pointer) => pointer.is_null(),
             Self::Buffer { is_null } | Self::Callback { is_null } | Self::OtherPointer { is_null } => is_null,
         }
@@ -235,6 +269,8 @@ macro_rules! argument {
     ($value:ident: *mut CK_MECHANISM)      => { RawArgument::Mechanism($value) };
     ($value:ident: *mut CK_ATTRIBUTE)      => { RawArgument::Template($value) };
     ($value:ident: *mut CK_ULONG)          => { RawArgument::Length($value) };
+    ($value:ident: *mut CK_SESSION_HANDLE) => { RawArgument::Handles($value) };
+    ($value:ident: *mut CK_OBJECT_HANDLE)  => { RawArgument::Handles($value) };
     ($value:ident: *mut c_void)            => { RawArgument::Untyped($value) };
     ($value:ident: *mut CK_BYTE)           => { RawArgument::Buffer { is_null: $value.is_null() } };
     ($value:ident: *mut CK_SLOT_ID)        => { RawArgument::Buffer { is_null: $value.is_null() } };
@@ -242,6 +278,15 @@ macro_rules! argument {
     ($value:ident: *mut $other:ty)         => { RawArgument::OtherPointer { is_null: $value.is_null() } };
 }
 pub(super) use argument;
+
+/// Describes what the arguments of `C_Initialize` say about threads.
+fn recorded_locking(arguments: &InitializeArguments) -> [(String, Argument); 2] {
+    let mutex_functions = arguments.mutex_functions.into_iter().map(u64::from).sum();
+    [
+        ("flags".to_owned(), Argument::Number(widen(arguments.flags))),
+        ("mutex_functions".to_owned(), Argument::Number(mutex_functions)),
+    ]
+}
 
 /// Describes a template. Only attributes that describe the object have their values.
 fn recorded_template(template: Template<'_>) -> Argument {

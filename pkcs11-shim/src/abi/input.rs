@@ -6,7 +6,7 @@
 use std::ffi::{CStr, c_void};
 use std::marker::PhantomData;
 
-use cryptoki_sys::{CK_BYTE, CK_C_INITIALIZE_ARGS, CK_ULONG};
+use cryptoki_sys::{CK_BYTE, CK_C_INITIALIZE_ARGS, CK_FLAGS, CK_ULONG};
 use strongroom_model::{Error, Result, ReturnCode};
 
 use super::{IS_NARROW, length};
@@ -88,6 +88,8 @@ pub(crate) struct Src<T>(*const T);
 pub(crate) struct InitializeArguments {
     /// Which of the four mutex functions are set.
     pub(crate) mutex_functions: [bool; 4],
+    /// `CKF_OS_LOCKING_OK` and others.
+    pub(crate) flags: CK_FLAGS,
     /// Whether `pReserved` is set.
     pub(crate) has_reserved: bool,
     /// What follows `config=` in it.
@@ -112,6 +114,7 @@ impl InitializeArguments {
                 { ck.LockMutex }.is_some(),
                 { ck.UnlockMutex }.is_some(),
             ],
+            flags: ck.flags,
             has_reserved: !ck.pReserved.is_null(),
             // SAFETY: guaranteed by the caller.
             config: unsafe { string_after(c"config=", ck.pReserved.cast()) },

@@ -9,7 +9,7 @@ use strongroom_model::{Function, Result, ReturnCode};
 
 use super::lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
 use super::{Call, Dest, List, Src, bare};
-use crate::device;
+use crate::{device, watched};
 
 /// The name of the standard's interface.
 const NAME: &CStr = c"PKCS 11";
@@ -96,6 +96,10 @@ fn get(
             && flags & !FLAGS == 0
     };
     let interface = offered().find(fits).ok_or(ReturnCode::ARGUMENTS_BAD)?;
+
+    if flags & CKF_INTERFACE_FORK_SAFE != 0 {
+        watched::note_fork_safe_interface();
+    }
     output.put((&raw const interface.0).cast_mut())
 }
 

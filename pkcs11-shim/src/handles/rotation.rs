@@ -1,5 +1,6 @@
 //! Handles of token objects that differ in each process, as with AWS's library. An application that stores a
-//! handle, or takes a key reference for one, then fails here as it would there.
+//! handle, or takes a key reference for one, then fails here as it would there. They also differ after a
+//! fault plan's restart.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -14,19 +15,43 @@ const COUNT: u64 = ROTATED.end - ROTATED.start;
 /// zero.
 const PLAUSIBLE: u64 = 1 << 24;
 
-/// The offset of a slot's handles; zero if they are those of the cluster.
-#[derive(Default)]
-pub(crate) struct Rotation(AtomicU64);
+/// The offset of each slot since its last restart, or zero. It outlasts `C_Finalize`. Slots beyond these share
+/// an entry.
+static AFTER_RESTART: [AtomicU64; 64] = [const { AtomicU64::new(0) }; 64];
+
+/// Translates the handles of a slot.
+pub(crate) struct Rotation {
+    /// Zero if the handles are those of the cluster.
+    offset: AtomicU64,
+    after_restart: &'static AtomicU64,
+}
 
 impl Rotation {
-    /// Turns the rotation on or off.
-    pub(crate) fn set(&self, is_on: bool) {
-        self.0.store(if is_on { offset_of_process() } else { 0 }, Ordering::Relaxed);
+    /// Creates the rotation of the slot with this index.
+    pub(crate) fn of_slot(index: usize) -> Self {
+        let after_restart = &AFTER_RESTART[index % AFTER_RESTART.len()];
+        Self { offset: AtomicU64::new(after_restart.load(Ordering::Relaxed)), after_restart }
+    }
+
+    /// Says whether the handles differ in each process.
+    pub(crate) fn set(&self, is_per_process: bool) {
+        let offset = match self.after_restart.load(Ordering::Relaxed) {
+            0 if is_per_process => offset_of_process(),
+            offset => offset,
+        };
+        self.offset.store(offset, Ordering::Relaxed);
+    }
+
+    /// Changes all handles, because a fault plan has restarted the HSM.
+    pub(crate) fn renew(&self) {
+        let offset = random_offset();
+        self.after_restart.store(offset, Ordering::Relaxed);
+        self.offset.store(offset, Ordering::Relaxed);
     }
 
     /// Returns the same offset for a forked child, which inherits the handles.
     pub(crate) fn in_child(&self) -> Self {
-        Self(AtomicU64::new(self.offset()))
+        Self { offset: AtomicU64::new(self.offset()), after_restart: self.after_restart }
     }
 
     /// Returns the application's number for a handle of the cluster.
@@ -42,11 +67,12 @@ impl Rotation {
 
     /// Reports whether this process can't have got the number for this handle from the module.
     pub(crate) fn is_foreign(&self, handle: Handle) -> bool {
-        self.offset() != 0 && (PLAUSIBLE..ROTATED.end).contains(&handle.0)
+        let is_per_process = self.offset() != 0 && self.after_restart.load(Ordering::Relaxed) == 0;
+        is_per_process && (PLAUSIBLE..ROTATED.end).contains(&handle.0)
     }
 
     fn offset(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        self.offset.load(Ordering::Relaxed)
     }
 }
 
@@ -58,8 +84,12 @@ fn rotate(number: u64, offset: u64) -> u64 {
 /// locked.
 fn offset_of_process() -> u64 {
     static OFFSET: AtomicU64 = AtomicU64::new(0);
-    let drawn = PLAUSIBLE + RandomState::new().hash_one(std::process::id()) % (COUNT - 2 * PLAUSIBLE);
+    let drawn = random_offset();
     OFFSET.compare_exchange(0, drawn, Ordering::Relaxed, Ordering::Relaxed).err().unwrap_or(drawn)
+}
+
+fn random_offset() -> u64 {
+    PLAUSIBLE + RandomState::new().hash_one(std::process::id()) % (COUNT - 2 * PLAUSIBLE)
 }
 
 #[cfg(test)]
@@ -68,7 +98,7 @@ mod tests {
 
     #[test]
     fn rotation_is_reversible_and_spares_other_handles() {
-        let rotation = Rotation::default();
+        let rotation = Rotation::of_slot(0);
         assert_eq!([rotation.for_application(7), rotation.for_cluster(7)], [7, 7]);
         rotation.set(true);
         for handle in [1, 7, PLAUSIBLE, ROTATED.end - 1] {
@@ -82,8 +112,22 @@ mod tests {
     }
 
     #[test]
+    fn restart_changes_the_handles_of_one_slot_beyond_finalize() {
+        let rotation = Rotation::of_slot(62);
+        rotation.renew();
+        let first = rotation.for_application(7);
+        rotation.renew();
+
+        let initialized_again = Rotation::of_slot(62);
+        initialized_again.set(false);
+        assert_eq!(initialized_again.for_application(7), rotation.for_application(7));
+        assert!(![7, first].contains(&rotation.for_application(7)));
+        assert_eq!(Rotation::of_slot(63).for_application(7), 7);
+    }
+
+    #[test]
     fn key_reference_as_handle_is_foreign() {
-        let rotation = Rotation::default();
+        let rotation = Rotation::of_slot(0);
         rotation.set(true);
         assert!(rotation.is_foreign(Handle(rotation.for_cluster(7))));
         assert!(!rotation.is_foreign(Handle(7)));

@@ -4,13 +4,14 @@ use std::collections::VecDeque;
 
 use cryptoki_sys::{CK_OBJECT_HANDLE, CK_ULONG};
 use strongroom_client::{Patience, SendOptions};
-use strongroom_model::{Error, Handle, Profile, Result, ReturnCode, Role};
+use strongroom_model::{Error, Handle, Profile, Result, ReturnCode, Role, UnusualAnswer};
 
 use crate::abi::template::Template;
 use crate::abi::{Dest, length, narrow};
 use crate::device::notes;
 use crate::session::Session;
 use crate::sync::lock;
+use crate::watched;
 
 /// The most objects of one answer that are cached. An application that finds many seldom uses them all.
 const REMEMBERED: usize = 64;
@@ -62,6 +63,8 @@ pub(crate) fn find(
         }
         return count.put(narrow(search.found.len().min(room))?);
     }
+
+    let room = if watched::must_answer(UnusualAnswer::ShortPage) { room.min(1) } else { room };
     let mut batch: Vec<CK_OBJECT_HANDLE> = Vec::new();
     while batch.len() < room && (!search.found.is_empty() || search.has_more()) {
         if search.found.is_empty() {

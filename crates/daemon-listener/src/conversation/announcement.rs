@@ -91,8 +91,14 @@ impl Conversation<'_> {
                 (numbers, line.or(throttled), verdict)
             }
             CallQuery::Verdict | CallQuery::Facts => {
-                let numbers = cluster.with_judge(plan, |judge, _| judge.look_up(call));
-                (numbers, cluster.take_throttled(session), CallVerdict::Begins)
+                let outcome = cluster.with_judge(plan, |judge, now| judge.look_up(call, now));
+                if let Verdict::Answer(answer) = outcome.verdict
+                    && let Some(verdict) = CallVerdict::answers(answer, self.protocol)
+                {
+                    (outcome.numbers, outcome.line, verdict)
+                } else {
+                    (outcome.numbers, cluster.take_throttled(session), CallVerdict::Begins)
+                }
             }
             CallQuery::Rest(number) => {
                 let (line, verdict) = match cluster.take_waiting(self.instance, number) {
@@ -135,6 +141,7 @@ impl Conversation<'_> {
         }
         let (mut line, mut point, mut failure) = (outcome.line, None, None);
         let mut verdict = CallVerdict::Begins;
+        let mut signature = None;
         match outcome.verdict {
             Verdict::GoOn | Verdict::Busy | Verdict::Throw(_) => {}
             // Its request loses the connection.
@@ -151,6 +158,11 @@ impl Conversation<'_> {
             }
             Verdict::Event(due) if plan.cause(&due) => {}
             Verdict::Event(_) => line = None,
+            Verdict::Answer(answer) if answer.is_signature() => signature = Some(answer),
+            Verdict::Answer(answer) => match CallVerdict::answers(answer, self.protocol) {
+                Some(answers) => verdict = answers,
+                None => line = None,
+            },
         }
         // The plan may have removed the token just now.
         let failure = self.removed_token(call).or(failure);
@@ -166,7 +178,7 @@ impl Conversation<'_> {
             None => self
                 .interceptor
                 .cluster
-                .announce((self.instance, call.session), Announced { point, delay, line }),
+                .announce((self.instance, call.session), Announced { point, delay, line, signature }),
         }
         (line, failure.map_or(verdict, CallVerdict::Fails))
     }

@@ -77,7 +77,12 @@ impl Conversation<'_> {
                 encode(&Numbered { number: request.number, message: refusal }, &mut self.out)?;
                 Some(done)
             }
-            None => self.answer(connection, request, Some(asked))?,
+            None => {
+                connection.choose_signatures(announced.signature);
+                let done = self.answer(connection, request, Some(asked));
+                connection.choose_signatures(None);
+                done?
+            }
         };
         if let Some(asked) = if_lost {
             self.count(self.ended(connection, asked, Some(&lost("after"))));

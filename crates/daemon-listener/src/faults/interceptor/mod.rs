@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_faults::{Break, Capacity, Judge, Outcome, Queue};
+use strongroom_model::UnusualAnswer;
 use strongroom_monitor::Timeline;
 use strongroom_wire::{Envelope, InstanceId, Request};
 
@@ -74,6 +75,8 @@ pub(crate) struct Announced {
     pub(crate) delay: Duration,
     /// The line of the fault.
     pub(crate) line: Option<usize>,
+    /// The signature that the node must choose.
+    pub(crate) signature: Option<UnusualAnswer>,
 }
 
 /// Reports whether a request isn't the application's, but announces or reports one of its calls, or asks what

@@ -15,7 +15,7 @@ use strongroom_aws::{ApiCall, CallResult, Delivery, Exception, Interceptor};
 use strongroom_client::trace_file;
 use strongroom_daemon_listener::RunningPlan;
 use strongroom_faults::{Break, InterceptedCall, Outcome, Verdict};
-use strongroom_model::{AWS_NO_REPLY, AWS_OK, AWS_THROTTLING, AwsService};
+use strongroom_model::{AWS_NO_REPLY, AWS_OK, AWS_THROTTLING, AwsService, MechanismType, ck};
 use strongroom_monitor::{ListedCall, Moment, short};
 use strongroom_wire::recorded_time;
 
@@ -69,7 +69,8 @@ impl Interceptor for AwsInterceptor {
         let mut line = json!({
             "time": recorded_time(time.as_micros() as u64),
             // The daemon doesn't know them, and programs that read recordings rely on these members.
-            "process": 0, "thread": 0, "arguments": {},
+            "process": 0, "thread": 0,
+            "arguments": arguments(call, &result),
             "function": function,
             "result": result_name(&result),
             "duration_us": begun.elapsed().as_micros() as u64,
@@ -133,7 +134,11 @@ impl AwsInterceptor {
     ) -> (Outcome, u32) {
         let interceptor = cluster.interceptor();
         let function = function(call);
-        let intercepted = InterceptedCall::of_aws(&function, call.resource.as_deref(), key_names);
+        let is_ecdsa = call.signing_algorithm.as_ref().is_some_and(|name| name.starts_with("ECDSA"));
+        let intercepted = InterceptedCall {
+            mechanism: is_ecdsa.then_some(MechanismType(ck::CKM_ECDSA)),
+            ..InterceptedCall::of_aws(&function, call.resource.as_deref(), key_names)
+        };
         self.retries.decide(call, plan, |retry| {
             let outcome = interceptor.with_judge(plan.map(Arc::as_ref), |judge, now| match retry {
                 Some((previous, attempt)) => judge.decide_retry(&intercepted, previous, attempt, now),
@@ -172,6 +177,7 @@ impl AwsInterceptor {
                 }
                 return fail(500, AWS_NO_REPLY);
             }
+            Verdict::Answer(answer) => return perform(Delivery::Unusual(*answer)),
             Verdict::Hang(limit) => wait(*limit),
             Verdict::Event(due) => _ = plan.cause(due),
             Verdict::GoOn | Verdict::Fail(_) | Verdict::Forget(_) => {}
@@ -204,6 +210,22 @@ fn result_name(result: &CallResult) -> &'static str {
     result.as_ref().map_or_else(|exception| exception.name, |_| AWS_OK)
 }
 
+/// Returns what a recording says about a call's input and output.
+fn arguments(call: &ApiCall<'_>, result: &CallResult) -> Value {
+    let mut arguments = json!({});
+    if let Some(algorithm) = &call.signing_algorithm {
+        arguments["SigningAlgorithm"] = algorithm.as_str().into();
+    }
+
+    if call.operation.page_size().is_some()
+        && let Ok(response) = result
+        && let Ok(Value::Object(page)) = serde_json::from_slice(response)
+    {
+        arguments["returned_count"] = page.values().find_map(Value::as_array).map_or(0, Vec::len).into();
+    }
+    arguments
+}
+
 /// Returns the ID of the KMS key that a call has created, or the name of the alias.
 fn created(call: &ApiCall<'_>, response: &[u8]) -> Option<Value> {
     let (document, member) = match call.operation.name {
@@ -231,9 +253,12 @@ mod tests {
             let api = service.api();
             assert_eq!((known.internal, known.denied), (api.internal, api.denied));
             let operations = service.operations().iter();
-            let served: BTreeSet<_> =
-                operations.map(|one| (format!("{}:{}", api.scope, one.name), one.changes)).collect();
-            let listed = known.functions().map(|name| (name.to_owned(), known.changing.contains(&name)));
+            let served: BTreeSet<_> = operations
+                .map(|one| (format!("{}:{}", api.scope, one.name), one.changes, one.page_size().is_some()))
+                .collect();
+            let listed = known
+                .functions()
+                .map(|name| (name.to_owned(), known.changing.contains(&name), known.paged.contains(&name)));
             assert_eq!(served, listed.collect());
         }
     }

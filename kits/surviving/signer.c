@@ -1,7 +1,7 @@
 /* Signs a file with the P-256 key `signing`, and survives failures of the HSM. docs/guides/surviving-hsm-failures.md explains it.
 
    cc -I/usr/include/p11-kit-1 -o signer signer.c -ldl
-   PKCS11_MODULE=... PKCS11_PIN=... ./signer FILE SIGNATURE */
+   PKCS11_MODULE=... PKCS11_TOKEN_LABEL=... PKCS11_PIN=... ./signer FILE SIGNATURE */
 
 #include <dlfcn.h>
 #include <err.h>
@@ -19,7 +19,7 @@
 #define TRY(call) do { CK_RV code = (call); if (code != CKR_OK) return code; } while (0)
 
 static CK_FUNCTION_LIST *p11;
-static char *pin;
+static char *pin, *token_label;
 static CK_SESSION_HANDLE session;
 static CK_OBJECT_HANDLE key = CK_INVALID_HANDLE;
 
@@ -34,14 +34,28 @@ static CK_RV find_key(char *label)
     return count == 1 ? CKR_OK : CKR_KEY_NEEDED;
 }
 
+static CK_RV find_token(CK_SLOT_ID *slot)
+{
+    CK_SLOT_ID slots[256];
+    CK_ULONG count = 256;
+    char padded[33];
+    snprintf(padded, sizeof padded, "%-32s", token_label);
+    TRY(p11->C_GetSlotList(CK_TRUE, slots, &count));
+
+    for (CK_ULONG at = 0; at < count; at++) {
+        CK_TOKEN_INFO token;
+        *slot = slots[at];
+        if (p11->C_GetTokenInfo(*slot, &token) == CKR_OK && memcmp(token.label, padded, 32) == 0) return CKR_OK;
+    }
+    return CKR_TOKEN_NOT_PRESENT;
+}
+
 static CK_RV connect_to_hsm(void)
 {
-    CK_SLOT_ID slots[16];
-    CK_ULONG count = 16;
+    CK_SLOT_ID slot;
     TRY(p11->C_Initialize(NULL));
-    TRY(p11->C_GetSlotList(CK_TRUE, slots, &count));
-    if (count == 0) return CKR_TOKEN_NOT_PRESENT;
-    TRY(p11->C_OpenSession(slots[0], CKF_SERIAL_SESSION, NULL, NULL, &session));
+    TRY(find_token(&slot));
+    TRY(p11->C_OpenSession(slot, CKF_SERIAL_SESSION, NULL, NULL, &session));
     TRY(p11->C_Login(session, CKU_USER, (CK_BYTE *)pin, strlen(pin)));
     return find_key("signing");
 }
@@ -89,8 +103,10 @@ static void save(const char *path, const CK_BYTE *data, size_t length)
 int main(int argc, char **argv)
 {
     const char *path = getenv("PKCS11_MODULE");
+    token_label = getenv("PKCS11_TOKEN_LABEL");
     pin = getenv("PKCS11_PIN");
-    if (argc != 3 || !path || !pin) errx(1, "usage: PKCS11_MODULE=... PKCS11_PIN=... signer FILE SIGNATURE");
+    if (argc != 3 || !path || !token_label || !pin)
+        errx(1, "usage: PKCS11_MODULE=... PKCS11_TOKEN_LABEL=... PKCS11_PIN=... signer FILE SIGNATURE");
     void *module = dlopen(path, RTLD_NOW);
     if (!module) errx(1, "%s", dlerror());
     CK_C_GetFunctionList get_functions = (CK_C_GetFunctionList)dlsym(module, "C_GetFunctionList");

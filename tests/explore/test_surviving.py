@@ -1,11 +1,13 @@
 """The examples of docs/guides/surviving-hsm-failures.md are parts of programs that survive what the page says."""
 
 import re
+import shlex
 import textwrap
 import unittest
 from dataclasses import dataclass
 from pathlib import Path
 
+from planted import KMS_KEYS
 from sandbox import FULL, Case, main
 from twelve import EC_KEY, FILES, QUICK_JVM, VERIFY, build, expect_no_finding
 
@@ -38,8 +40,13 @@ class Example:
     survives: str
     gives_up: str
     operands: tuple = ("contract.txt", "contract.sig")
+    # The command that sends a request, if it's a server.
+    request: tuple = ()
 
     def arguments(self):
+        if self.request:
+            server = f"exec {shlex.join(build(KIT / self.source))} $STRONGROOM_SLOT $STRONGROOM_PORT"
+            return ["--quick", *self.options, "--server", server, "--", *self.request]
         return ["--quick", *self.options, "--", *build(KIT / self.source), *self.operands]
 
 
@@ -48,12 +55,24 @@ def signing(key, check):
     return ("--setup", f"{FILES}; echo earlier > contract.sig; {key}", "--check", check)
 
 
-RECONNECTS = (signing(EC_KEY, VERIFY), ("C_Sign", "restart,reinitialize"), f"{TRANSIENT},reinitialize", "outage")
+RECONNECTS = (
+    signing(EC_KEY, VERIFY),
+    ("C_Sign,C_GetSlotList", "restart,reinitialize,other-slot"),
+    f"{TRANSIENT},reinitialize,other-slot",
+    "outage",
+)
+TWO_SIGNATURES = 'exec 3<>/dev/tcp/127.0.0.1/$STRONGROOM_PORT; printf text >&3; [ "$(wc -c <&3)" = 128 ]'
+LOADS = "repeated,parallel,short-page,leading-zero"
+RARE = "leading-zero,short-page"
 EXAMPLES = {
     "c": Example("signer.c", *RECONNECTS),
     "python": Example("signer.py", *RECONNECTS),
     "java": Example(
-        "Signer.java", signing(JAVA_KEY, JAVA_VERIFY), ("C_SignInit", "restart"), TRANSIENT, "outage,reinitialize"
+        "Signer.java",
+        signing(JAVA_KEY, JAVA_VERIFY),
+        ("C_SignInit", "restart"),
+        TRANSIENT,
+        "outage,reinitialize,other-slot",
     ),
     "kms": Example(
         "create_key.py",
@@ -62,6 +81,22 @@ EXAMPLES = {
         "stale,lost-reply,slow",
         "error,throttled,denied,outage",
         ("alias/orders",),
+    ),
+    "server": Example(
+        "server.c",
+        ("--setup", f"{EC_KEY}; {EC_KEY}"),
+        ("C_*", LOADS),
+        LOADS,
+        "error,outage,logout,restart,reinitialize",
+        request=("bash", "-c", TWO_SIGNATURES),
+    ),
+    "jws": Example(
+        "sign_all.py",
+        ("--aws", "--setup", KMS_KEYS),
+        ("kms:*", RARE),
+        RARE,
+        "error,throttled,denied,outage",
+        ("alias/signing", "text"),
     ),
 }
 
@@ -80,7 +115,9 @@ class Examples(Case):
     def survive(self, example):
         calls, failures = example.plans
         plans = ["--failures", example.survives] if FULL else ["--calls", calls, "--failures", failures]
-        expect_no_finding(self.explore("--expect", "success", *plans, *example.arguments()))
+        report = self.explore("--expect", "success", *plans, *example.arguments())
+        expect_no_finding(report)
+        self.assertNotRegex("\n".join(report["hints"]), "other slots|PKCS#11 2")
 
     def give_up(self, example):
         expect_no_finding(self.explore("--failures", example.gives_up, *example.arguments()))

@@ -38,8 +38,7 @@ pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
         let differences = [std::slice::from_ref(&finding.reason), &runs[first].detail.differences].concat();
         finding.files = context.out.save_finding(finding, &differences, observed)?;
     }
-    let reached = runs.iter().filter(|run| run.result != RunResult::NotReached);
-    let tried: HashSet<_> = reached.map(|run| run.plan.place).collect();
+    let tried: HashSet<_> = runs.iter().filter(|run| run.has_hit_call()).map(|run| run.plan.place).collect();
     let calls = agenda.planned.calls + agenda.tests.iter().map(|test| test.calls).sum::<usize>();
     let mut counts = Counts {
         plans: runs.len() + left.len(),
@@ -64,7 +63,10 @@ pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
         known_file: context.options.known_file.display().to_string(),
         seconds: context.begun.elapsed().as_secs_f64(),
         baseline: baseline(this),
-        hints: hints(&judged),
+        hints: hints(
+            &judged,
+            this.subjects.iter().flat_map(|subject| subject.baseline.read().broken_rules.clone()).collect(),
+        ),
         notes: context.notes.lock().clone(),
         advice: context.host.advice(&this.whole().calls),
         coverage: coverage(&this.whole().run.recording, &runs),
@@ -88,13 +90,21 @@ pub(crate) fn outcome(context: &Context, report: Report) -> Result<Outcome, Runn
     {
         return Err(not_tried(&plan.name));
     }
-    if report.counts.plans > 0 && report.runs.iter().all(|run| run.result == RunResult::NotReached) {
+
+    // A load needs no fault to fire, so it can't vouch for the other plans.
+    let faults: Vec<_> = report.runs.iter().filter(|run| !run.plan.is_load()).collect();
+    let has_only_loads = faults.is_empty() && !report.runs.is_empty();
+    if report.counts.plans > 0
+        && report.findings.is_empty()
+        && !has_only_loads
+        && faults.iter().all(|run| run.result == RunResult::NotReached)
+    {
         if report.runs.is_empty() {
             context.stop.check()?;
         }
         let message = format!(
             "no fault fired in {}, because the command didn't repeat the calls of its baseline: give it fixed input",
-            count(report.runs.len(), "run")
+            count(faults.len(), "run")
         );
         return Err(RunnerError::refused(message));
     }

@@ -41,11 +41,13 @@ impl Results {
     }
 
     /// Reports whether a plan resembles one after which the program hangs.
-    pub(crate) fn expects_deadlock(&self, plan: &Plan) -> bool {
+    pub(crate) fn expects_deadlock(&self, plan: &Plan, has_server: bool) -> bool {
         let function = |plan: &Plan| plan.caller.as_ref().and_then(|frame| frame.function.clone());
+        // An outage lasts until a command reaches the call after which it hangs, wherever it begins.
+        let reaches_all_calls = plan.failure.spec().is_outage() && !has_server;
         self.examples.values().map(|(place, _)| &self.runs[place]).any(|Judged { cause, run, .. }| {
             cause.as_ref().is_some_and(|cause| cause.mistake == Mistake::Deadlock)
-                && function(&run.plan) == function(plan)
+                && (reaches_all_calls || function(&run.plan) == function(plan))
         })
     }
 

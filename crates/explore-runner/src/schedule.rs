@@ -16,6 +16,7 @@ use crate::stop::Reason;
 use crate::subject::{self, Subject};
 use crate::template::Template;
 use crate::trial::{self, Observed, Trial};
+use crate::waits::holds_despite_short_limit;
 
 /// How often a finding must happen again if chance can explain it. Otherwise once is enough.
 const REPEATS: usize = 3;
@@ -136,16 +137,17 @@ impl<'a> Schedule<'a> {
         };
         let trial = Trial { can_stop: Some(&can_stop), ..subject.trial(self.context, Some(plan)) };
         let time_limit = subject.short_limit();
-        if time_limit < trial.time_limit && self.results.lock().expects_deadlock(plan) {
+        let has_server = self.context.options.server.is_some();
+        if time_limit < trial.time_limit
+            && !plan.is_load()
+            && self.results.lock().expects_deadlock(plan, has_server)
+        {
             let observed = self.observe(job, Trial { time_limit, ..trial }, &plan.name)?;
             let verdict = subject.judge(self.context, plan, &observed.run);
             if verdict.cause.is_some_and(|cause| cause.mistake == Mistake::Deadlock && is_in_vain(&cause)) {
                 return Ok(Observed { is_cut_short: true, ..observed });
             }
-            // The short limit also gives a server fewer requests in which to recover.
-            if !observed.has_timed_out
-                && !matches!(verdict.result, RunResult::NotReached | RunResult::Lasting)
-            {
+            if holds_despite_short_limit(verdict.result, observed.has_timed_out) {
                 return Ok(self.review(suspicion.take(), plan, observed));
             }
         }

@@ -4,11 +4,13 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use strongroom_explore::{Baseline, Observation, Plan, RunResult, Verdict, has_missed_caller, judge};
+use strongroom_explore::{
+    Baseline, MAX_RECORDING, Observation, Plan, RunResult, Verdict, has_missed_caller, judge,
+};
 use strongroom_model::AwsService;
 
 use crate::Context;
-use crate::trial::{Again, Observed, Trial};
+use crate::trial::{Again, Observed, Trial, requests_of};
 
 /// A run hangs after three times the baseline's time and this.
 const PATIENCE: Duration = Duration::from_secs(15);
@@ -47,7 +49,11 @@ impl Subject {
             plan,
             time_limit: context.options.timeout.unwrap_or_else(|| limit(baseline.seconds) + retries),
             check_limit: limit(self.first.check_seconds()),
-            recording_limit: 4 * self.first.calls.len() as u64 + MORE_CALLS,
+            recording_limit: if plan.is_some_and(Plan::is_load) {
+                MAX_RECORDING
+            } else {
+                4 * self.first.calls.len() as u64 + MORE_CALLS
+            },
             server_times: baseline
                 .server
                 .as_ref()
@@ -64,7 +70,7 @@ impl Subject {
     pub(crate) fn judge(&self, context: &Context, plan: &Plan, run: &Observation) -> Verdict {
         let verdict = judge(&self.baseline.read(), plan, run, context.options.expect);
         let seems_corrected = context.options.earlier.is_some() && verdict.cause.is_none();
-        if seems_corrected && has_missed_caller(plan, run, &self.first.run.recording) {
+        if seems_corrected && !plan.is_load() && has_missed_caller(plan, run, &self.first.run.recording) {
             return Verdict::harmless(RunResult::NotReached, "the fault hit another caller".to_owned());
         }
         verdict
@@ -79,7 +85,9 @@ impl Subject {
     pub(crate) fn expected_seconds(&self, plan: &Plan) -> f64 {
         // Most runs of a command that changes the token are followed by a second.
         let again = if self.first.has_changed_token { self.first.run.ended.seconds / 2.0 } else { 0.0 };
-        self.seconds + again + plan.failure.spec().delay().as_secs_f64()
+        let request = self.first.run.server.as_ref().map_or(0.0, |server| server.request_seconds);
+        let requests = plan.failure.spec().load().map_or(0.0, |load| request * requests_of(load) as f64);
+        self.seconds + again + requests + plan.failure.spec().delay().as_secs_f64()
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::HashSet;
 
+use strongroom_explore::RunResult;
+
 /// What the full waits have shown, by [`strongroom_explore::Cause::symptom`].
 #[derive(Debug, Default)]
 pub(crate) struct Waits {
@@ -27,9 +29,22 @@ impl Waits {
     }
 }
 
+/// Reports whether a run that got a short time limit would have shown the same with the full one. That limit
+/// also gives a server fewer requests in which to recover.
+pub(crate) fn holds_despite_short_limit(result: RunResult, has_timed_out: bool) -> bool {
+    !has_timed_out && !matches!(result, RunResult::NotReached | RunResult::Lasting)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn server_that_stays_down_under_a_short_limit_runs_again() {
+        assert!(!holds_despite_short_limit(RunResult::Lasting, false));
+        assert!(!holds_despite_short_limit(RunResult::Error, true));
+        assert!(holds_despite_short_limit(RunResult::Error, false));
+    }
 
     #[test]
     fn wait_is_skipped_only_for_a_symptom_that_never_went_away() {

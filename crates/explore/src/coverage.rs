@@ -6,12 +6,12 @@ use strongroom_model::Function;
 use strongroom_model::function::Scope;
 
 use crate::report::{Coverage, Run, Used};
-use crate::{Plan, Recording, RunResult, functions};
+use crate::{Plan, Recording, functions};
 
 /// Compares the calls of a baseline with the runs.
 pub fn coverage(baseline: &Recording, runs: &[Run]) -> Coverage {
     let tried = |is_about: &dyn Fn(&Plan) -> bool| {
-        runs.iter().filter(|run| run.result != RunResult::NotReached && is_about(&run.plan)).count()
+        runs.iter().filter(|run| run.has_hit_call() && is_about(&run.plan)).count()
     };
     let mut coverage = Coverage::default();
     for name in functions::with_aws() {

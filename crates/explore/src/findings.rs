@@ -6,12 +6,14 @@ use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use strongroom_model::AwsService;
 
 use crate::former_ids::run_id;
 use crate::ids::Ids;
 use crate::remedy::remedy;
 use crate::report::{Detail, Finding, Run, count};
-use crate::{Cause, Exit, FailureKind, Known, Mistake, Observation, Plan, RunResult, Span, Verdict, detail};
+use crate::rules::add_broken;
+use crate::{BrokenRule, Cause, Exit, Known, Mistake, Observation, Plan, RunResult, Span, Verdict, detail};
 
 /// The length of an id, in bytes.
 const ID_LENGTH: usize = 6;
@@ -32,6 +34,10 @@ pub struct Judged {
     severity: usize,
     pub(crate) reconnects: bool,
     hint: Option<String>,
+    #[serde(default)]
+    note: Option<String>,
+    #[serde(default)]
+    broken_rules: Vec<BrokenRule>,
     detail: Detail,
 }
 
@@ -61,6 +67,8 @@ impl Judged {
             severity: verdict.severity(),
             reconnects: verdict.reconnects,
             hint: verdict.hint.clone(),
+            note: verdict.note.clone(),
+            broken_rules: verdict.broken_rules.clone(),
             detail: detail::of(plan, observed, verdict),
         }
     }
@@ -76,18 +84,18 @@ pub fn digest(text: &str) -> String {
     strongroom_model::hex(&Sha256::digest(text)[..ID_LENGTH])
 }
 
-/// Returns the runs for a report, their findings, and notes about the file of known findings. The runs must
-/// be in the order of their plans. The findings have no files yet.
+/// Returns the runs for a report, their findings, and notes about them and the known findings. The runs
+/// must be in the order of their plans. The findings have no files yet.
 pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, Vec<Finding>, Vec<String>) {
     let mut runs: Vec<Run> =
         judged.iter().map(|one| Run { detail: one.detail.clone(), ..one.run.clone() }).collect();
     let ids = Ids::new(judged);
     let mut findings = Vec::new();
-    let mut notes = Vec::new();
+    let mut notes: Vec<_> = judged.iter().filter_map(|one| one.note.clone()).collect();
     for mut members in groups(judged.len(), |at| ids.of(at)) {
         members.sort_by_key(|at| judged[*at].rank());
         let example = &judged[members[0]];
-        let (Some(cause), Some(id)) = (&example.cause, ids.of(members[0])) else { continue };
+        let (Some(cause), Some(id)) = (&example.cause, ids.shown(&members)) else { continue };
         let accepted = ids.acceptance(&members, known);
         if let Some(former) = accepted.and_then(|(_, former)| former) {
             notes.push(format!(
@@ -110,7 +118,7 @@ pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, V
             result: first.result,
             headline,
             reason: first.reason.clone(),
-            condition: condition(&failures),
+            condition: condition(members.iter().map(|at| &runs[*at].plan)),
             confirmed: example.confirmed,
             known: accepted.map(|(reason, _)| reason.to_owned()),
             caller: first.detail.stack.caller().or(first.plan.caller.as_ref()).cloned(),
@@ -150,13 +158,25 @@ pub(crate) fn groups<K: Eq + Hash>(length: usize, key: impl Fn(usize) -> Option<
 }
 
 /// Says with which clients a finding matters, if some never show any of its failures.
-fn condition(failures: &[FailureKind]) -> Option<String> {
-    let habits: Vec<_> = failures.iter().map(|failure| failure.spec().hidden_by).collect::<Option<_>>()?;
+fn condition<'a>(plans: impl Iterator<Item = &'a Plan>) -> Option<String> {
+    let mut habits = Vec::new();
+    for plan in plans {
+        if AwsService::of(&plan.function).is_some() {
+            return None;
+        }
+        habits.push(plan.failure.spec().hidden_by?);
+    }
     Some(format!("it matters unless your HSM's client {}", distinct(habits.into_iter()).join(", and ")))
 }
 
-/// Returns sentences about what is suspicious, but no finding.
-pub fn hints(judged: &[Judged]) -> Vec<String> {
+/// Returns sentences about what is suspicious, but no finding. The baselines have broken some rules.
+pub fn hints(judged: &[Judged], of_baselines: Vec<BrokenRule>) -> Vec<String> {
+    let mut broken = Vec::new();
+    add_broken(
+        &mut broken,
+        of_baselines.into_iter().chain(judged.iter().flat_map(|one| one.broken_rules.clone())),
+    );
+
     let hint = |text: &dyn Fn(&Judged) -> Option<String>| {
         let mut runs = judged.iter().filter_map(|one| Some((&one.run.plan.name, text(one)?)));
         let (name, text) = runs.next()?;
@@ -168,7 +188,7 @@ pub fn hints(judged: &[Judged]) -> Vec<String> {
     };
     let hints = [
         hint(&|one| {
-            (one.run.result == RunResult::Leak)
+            (one.run.result == RunResult::Leak && one.cause.is_none())
                 .then(|| format!("The command leaks sessions: {}", one.run.reason))
         }),
         hint(&|one| {
@@ -180,10 +200,12 @@ pub fn hints(judged: &[Judged]) -> Vec<String> {
                 "One fault fails {failed} tests, so they may share a session or a key that nothing restores"
             ))
         }),
-        hint(&|one| one.hint.clone()),
         hint(&|one| one.once.as_ref().map(|once| format!("This happened once, but not again: {once}"))),
     ];
-    hints.into_iter().flatten().collect()
+    let own = distinct(judged.iter().filter_map(|one| one.hint.as_ref())).into_iter();
+    let own = own.map(|text| hint(&|one| one.hint.clone().filter(|other| other == text)));
+
+    broken.iter().map(ToString::to_string).chain(own.chain(hints).flatten()).collect()
 }
 
 /// Returns a run's plan with comments, so that it can go into a bug report as it is.

@@ -55,6 +55,8 @@ pub struct Crash {
     pub signal: i32,
     /// The stack of the thread that got it.
     pub stack: Stack,
+    /// Its Python frames, if the interpreter has crashed.
+    pub script: Stack,
 }
 
 /// What a server did in a run.
@@ -68,6 +70,9 @@ pub struct ServerRun {
     pub requests: usize,
     /// The number of requests that failed after the first success.
     pub failed: usize,
+    /// For each request that succeeded, the bytes of the recording that were written meanwhile. Requests that
+    /// ran together count as one.
+    pub served: Vec<Range<u64>>,
     /// The seconds of the longest request that succeeded.
     pub request_seconds: f64,
     /// Whether the requests after the first success left the objects as they were.

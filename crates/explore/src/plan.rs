@@ -36,3 +36,10 @@ pub struct Plan {
     #[serde(rename = "plan")]
     pub text: String,
 }
+
+impl Plan {
+    /// Reports whether it fails no call, and only changes how many there are or when.
+    pub const fn is_load(&self) -> bool {
+        self.failure.spec().load().is_some()
+    }
+}

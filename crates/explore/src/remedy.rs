@@ -3,7 +3,7 @@
 use strongroom_model::AwsService;
 
 use crate::catalogue::Loss;
-use crate::{Effect, Mistake, Plan};
+use crate::{Effect, Load, Mistake, Plan};
 
 /// The page that remedies link to.
 const PAGE: &str = "docs/guides/surviving-hsm-failures.md";
@@ -14,6 +14,31 @@ pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
     let failure = plan.failure.spec();
     let is_aws = AwsService::of(&plan.function).is_some();
     let (anchor, text) = match (mistake, failure.effect) {
+        (Mistake::Leak, _) | (_, Effect::Load(Load::Repeated)) => (
+            "release-what-a-request-acquires",
+            "Close each session and destroy each session object before the request ends, or return them to a pool \
+             with a limit. Do that on every path.",
+        ),
+        (Mistake::Race | Mistake::Exhaustion, _) | (_, Effect::Load(Load::Parallel)) => (
+            "give-each-thread-a-session",
+            "A session runs one operation at a time, so take it from a pool or lock it from the Init call to the \
+             result. All sessions share one login, so don't log in or out for a single request.",
+        ),
+        (Mistake::ShortSignature, _) => (
+            "encode-signatures-with-a-library",
+            "The numbers of an ECDSA signature have a fixed length in PKCS#11 and JOSE, and no leading zeros in \
+             DER. Convert them as integers, and pad each to the length of the curve's order.",
+        ),
+        (Mistake::IncompleteList, _) => (
+            "read-every-page",
+            "A page can be shorter than the limit that you asked for. Continue until there is no marker, or until \
+             C_FindObjects returns no handle.",
+        ),
+        (_, Effect::Answer(_)) => (
+            "choose-the-token-by-its-label",
+            "A module can have any number of slots, in any order. Ask for their number, and skip those without \
+             your token.",
+        ),
         (Mistake::EarlyOverwrite, _) => (
             "replace-results-atomically",
             "Keep the earlier file or key until the new one is complete. Write to a temporary file, and rename \
@@ -106,6 +131,11 @@ mod tests {
             ActiveOperation,
             FailedStart,
             StaleState,
+            ShortSignature,
+            IncompleteList,
+            Leak,
+            Race,
+            Exhaustion,
         ];
         for (failure, function) in
             FailureKind::ALL.into_iter().flat_map(|one| [(one, "C_Sign"), (one, "kms:Sign")])

@@ -68,7 +68,7 @@ impl RunResult {
                 ("output", "the command reports success, but a part of its output is missing or wrong")
             }
             Self::Error => ("error", "the command fails, says so, and leaves nothing wrong"),
-            Self::Leak => ("leak", "the command succeeds, but leaves sessions open"),
+            Self::Leak => ("leak", "the program succeeds, but leaves sessions or session objects behind"),
             Self::Survived => ("survived", "the command succeeds, and nothing is wrong"),
             Self::NotReached => {
                 ("not-reached", "the command didn't make the call, so the fault didn't happen")

@@ -164,14 +164,15 @@ impl<'a> Call<'a> {
                     recorded_template(unsafe { Template::new(start, count) })
                 }
                 _ if argument.is_null() => Argument::Null,
-                (RawArgument::Untyped(start), _) if self.function == Function::C_Initialize => {
-                    // SAFETY: guaranteed by the constructor's caller.
-                    recorded.extend(recorded_locking(&unsafe { InitializeArguments::read(start) }));
-                    continue;
-                }
                 _ => continue,
             };
             recorded.push((name.to_owned(), value));
+        }
+
+        if let (Function::C_Initialize, [(_, RawArgument::Untyped(start))]) = (self.function, self.arguments)
+        {
+            // SAFETY: guaranteed by the constructor's caller.
+            recorded.extend(recorded_locking(&unsafe { InitializeArguments::read(*start) }));
         }
         recorded
     }

@@ -77,7 +77,7 @@ pub(super) const LARGER: &[Row] = &[
         paths: &["crates/client/src/", "*/blackout.rs"],
     },
     Row {
-        tests: &["explore::corrected", "explore::planted"],
+        tests: &["explore::corrected", "explore::history::History", "explore::planted"],
         needs: &[],
         paths: &["crates/explore/", "crates/explore-runner/", "tests/explore/"],
     },

@@ -83,9 +83,12 @@ pub(crate) fn read(context: &Context, job: &Job, recording: &mut Recording) -> V
             text.lines().next().filter(|_| name.starts_with(CRASH_PREFIX)).and_then(|line| line.parse().ok());
         // The frame after the signal's number is the one to which the handler would return.
         let lines = text.lines().skip(if signal.is_some() { 2 } else { 0 });
-        let stack = Stack(lines.filter_map(|line| reader.frames(line)).flatten().collect());
+        let (script, native): (Vec<_>, Vec<_>) =
+            lines.partition(|line| signal.is_some() && line.starts_with("python"));
+        let [script, stack] = [script, native]
+            .map(|lines| Stack(lines.iter().filter_map(|line| reader.frames(line)).flatten().collect()));
         match signal {
-            Some(signal) => crashes.push(Crash { signal, stack }),
+            Some(signal) => crashes.push(Crash { signal, stack, script }),
             None => _ = stacks.insert(name, Arc::new(stack)),
         }
     }

@@ -9,11 +9,11 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use strongroom_explore::{Plan, Recording};
+use strongroom_explore::{Load, Plan, Recording};
 use strongroom_model::AwsService;
 use strongroom_os::terminal::quoted_path;
 
-use super::requests::DURING_OUTAGE;
+use super::requests::{DURING_OUTAGE, together};
 use super::{Run, Trial};
 use crate::debugger::{Debugger, GDB_SCRIPT, simple_command};
 use crate::job::Job;
@@ -65,14 +65,17 @@ impl Run<'_> {
         let is_binary = program.is_some_and(|name| find(path, directory, name.as_ref()).is_ok_and(is_elf));
         let script = self.job.folder.join("follow.gdb");
         fs::write(&script, GDB_SCRIPT).map_err(file_failure("written", &script))?;
-        stacks::set_breakpoint(self.job, self.fault_line)?;
 
-        let stop = match AwsService::of(&plan.function) {
-            Some(_) => "set a breakpoint yourself, since no library of Strongroom sees an AWS call",
-            None => "a native debugger stops there with SIGTRAP",
+        let stop = if plan.is_load() {
+            "no call fails, so set a breakpoint yourself"
+        } else if AwsService::of(&plan.function).is_some() {
+            "it fires once, and set a breakpoint yourself, since no library of Strongroom sees an AWS call"
+        } else {
+            stacks::set_breakpoint(self.job, self.fault_line)?;
+            "it fires once, and a native debugger stops there with SIGTRAP"
         };
         let caller = plan.caller.as_ref().map(|frame| format!(", in {frame}")).unwrap_or_default();
-        context.progress.say("fault", &format!("{}{caller}; it fires once, and {stop}", plan.name));
+        context.progress.say("fault", &format!("{}{caller}; {stop}", plan.name));
         context
             .progress
             .say(if matches!(debugger, Debugger::Shell(_)) { "now run" } else { "running" }, line);
@@ -93,6 +96,9 @@ impl Run<'_> {
     /// Waits for the debugger's end, and meanwhile sends a server its requests. Returns whether the daemon
     /// has seen the fault fire.
     fn attend(&mut self, debugger: &mut Child, plan: &Plan) -> Result<bool, RunnerError> {
+        let words = self.trial.words;
+        let request =
+            if plan.failure.spec().load() == Some(Load::Parallel) { together(words) } else { words.to_vec() };
         let mut sent = Instant::now();
         let mut since_fault = 0;
         while matches!(debugger.try_wait(), Ok(None)) {
@@ -107,14 +113,13 @@ impl Run<'_> {
                 continue;
             }
             since_fault += usize::from(since_fault > 0 || self.has_happened()?);
-            if since_fault == DURING_OUTAGE + 1 && plan.failure.spec().outlasts_waiting() {
+            if since_fault == DURING_OUTAGE + 1 && plan.failure.spec().outlasts_waiting() && !plan.is_load() {
                 self.end_fault()?;
             }
-            self.job
-                .ask::<()>(&Request::StartInBackground(self.recorded(self.trial.words, Duration::ZERO)))?;
+            self.job.ask::<()>(&Request::StartInBackground(self.recorded(&request, Duration::ZERO)))?;
             sent = Instant::now();
         }
-        Ok(since_fault > 0 || self.has_happened()?)
+        Ok(plan.is_load() || since_fault > 0 || self.has_happened()?)
     }
 }
 

@@ -19,6 +19,7 @@ use strongroom_explore::{
 
 pub(crate) use self::interactive::debug;
 pub(crate) use self::objects::objects;
+pub(crate) use self::requests::requests_of;
 use self::test_results::count_failed;
 use crate::error::RunnerError;
 use crate::job::{self, Job};

@@ -1,12 +1,13 @@
 //! A run with `--server`: carries out what `requests/` decides.
 
+use std::ffi::OsString;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use strongroom_explore::{Ended, Exit, ServerRun};
+use strongroom_explore::{Ended, Exit, Recording, ServerRun};
 
-use super::requests::{Requests, Response, Step, Times};
+use super::requests::{Requests, Response, Step, Times, together};
 use super::{Observed, RECORDING, Run, objects};
 use crate::error::RunnerError;
 use crate::supervisor::{Request, ServerState};
@@ -26,12 +27,25 @@ impl Run<'_> {
         let mut early_check = None;
         let mut first_objects = None;
         let mut has_timed_out = false;
+        let mut idle_from = u64::MAX;
         let (last, is_cut_short) = loop {
             match (requests.next(begun.elapsed()), &last) {
                 (Step::Send { pause, timeout }, _) => {
                     thread::sleep(pause);
-                    let ended = last.insert(self.send(&mut requests, begun, timeout)?);
+                    let ended = last.insert(self.send(self.trial.words, &mut requests, begun, timeout)?);
                     has_timed_out |= matches!(ended.exit, Exit::Stopped(_));
+                }
+                (Step::SendTogether { timeout }, _) => {
+                    last = Some(self.send(&together(self.trial.words), &mut requests, begun, timeout)?);
+                }
+                (Step::Idle(time), _) => {
+                    idle_from = self.recorded_bytes();
+                    thread::sleep(time);
+                }
+                (Step::LookForLeak, _) => {
+                    if Recording::of_run(&self.calls()?).has_leak(&requests.server.served) {
+                        requests.go_on(begun.elapsed());
+                    }
                 }
                 (Step::ListObjects, _) => first_objects = Some(objects(self.context, self.job)?),
                 (Step::Check, _) => early_check = self.check_if(true)?,
@@ -50,6 +64,7 @@ impl Run<'_> {
         let mut observed = Observed { is_cut_short, has_timed_out, ..observed };
         let run = &mut observed.run;
         run.recording.ready_at = requests.ready_at;
+        run.recording.set_idle_from(idle_from);
         if let Some(server) = &mut run.server {
             server.keeps_objects = first_objects.as_ref() == Some(&run.state.objects);
         }
@@ -91,17 +106,20 @@ impl Run<'_> {
         ServerRun { is_listening: matters && is_bound(self.job.port), ..server }
     }
 
+    fn recorded_bytes(&self) -> u64 {
+        fs::metadata(self.job.folder.join(RECORDING)).map_or(0, |file| file.len())
+    }
+
     fn send(
         &mut self,
+        words: &[OsString],
         requests: &mut Requests,
         begun: Instant,
         timeout: Duration,
     ) -> Result<Ended, RunnerError> {
-        let recording = self.job.folder.join(RECORDING);
-        let recorded = || fs::metadata(&recording).map_or(0, |file| file.len());
-        let before = recorded();
+        let before = self.recorded_bytes();
         let sent = begun.elapsed();
-        let ended = self.job.run(self.recorded(self.trial.words, timeout))?;
+        let ended = self.job.run(self.recorded(words, timeout))?;
         let state = self.job.ask(&Request::CheckServer)?;
         if matches!(state, ServerState::Daemonized) && self.trial.plan.is_none() {
             self.context.note(
@@ -111,7 +129,7 @@ impl Run<'_> {
         requests.record(&Response {
             exit: ended.exit,
             time: sent..begun.elapsed(),
-            calls: before..recorded(),
+            calls: before..self.recorded_bytes(),
             server_exit: if let ServerState::Ended(exit) = state { Some(exit) } else { None },
             has_fault_fired: requests.awaits_fault() && self.has_happened()?,
         });

@@ -1,14 +1,18 @@
 //! What the command does without faults. Only what all such runs have in common is expected of a run with a fault.
 
 mod output;
+mod requests;
 mod sites;
 mod state;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::recording::RecordedCall;
 use crate::report::Printed;
-use crate::{Observation, Recording, ServerRun, detail, digest, functions};
+use crate::rules::add_broken;
+use crate::{BrokenRule, Observation, Recording, RuleChecker, ServerRun, detail, digest, functions};
 pub(crate) use output::{ExpectedOutput, Strictness, data};
+use requests::ExpectedRequests;
 use sites::Sites;
 pub(crate) use state::{EXTRA_OBJECTS, ExpectedState};
 
@@ -34,8 +38,13 @@ pub struct Baseline {
     pub(crate) successes: BTreeMap<String, usize>,
     /// The most failed calls of each function.
     pub(crate) failures: BTreeMap<String, usize>,
-    /// The functions that fail in the first run, with their codes.
-    pub(crate) usual_failures: BTreeSet<(String, String)>,
+    /// The functions that don't succeed in the first run, with their codes.
+    usual_errors: BTreeSet<(String, String)>,
+    /// The sites of the searches that find nothing in the first run.
+    pub(crate) empty_searches: BTreeSet<String>,
+    /// The rules for callers that the runs break.
+    pub broken_rules: Vec<BrokenRule>,
+    pub(crate) requests: ExpectedRequests,
     /// The calls that only cancel an operation, by function and number.
     pub(crate) cancellations: BTreeSet<(String, Option<u64>)>,
     /// For each result that the command obtains repeatedly, the functions that it calls each time.
@@ -77,7 +86,12 @@ impl Baseline {
     /// Learns from the first run, which has succeeded.
     pub fn new(run: &Observation) -> Self {
         let second = run.second.as_ref();
-        let failed = run.recording.calls.iter().filter(|call| call.has_failed());
+        let failed = run.recording.calls.iter().filter(|call| !call.is_ok());
+        let mut requests = ExpectedRequests::default();
+        if let Some(server) = &run.server {
+            requests.add(&run.recording, server);
+        }
+
         Self {
             seconds: run.ended.seconds,
             calls: run.recording.len(),
@@ -92,7 +106,10 @@ impl Baseline {
             refuses_second_run: second.is_some_and(|second| !second.ended.is_success()),
             successes: run.recording.tally(|call| call.is_ok()),
             failures: run.recording.tally(|call| call.has_failed()),
-            usual_failures: failed.map(|call| (call.function.clone(), call.result.clone())).collect(),
+            usual_errors: failed.map(|call| (call.function.clone(), call.result.clone())).collect(),
+            empty_searches: run.recording.empty_searches().map(RecordedCall::site).collect(),
+            broken_rules: RuleChecker::check(&run.recording, None),
+            requests,
             cancellations: run.recording.cancellations(),
             loops: loops(&run.recording),
             crashes: run.crashes.len(),
@@ -121,9 +138,16 @@ impl Baseline {
             server.ready_after = server.ready_after.into_iter().chain(other.ready_after).reduce(f64::max);
             server.request_seconds = server.request_seconds.max(other.request_seconds);
             server.keeps_objects &= other.keeps_objects;
+            self.requests.add(&run.recording, other);
         }
+        add_broken(&mut self.broken_rules, RuleChecker::check(&run.recording, None));
         self.open_sessions = self.open_sessions.max(run.recording.open_sessions());
         self.failed_tests = self.failed_tests.max(run.failed_tests.unwrap_or_default());
+    }
+
+    /// Reports whether a call's function gets the same error without a fault.
+    pub(crate) fn has_result_of(&self, call: &RecordedCall) -> bool {
+        self.usual_errors.contains(&(call.function.clone(), call.result.clone()))
     }
 
     /// Returns sentences about what can't be compared.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use strongroom_model::function::Stage;
 
 use crate::recording::RecordedCall;
-use crate::{Recording, functions};
+use crate::{Frame, Recording, functions};
 
 /// Where a command makes its calls.
 #[derive(Clone, Debug)]
@@ -59,6 +59,12 @@ impl Sites {
     /// Returns the calls that complete operations.
     pub(crate) fn completions(&self) -> impl Iterator<Item = &RecordedCall> {
         self.completions.values()
+    }
+
+    /// Reports whether a frame's function is on the way to any call.
+    pub(crate) fn makes_calls(&self, frame: &Frame) -> bool {
+        let name = frame.stable_name();
+        self.completions().any(|call| call.stack().0.iter().any(|other| other.stable_name() == name))
     }
 
     /// Names the work of the process with this index.

@@ -1,5 +1,7 @@
 //! The lines of a fault plan that say what happens to a call.
 
+use strongroom_model::UnusualAnswer;
+
 use crate::functions;
 use crate::recording::RecordedCall;
 
@@ -45,6 +47,14 @@ pub(super) fn other_codes(call: &RecordedCall) -> Vec<Action> {
 
     let possible = codes.into_iter().filter(|(is_possible, _)| *is_possible);
     possible.map(|(_, code)| Action { variant: Some(code), text: returns(code) }).collect()
+}
+
+/// Returns an action for each of these answers that the call can give.
+pub(super) fn answers(call: &RecordedCall, answers: &[(UnusualAnswer, Option<&'static str>)]) -> Vec<Action> {
+    let possible = answers.iter().filter(|(answer, _)| call.can_answer(*answer));
+    possible
+        .map(|&(answer, variant)| Action { variant, text: format!("answer = \"{}\"", answer.name()) })
+        .collect()
 }
 
 pub(super) fn needs_login(call: &RecordedCall) -> bool {

@@ -8,14 +8,14 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use strongroom_model::AwsService;
+use strongroom_model::{AwsService, UnusualAnswer};
 
 pub(crate) use self::actions::Action;
 use crate::recording::RecordedCall;
 
 macro_rules! kinds {
     ($($kind:ident = $row:ident,)*) => {
-        /// A way in which real HSMs fail. The order is that of the rounds.
+        /// A way in which real HSMs fail, or in which production differs from a test. The order is that of the rounds.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
         #[expect(missing_docs, reason = "`meaning` describes each")]
@@ -45,6 +45,11 @@ kinds! {
     Restart = RESTART,
     Throttled = THROTTLED,
     Stale = STALE,
+    LeadingZero = LEADING_ZERO,
+    ShortPage = SHORT_PAGE,
+    OtherSlot = OTHER_SLOT,
+    Repeated = REPEATED,
+    Parallel = PARALLEL,
     Removed = REMOVED,
     NoSessionKeys = NO_SESSION_KEYS,
     NoKey = NO_KEY,
@@ -108,6 +113,10 @@ pub(crate) enum Targets {
     Probes,
     /// The first of each function, because the failure mostly tests the module.
     EachFunction,
+    /// All calls of the function, in one plan.
+    AllCalls,
+    /// None: the plan is for the whole run.
+    WholeRun,
 }
 
 /// What a program meets.
@@ -129,6 +138,19 @@ pub enum Effect {
     Delay(Duration),
     /// The call doesn't return.
     Block,
+    /// The call succeeds with an answer that is correct, but rare.
+    Answer(UnusualAnswer),
+    /// No call fails, but there are more of them, or they overlap.
+    Load(Load),
+}
+
+/// Requests beyond the three of a baseline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Load {
+    /// Many in a row.
+    Repeated,
+    /// Several at once. A command has threads instead.
+    Parallel,
 }
 
 /// How long a failure lasts.
@@ -140,7 +162,7 @@ pub enum Span {
     Burst,
     /// For this time.
     Time(Duration),
-    /// Until the program has restored what it has lost.
+    /// Until the program has restored what it has lost, or has adapted.
     UntilRestored,
     /// To the end of the run, so that no program can repair anything.
     Run,
@@ -164,6 +186,12 @@ pub(crate) enum CleanError {
     Excused,
     /// It's a finding with `--expect success`.
     Allowed,
+    /// The same, and otherwise it gives this hint, because the failure is normal operation.
+    Suspicious(&'static str),
+    /// It's always a finding, because no call has failed.
+    Finding,
+    /// It gives this hint, like all else but a crash, because the program may have chosen to work in this way.
+    Choice(&'static str),
 }
 
 impl FailureKind {
@@ -207,6 +235,11 @@ impl FailureSpec {
     /// Reports whether no HSM answers to the end of the run.
     pub fn is_outage(&self) -> bool {
         self.effect == Effect::Unreachable && self.span == Span::Run
+    }
+
+    /// Returns the load, if the failure is one.
+    pub const fn load(&self) -> Option<Load> {
+        if let Effect::Load(load) = self.effect { Some(load) } else { None }
     }
 
     /// Reports whether the failure ends the login.

@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use strongroom_model::AWS_THROTTLING;
+use strongroom_model::UnusualAnswer::{LeadingZeroR, LeadingZeroS, OtherSlot, ShortPage};
 
-use super::actions::{always, does_work, lose_reply, needs_login, never, other_codes, returns, when};
-use super::{CleanError, Effect, FailureSpec, Loss, Span, Targets, Tried};
+use super::actions::{
+    always, answers, does_work, lose_reply, needs_login, never, other_codes, returns, when,
+};
+use super::{CleanError, Effect, FailureSpec, Load, Loss, Span, Targets, Tried};
 
 const REMOVAL: Duration = Duration::from_millis(500);
 const DELAY: Duration = Duration::from_secs(3);
@@ -111,10 +114,90 @@ pub(super) const STALE: FailureSpec = FailureSpec {
     effect: Effect::NotVisible,
     span: Span::Call,
     loss: None,
-    clean_error: CleanError::Allowed,
+    clean_error: CleanError::Suspicious(
+        "The program gives up if AWS doesn't show a new resource yet, which is normal. Retry for some seconds",
+    ),
     hidden_by: None,
     pkcs11: never,
     aws: |call, _| call.if_stale.map_or_else(Vec::new, |exception| always(returns(exception))),
+};
+
+pub(super) const LEADING_ZERO: FailureSpec = FailureSpec {
+    name: "leading-zero",
+    round: 1,
+    meaning: "this ECDSA signature has a number that begins with a zero byte, as some do by chance",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Answer(LeadingZeroR),
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Finding,
+    hidden_by: None,
+    pkcs11: |call, _| answers(call, &[(LeadingZeroR, None), (LeadingZeroS, Some("of s"))]),
+    aws: |call, _| answers(call, &[(LeadingZeroR, None), (LeadingZeroS, Some("of s"))]),
+};
+
+pub(super) const SHORT_PAGE: FailureSpec = FailureSpec {
+    name: "short-page",
+    round: 1,
+    meaning: "this call returns only one item, although more follow",
+    tried: Tried::ByExplore,
+    targets: Targets::EachGroup,
+    effect: Effect::Answer(ShortPage),
+    span: Span::Call,
+    loss: None,
+    clean_error: CleanError::Finding,
+    hidden_by: Some("always fills the array of C_FindObjects"),
+    pkcs11: |call, _| answers(call, &[(ShortPage, None)]),
+    aws: |call, _| answers(call, &[(ShortPage, None)]),
+};
+
+pub(super) const OTHER_SLOT: FailureSpec = FailureSpec {
+    name: "other-slot",
+    round: 1,
+    meaning: "slots that the program can't use come first in the list",
+    tried: Tried::ByExplore,
+    targets: Targets::AllCalls,
+    effect: Effect::Answer(OtherSlot),
+    span: Span::UntilRestored,
+    loss: None,
+    clean_error: CleanError::Choice(
+        "The program fails or behaves differently if other slots come first. Choose the token by its label",
+    ),
+    hidden_by: None,
+    pkcs11: |call, _| answers(call, &[(OtherSlot, None)]),
+    aws: never,
+};
+
+pub(super) const REPEATED: FailureSpec = FailureSpec {
+    name: "repeated",
+    round: 1,
+    meaning: "the server gets many requests in a row, and no call fails",
+    tried: Tried::OnServers,
+    targets: Targets::WholeRun,
+    effect: Effect::Load(Load::Repeated),
+    span: Span::Run,
+    loss: None,
+    clean_error: CleanError::Finding,
+    hidden_by: None,
+    pkcs11: never,
+    aws: never,
+};
+
+pub(super) const PARALLEL: FailureSpec = FailureSpec {
+    name: "parallel",
+    round: 1,
+    meaning: "calls take longer, so that requests or threads overlap, and no call fails",
+    tried: Tried::ByExplore,
+    targets: Targets::WholeRun,
+    effect: Effect::Load(Load::Parallel),
+    span: Span::Run,
+    loss: None,
+    // It's a finding if the calls show a race.
+    clean_error: CleanError::Allowed,
+    hidden_by: None,
+    pkcs11: never,
+    aws: never,
 };
 
 pub(super) const REMOVED: FailureSpec = FailureSpec {

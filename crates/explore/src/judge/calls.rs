@@ -29,9 +29,7 @@ impl Case<'_> {
     /// Returns those of them that fail in a way that the baseline doesn't, and that a program can't ignore.
     pub(super) fn new_failures(&self) -> impl Iterator<Item = &RecordedCall> {
         self.since_fault().iter().filter(|call| {
-            call.has_failed()
-                && !functions::closes(&call.function)
-                && !self.baseline.usual_failures.contains(&(call.function.clone(), call.result.clone()))
+            call.has_failed() && !functions::closes(&call.function) && !self.baseline.has_result_of(call)
         })
     }
 
@@ -96,6 +94,12 @@ impl Case<'_> {
         found.or_else(planned).or(calls.first())
     }
 
+    /// Returns the last call that failed in the fault's thread. An outage can begin long before the error that
+    /// blocks a program, and which calls of other threads fail is a race.
+    pub(super) fn last_failure_of_thread(&self, fault: &RecordedCall) -> Option<&RecordedCall> {
+        self.new_failures().filter(|call| (call.process, call.thread) == (fault.process, fault.thread)).last()
+    }
+
     /// Returns the first call of a retry loop. It's the same whichever of the loop's calls fails.
     pub(super) fn loop_head(&self) -> Option<&RecordedCall> {
         let repeated =
@@ -136,30 +140,48 @@ impl Case<'_> {
         needed.all(|(function, count)| successes.get(function).is_some_and(|has| has >= count))
     }
 
-    /// Returns the results that the command can't have: a call failed, and no later call did the same.
+    /// Returns the results that the command can't have.
     pub(super) fn results_never_obtained(&self) -> Vec<Difference> {
         // A command whose calls vary can leave one out by itself.
-        let has_cause = self.baseline.outline.is_some() || self.run.recording.last_failure().is_some();
-        let differences = self.needed_results().into_iter().filter_map(|(result, needed)| {
-            let of_result = |call: &&RecordedCall| {
-                call.nth.is_some() && functions::result_of(&call.function) == Some(result)
-            };
-            let calls: Vec<&RecordedCall> = self.run.recording.calls.iter().filter(of_result).collect();
-            let obtained = calls.iter().filter(|call| self.has_worked(call)).count();
-            // Without a failed call, the command may have computed the result itself.
-            let is_lacking = calls
-                .last()
-                .map_or(functions::needs_hsm(result), |last| !self.has_worked(last) && !is_answer(last));
-            let text = if obtained == 0 {
-                format!("{result} never succeeded")
-            } else {
-                format!("{result} failed, and no later one succeeded")
-            };
-            (obtained < needed && is_lacking && has_cause).then(|| {
-                Difference::new(text, format!("no {result}")).uncertain_if(self.baseline.outline.is_none())
-            })
-        });
-        differences.collect()
+        let calls_vary = self.baseline.outline.is_none();
+        if calls_vary && self.run.recording.last_failure().is_none() {
+            return Vec::new();
+        }
+
+        let needed = self.needed_results().into_iter();
+        let lacking =
+            needed.filter_map(|(result, count)| self.lacking(result, count, &self.run.recording.calls));
+        lacking.map(|difference| difference.uncertain_if(calls_vary)).collect()
+    }
+
+    /// Finds out whether the calls of a command or a request lack a result that it needs so many times: a call
+    /// failed, and no later call did the same.
+    pub(super) fn lacking<'c>(
+        &self,
+        result: &str,
+        needed: usize,
+        calls: impl IntoIterator<Item = &'c RecordedCall>,
+    ) -> Option<Difference> {
+        let calls: Vec<_> = calls
+            .into_iter()
+            .filter(|call| call.nth.is_some() && functions::result_of(&call.function) == Some(result))
+            .collect();
+        let obtained = calls.iter().filter(|call| self.has_worked(call)).count();
+
+        // Without a failed call, the program may have computed the result itself.
+        let is_lacking = calls
+            .last()
+            .map_or(functions::needs_hsm(result), |last| !self.has_worked(last) && !is_answer(last));
+        if obtained >= needed || !is_lacking {
+            return None;
+        }
+
+        let text = if obtained == 0 {
+            format!("{result} never succeeded")
+        } else {
+            format!("{result} failed, and no later one succeeded")
+        };
+        Some(Difference::new(text, format!("no {result}")))
     }
 
     /// Returns the calls after a fault that show whether the command recovers. If it reports its failure,

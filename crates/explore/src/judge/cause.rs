@@ -4,6 +4,7 @@
 //! has no place, and is known by the state that it leaves.
 
 use serde::{Deserialize, Serialize};
+use strongroom_model::UnusualAnswer;
 
 use super::place::Place;
 use super::{Case, STAYS_DOWN, Verdict, WAITS};
@@ -27,6 +28,9 @@ pub struct Cause {
     /// The mistake, as a clause: `never reconnects`.
     pub title: String,
     pub(crate) former: FormerId,
+    /// The ID and the key that a crash or a deadlock has by the call that triggers it. Users' files have those.
+    #[serde(default)]
+    pub(crate) by_trigger: Option<(String, String)>,
 }
 
 /// A kind of mistake. IDs contain these names, so they must not change.
@@ -60,6 +64,16 @@ pub enum Mistake {
     FailedStart,
     /// It keeps an error, an empty result or a stale handle.
     StaleState,
+    /// It takes the numbers of a signature to have a fixed length.
+    ShortSignature,
+    /// It takes one page for the whole list.
+    IncompleteList,
+    /// It holds more on the HSM with each request.
+    Leak,
+    /// Its threads disturb each other.
+    Race,
+    /// It fails after some requests, although its calls show no reason.
+    Exhaustion,
 }
 
 /// A mistake, and the call that shows it.
@@ -71,6 +85,11 @@ pub(super) struct Diagnosis<'a> {
 }
 
 impl Cause {
+    /// Returns all IDs that its finding can have.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &String> {
+        [&self.id, &self.key].into_iter().chain(self.by_trigger.iter().flat_map(|(id, key)| [id, key]))
+    }
+
     /// Puts the title before a run's reason. That of a server which stays down begins with it already.
     pub(crate) fn headline(&self, reason: &str) -> String {
         if reason.starts_with(&self.title) { reason.to_owned() } else { format!("{}: {reason}", self.title) }
@@ -83,22 +102,63 @@ impl Case<'_> {
         let Some(rule) = verdict.rule.take() else { return verdict };
         let former = self.former_id(&verdict, &rule);
         let stall = self.stall();
-        let Diagnosis { mistake, title, place, call } = match verdict.result {
-            RunResult::Lasting => self.diagnose_stall(&stall, &mut verdict),
-            RunResult::Hang if rule == STAYS_DOWN => self.diagnose_stall(&stall, &mut verdict),
+        let mut diagnosis = match (self.failure.effect, verdict.result) {
+            (Effect::Load(load), _) => self.diagnose_load(load, &verdict, &rule),
+            (Effect::Answer(answer), _) => self.mishandled(answer),
+            (_, RunResult::Lasting) => self.diagnose_stall(&stall, &mut verdict),
+            (_, RunResult::Hang) if rule == STAYS_DOWN => self.diagnose_stall(&stall, &mut verdict),
             _ => self.diagnose(&verdict, &rule),
         };
-        verdict.has_recurring_code = stall.failure.is_some();
-        let id = digest(&format!("{mistake:?} {}", place.name));
+        let by_trigger = self.move_to_cause(&mut diagnosis);
+        let (id, key) = self.identify(&diagnosis);
+
         let loss = Loss::id(self.failure.loss);
-        let variant = if mistake == Mistake::NoReconnect { loss } else { "" };
+        let symptom = format!("{key} {loss} {}", stall.failure.map_or("", |call| &call.result));
+        let Diagnosis { mistake, title, call, .. } = diagnosis;
+        verdict.has_recurring_code = stall.failure.is_some();
+        verdict.stack = call.map(RecordedCall::stack).cloned().unwrap_or_default();
+        verdict.cause = Some(Cause { mistake, id, key, symptom, title, former, by_trigger });
+        verdict
+    }
+
+    /// Returns the ID and the key of a mistake.
+    fn identify(&self, Diagnosis { mistake, place, .. }: &Diagnosis<'_>) -> (String, String) {
+        let id = digest(&format!("{mistake:?} {}", place.name));
+        let variant = if *mistake == Mistake::NoReconnect { Loss::id(self.failure.loss) } else { "" };
         let lines: String =
             place.lines.iter().map(|(line, file)| format!("{file}:{};", line.unwrap_or(0))).collect();
         let key = digest(&format!("{id} {lines} {variant}"));
-        let symptom = format!("{key} {loss} {}", stall.failure.map_or("", |call| &call.result));
-        verdict.stack = call.map(RecordedCall::stack).cloned().unwrap_or_default();
-        verdict.cause = Some(Cause { mistake, id, key, symptom, title, former });
-        verdict
+        (id, key)
+    }
+
+    /// Moves a crash or a deadlock from its trigger to the place that all of its triggers share. Returns the ID
+    /// and the key that it had.
+    fn move_to_cause<'a>(&'a self, diagnosis: &mut Diagnosis<'a>) -> Option<(String, String)> {
+        let by_trigger = self.identify(diagnosis);
+        match diagnosis.mistake {
+            Mistake::Crash if !self.plan.is_load() => diagnosis.place = self.crash_place()?,
+            // That of a server is at its last failed call already.
+            Mistake::Deadlock if self.run.server.is_none() => {
+                *diagnosis = self.deadlock(Some(self.last_failure_of_thread(diagnosis.call?)?));
+            }
+            _ => return None,
+        }
+        Some(by_trigger)
+    }
+
+    /// Blames the code that gets an unusual answer, whatever follows from it.
+    fn mishandled(&self, answer: UnusualAnswer) -> Diagnosis<'_> {
+        let (mistake, words) = match answer {
+            UnusualAnswer::LeadingZeroR | UnusualAnswer::LeadingZeroS => {
+                (Mistake::ShortSignature, "mishandles a leading zero in the result of")
+            }
+            UnusualAnswer::ShortPage => (Mistake::IncompleteList, "reads only one page of"),
+            // Nothing else is a finding after it.
+            UnusualAnswer::OtherSlot => (Mistake::Crash, "crashes on further slots from"),
+        };
+
+        let call = self.since_fault().first();
+        Diagnosis { place: self.place(call, Place::of_caller), ..self.at_call(mistake, words, call) }
     }
 
     fn diagnose(&self, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
@@ -108,7 +168,12 @@ impl Case<'_> {
             RunResult::Silent if rule == EXTRA_OBJECTS => {
                 at_culprit(Mistake::Duplicate, "leaves an extra object after a failed")
             }
-            RunResult::Silent | RunResult::Output => self.ignored_error(culprit),
+            RunResult::Silent | RunResult::Output => match self.missing_result() {
+                Some((missing, Some(call))) if missing.cause == rule => {
+                    self.at_call(Mistake::IgnoredError, "mishandles a failed", Some(call))
+                }
+                _ => self.ignored_error(culprit),
+            },
             RunResult::Crash => Diagnosis {
                 place: self.place(culprit, |call| Place::of_crash(call, &verdict.crash_stack)),
                 ..at_culprit(Mistake::Crash, "crashes after a failed")

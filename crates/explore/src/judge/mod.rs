@@ -4,6 +4,7 @@
 
 mod calls;
 mod cause;
+mod load;
 mod place;
 mod server;
 mod stall;
@@ -15,10 +16,10 @@ pub use self::cause::{Cause, Mistake};
 use crate::baseline::{Difference, Strictness};
 use crate::catalogue::CleanError;
 use crate::recording::RecordedCall;
-use crate::report::duration;
+use crate::report::{Finding, duration};
 use crate::{
-    Baseline, Crash, Effect, Ended, Exit, FailureSpec, Frame, Limit, Observation, Plan, Recording, RunResult,
-    Stack,
+    Baseline, BrokenRule, Crash, Effect, Ended, Exit, FailureSpec, Frame, Limit, Observation, Plan,
+    Recording, RunResult, Stack,
 };
 
 /// The rule for a command that hangs without making calls.
@@ -71,6 +72,10 @@ pub struct Verdict {
     pub differences: Vec<String>,
     /// A sentence about something that is suspicious, but no finding. It has no period.
     pub hint: Option<String>,
+    /// Why the run couldn't be judged, as sentences.
+    pub(crate) note: Option<String>,
+    /// The rules for callers that a run without a failed call breaks.
+    pub(crate) broken_rules: Vec<BrokenRule>,
     /// The stack of the call whose failure the program has mishandled.
     pub stack: Stack,
     /// The stack of the crash.
@@ -88,6 +93,9 @@ struct Case<'a> {
 /// Judges a run with a fault.
 pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect) -> Verdict {
     let case = Case { baseline, plan, failure: plan.failure.spec(), run };
+    if let Some(load) = case.failure.load() {
+        return case.explain(case.judge_load(load));
+    }
     if !run.has_happened && case.fault().is_none() {
         return Verdict::harmless(RunResult::NotReached, String::new());
     }
@@ -95,6 +103,15 @@ pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect
         Some(server) => case.judge_server(server, expect),
         None => judge_command(&case, expect),
     };
+    if let CleanError::Choice(hint) = case.failure.clean_error
+        && !matches!(
+            verdict.result,
+            RunResult::Crash | RunResult::Survived | RunResult::Leak | RunResult::NotReached
+        )
+    {
+        return Verdict { hint: Some(hint.to_owned()), ..Verdict::harmless(verdict.result, verdict.reason) };
+    }
+
     let hint = verdict.hint.clone().or_else(|| case.unidentified_retry());
     Verdict { hint, reconnects: case.tries_to_reconnect(), ..case.explain(verdict) }
 }
@@ -143,6 +160,21 @@ impl Verdict {
         self.cause.as_ref().map_or_else(|| self.reason.clone(), |cause| cause.headline(&self.reason))
     }
 
+    /// Reports whether a replay shows its finding again.
+    pub fn repeats(&self, finding: &Finding) -> bool {
+        let Some(cause) = &self.cause else { return false };
+        // One cause can have several results.
+        if cause.ids().any(|id| *id == finding.id) {
+            return true;
+        }
+
+        // An ID can change with a rebuild, or with the version of Strongroom.
+        let crashed_in = |stack: &Stack| stack.caller().map(Frame::stable_name);
+        self.result == finding.result
+            && (finding.headline.is_empty() || finding.headline.starts_with(&cause.title))
+            && crashed_in(&self.crash_stack) == crashed_in(&finding.crash_stack)
+    }
+
     /// Returns the verdict on a run that isn't a finding.
     pub fn harmless(result: RunResult, reason: String) -> Self {
         let (differences, stack, crash_stack) = Default::default();
@@ -156,6 +188,8 @@ impl Verdict {
             is_uncertain: false,
             differences,
             hint: None,
+            note: None,
+            broken_rules: Vec::new(),
             stack,
             crash_stack,
         }
@@ -284,15 +318,18 @@ impl Case<'_> {
 
     fn clean_error(&self, reason: String, expect: Expect) -> Verdict {
         let mut verdict = Verdict::harmless(RunResult::Error, reason);
-        if expect == Expect::Success && self.failure.clean_error != CleanError::Excused {
-            verdict.rule = Some(self.plan.failure.to_string());
-            verdict.reason += if self.run.server.is_some() {
-                ", despite --expect success"
-            } else {
-                ", but --expect success requires 0"
-            };
-        }
-        verdict
+        verdict.reason += match (self.failure.clean_error, expect) {
+            (CleanError::Excused | CleanError::Choice(_), _) | (CleanError::Allowed, Expect::Clean) => {
+                return verdict;
+            }
+            (CleanError::Suspicious(hint), Expect::Clean) => {
+                return Verdict { hint: Some(hint.to_owned()), ..verdict };
+            }
+            (CleanError::Finding, _) => ", although no call has failed",
+            (_, Expect::Success) if self.run.server.is_some() => ", despite --expect success",
+            (_, Expect::Success) => ", but --expect success requires 0",
+        };
+        Verdict { rule: Some(self.plan.failure.to_string()), ..verdict }
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Case;
 use crate::findings::distinct;
 use crate::recording::RecordedCall;
-use crate::{Frame, Stack, functions};
+use crate::{Crash, Effect, Frame, Stack, functions};
 
 /// A place in a program.
 #[derive(Debug)]
@@ -48,6 +48,11 @@ impl Place {
         }
     }
 
+    /// Returns the place of the code that makes a call, whoever calls that.
+    pub(super) fn of_caller(call: &RecordedCall) -> Self {
+        Self::of_frames(functions::operation(&call.function), &Vec::from_iter(call.stack().caller()))
+    }
+
     /// Returns the place of a call after which the program crashes. A function that uses a bad result needs
     /// one check, whoever calls it, and whichever call of its helper has failed.
     pub(super) fn of_crash(call: &RecordedCall, crash: &Stack) -> Self {
@@ -71,6 +76,23 @@ impl Place {
 }
 
 impl Case<'_> {
+    /// Returns the place of a crash, if its stack tells it from other crashes.
+    pub(super) fn crash_place(&self) -> Option<Place> {
+        let Crash { stack, script, .. } = self.crashed_process()?;
+        let mut frames = if script.0.is_empty() { stack.site_frames() } else { script.site_frames() };
+        // The JVM aborts in one place after every crash.
+        let innermost =
+            *frames.first().filter(|frame| !frame.is_runtime() && !frame.file.contains("libjvm"))?;
+
+        // A bad access needs one check, whoever calls the function. A helper that aborts needs none.
+        if innermost.is_application() && stack.0.first() == Some(innermost) {
+            frames.truncate(1);
+        } else if let Some(at) = frames.iter().position(|frame| self.baseline.sites.makes_calls(frame)) {
+            frames.truncate(at + 1);
+        }
+        Some(Place::of_frames("crash in", &frames))
+    }
+
     /// Returns the place of a call's operation. If the baseline has several with one name, the name gets a
     /// number and their count. So a new call in the same function changes the IDs, and inherits none.
     pub(super) fn place(&self, call: Option<&RecordedCall>, of: impl Fn(&RecordedCall) -> Place) -> Place {
@@ -84,6 +106,10 @@ impl Case<'_> {
             let number = lines.iter().take_while(|other| **other != place.lines).count();
             place.name += &format!(" {number} of {}", lines.len());
         }
+        if matches!(self.failure.effect, Effect::Answer(_)) {
+            return place;
+        }
+
         // The IDs of keys are random, so those without an alias are numbered.
         match call.key.as_deref().filter(|_| call.is_known_by_key()) {
             Some(alias) if alias.starts_with("alias/") => place.name += alias,

@@ -3,8 +3,9 @@
 use super::calls::STORM;
 use super::{Case, Expect, STAYS_DOWN, Verdict, failed_check};
 use crate::baseline::Difference;
+use crate::recording::RecordedCall;
 use crate::report::{count, duration};
-use crate::{Effect, Exit, Limit, Recovery, RunResult, ServerRun};
+use crate::{Effect, Exit, Limit, Recovery, RunResult, ServerRun, functions};
 
 impl Case<'_> {
     pub(super) fn judge_server(&self, server: &ServerRun, expect: Expect) -> Verdict {
@@ -16,6 +17,8 @@ impl Case<'_> {
         if let Some(finding) = finding {
             return finding;
         }
+
+        let leak = self.leaks_sessions(server).then(|| "The server leaks sessions after a fault".to_owned());
         let reason = match (server.exit, server.recovery) {
             (Some(exit), _) if server.ready_after.is_none() => {
                 format!("the server ended with {exit} before it was ready")
@@ -31,12 +34,15 @@ impl Case<'_> {
             (None, None) => {
                 return Verdict::harmless(RunResult::NotReached, "no request followed the fault".to_owned());
             }
-            (None, _) => return Verdict::harmless(RunResult::Survived, String::new()),
+            (None, _) => {
+                return Verdict { hint: leak, ..Verdict::harmless(RunResult::Survived, String::new()) };
+            }
         };
         let has_exited = server.exit.is_some() && server.ready_after.is_some();
         let hint = has_exited
             .then(|| "The server exits after a fault, so it needs a supervisor that restarts it".to_owned());
-        Verdict { hint, ..self.clean_error(reason, expect) }
+        let verdict = self.clean_error(reason, expect);
+        Verdict { hint: verdict.hint.clone().or(hint).or(leak), ..verdict }
     }
 
     fn stays_down(&self, server: &ServerRun) -> Option<Verdict> {
@@ -62,7 +68,45 @@ impl Case<'_> {
             differences.extend(self.baseline.state.missing_objects(&self.run.state));
             differences.extend(self.extra_objects());
         }
+        differences.extend(self.missing_result().map(|(difference, _)| difference));
         Verdict::finding(RunResult::Silent, "a request succeeded, but ", differences)
+    }
+
+    /// Finds a request that succeeded without a result that every request needs, as a command must not. Also
+    /// returns the failed call. A later request is no retry, and calls in the background don't count.
+    pub(super) fn missing_result(&self) -> Option<(Difference, Option<&RecordedCall>)> {
+        let (recording, expected) = (&self.run.recording, &self.baseline.requests);
+        let fault = self.since_fault().first()?.offset;
+        let needed = expected.needed_results();
+        let own_calls = |bytes| recording.during(&bytes).iter().filter(|call| !expected.is_background(call));
+
+        for request in self.run.server.as_ref()?.served.iter().filter(|request| request.end > fault) {
+            let failed: Vec<_> =
+                own_calls(request.start.max(fault)..request.end).filter(|call| call.has_failed()).collect();
+            // Without a failed call, the work may just have ended after the response.
+            let end = if failed.is_empty() { u64::MAX } else { request.end };
+
+            for (result, count) in &needed {
+                if let Some(difference) = self.lacking(result, *count, own_calls(request.start..end)) {
+                    let is_step = |call: &&&RecordedCall| {
+                        functions::result_of(functions::operation(&call.function)) == Some(result)
+                    };
+                    let call = failed.iter().find(is_step).or(failed.first()).copied();
+                    return Some((difference.uncertain_if(failed.is_empty()), call));
+                }
+            }
+        }
+        None
+    }
+
+    /// Reports whether more sessions than usual stay open after the last requests.
+    fn leaks_sessions(&self, server: &ServerRun) -> bool {
+        let (Some(usual), Some(last)) =
+            (self.baseline.requests.steady_sessions(), server.served.last_chunk::<3>())
+        else {
+            return false;
+        };
+        self.run.recording.sessions_after(last).iter().all(|open| *open > usual)
     }
 
     fn floods(&self, server: &ServerRun) -> Option<Verdict> {

@@ -86,9 +86,15 @@ impl Case<'_> {
         if usual.is_listening && !server.is_listening && server.ready_after.is_none() && !stall.makes_calls {
             return Some("the server never got ready");
         }
-        let fastest = server.latest_failures.iter().map(|request| request.seconds).reduce(f64::min);
-        let times_out = !stall.makes_calls && fastest > Some(3.0 * usual.request_seconds + OWN_TIMEOUT);
+        let times_out = !stall.makes_calls && self.times_out(server);
         (times_out || matches!(self.run.ended.exit, Exit::Stopped(_))).then_some("requests get no response")
+    }
+
+    /// Reports whether the latest failed requests have all run into the request command's own timeout.
+    pub(super) fn times_out(&self, server: &ServerRun) -> bool {
+        let Some(usual) = &self.baseline.server else { return false };
+        let fastest = server.latest_failures.iter().map(|request| request.seconds).reduce(f64::min);
+        fastest > Some(3.0 * usual.request_seconds + OWN_TIMEOUT)
     }
 
     fn missing_recovery<'a>(&'a self, stall: &Stall<'a>) -> Diagnosis<'a> {
@@ -107,9 +113,17 @@ impl Case<'_> {
             None => "no calls".to_owned(),
         };
         let (mistake, title, name) = match self.missing_step(stall) {
+            Some("C_Login") if self.has_new_session() => {
+                (Mistake::NoReconnect, "reconnects without C_Login".to_owned(), String::new())
+            }
             Some("C_Login") => (Mistake::NoReconnect, "never reconnects".to_owned(), String::new()),
             Some(step) => (Mistake::PartialReconnect, format!("reconnects without {step}"), step.to_owned()),
             None if self.plan.at_start => (Mistake::FailedStart, "starts without its key".to_owned(), state),
+            None if self.tries_to_reconnect()
+                && stall.failure.is_some_and(RecordedCall::names_missing_object) =>
+            {
+                (Mistake::StaleState, "keeps an old handle after reconnecting".to_owned(), state)
+            }
             None => (Mistake::StaleState, "never recovers from an error".to_owned(), state),
         };
         let mut place = Place::named(name);
@@ -139,6 +153,10 @@ impl Case<'_> {
     /// Reports whether the program has reacted to the loss of its login.
     pub(super) fn tries_to_reconnect(&self) -> bool {
         self.failure.disconnects() && (self.tries("C_Login") || self.tries("C_Initialize"))
+    }
+
+    fn has_new_session(&self) -> bool {
+        self.since_fault().iter().any(|call| call.function == "C_OpenSession" && call.is_ok())
     }
 
     /// Reports whether the last attempt to open a session came while the token was still removed.

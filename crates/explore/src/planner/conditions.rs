@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use crate::recording::{RecordedCall, Recording};
+use crate::recording::{RecordedCall, Recording, has_threads};
 
 /// A recording cuts longer labels, so a plan can't name them.
 const LONGEST_LABEL: usize = 60;
@@ -21,7 +21,7 @@ impl<'a> Conditions<'a> {
     /// same kind.
     pub(super) fn of(baselines: &'a [Recording]) -> Self {
         let first = &baselines[0];
-        let has_threads = first.has_threads();
+        let has_threads = has_threads(first.counted());
         if !has_threads && baselines.iter().all(|other| other.outline() == first.outline()) {
             return Self::default();
         }

@@ -1,11 +1,13 @@
 //! Makes the plans for the calls of a baseline, and sorts them.
 
 mod conditions;
+mod load;
 mod order;
 
 use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
+use strongroom_model::UnusualAnswer;
 
 use self::conditions::{Conditions, numbers};
 pub use self::order::History;
@@ -39,7 +41,7 @@ pub struct Planned {
     groups: HashMap<String, usize>,
     /// How many calls of each function have plans.
     turns: HashMap<String, usize>,
-    /// The functions that have a plan for a failure that only one call gets.
+    /// The functions or clusters that have a plan for a failure that only one of their calls gets.
     served: HashSet<(String, FailureKind)>,
     /// The calls that show whether the command looks at return codes.
     probes: HashSet<usize>,
@@ -81,6 +83,8 @@ struct Group {
     site: String,
     /// Whether it uses something new.
     can_be_stale: bool,
+    /// Which unusual answers it can give.
+    answers: [bool; UnusualAnswer::ALL.len()],
     mechanism: Option<String>,
     class: Option<u64>,
     /// The attributes that it reads.
@@ -185,12 +189,20 @@ impl<'a> Planner<'a> {
                 continue;
             }
             let (of_function, nth) = numbers[&at];
-            let lines = format!(
-                "[[fault]]\nfunction = \"{}\"\n{}nth = {nth}\n",
-                call.function,
-                conditions.lines(call)
-            );
+            let lines = format!("{}nth = {nth}\n", conditions.lines(call));
             self.add_call(call, of_function, &lines, test, nodes, spare_turn);
+        }
+        self.add_loads(recording, test);
+    }
+
+    fn add_loads(&mut self, recording: &Recording, test: Option<&str>) {
+        for failure in self.failures() {
+            let Some(load) = failure.spec().load() else { continue };
+            let Some((call, text)) = load::plan(load, recording, self.selection) else { continue };
+
+            let name = full_name(if self.selection.has_server { "requests" } else { "threads" }, call, test);
+            let plan = Plan { place: self.planned.calls, text, ..self.plan(call, &name, failure, test) };
+            self.plans.push(((failure.round(), 0, 0, plan.place), plan));
         }
     }
 
@@ -203,7 +215,7 @@ impl<'a> Planner<'a> {
         self.planned.calls - self.planned.spare_calls > MAX_CALLS
     }
 
-    /// Adds the plans for a call. `lines` are the conditions of its faults. A call that isn't the first of
+    /// Adds the plans for a call. `lines` tell it from other calls of its function. A call that isn't the first of
     /// its group has a `spare_turn`.
     fn add_call(
         &mut self,
@@ -214,50 +226,70 @@ impl<'a> Planner<'a> {
         nodes: usize,
         spare_turn: Option<usize>,
     ) {
-        let cluster = call.cluster.unwrap_or_default();
-        let of_cluster = if cluster > 0 { format!(" of cluster {cluster}") } else { String::new() };
-        let of_test = test.map(|test| format!(" in {test}")).unwrap_or_default();
-        let name = format!("{} #{number}{of_cluster}{of_test}", call.function);
+        let name = full_name(&format!("{} #{number}", call.function), call, test);
         let turns = &mut self.planned.turns;
         let turn = spare_turn.unwrap_or_else(|| {
             *turns.entry(call.function.clone()).and_modify(|turn| *turn += 1).or_default()
         });
+
         for failure in self.failures() {
             let actions = failure.spec().actions(call, nodes);
-            let is_wanted = match spare_turn {
-                _ if actions.is_empty() => false,
-                Some(_) => failure.round() == 1 || self.selection.failures.contains(&failure),
-                None => {
-                    failure.spec().targets != Targets::EachFunction
-                        || self.planned.served.insert((call.function.clone(), failure))
-                        || self.selection.thorough
-                }
-            };
-            if !is_wanted {
+            if actions.is_empty() || !self.is_wanted(failure, call, test, spare_turn.is_some()) {
                 continue;
             }
+
+            let lines = if failure.spec().targets == Targets::AllCalls { "" } else { lines };
             for Action { variant, text } in actions {
-                let plan = Plan {
-                    name: format!(
-                        "{name}: {failure}{}",
-                        variant.map(|variant| format!(" {variant}")).unwrap_or_default()
-                    ),
-                    call: name.clone(),
-                    place: self.planned.calls - 1,
-                    function: call.function.clone(),
-                    mechanism: call.mechanism.clone(),
-                    key: call.key.clone(),
-                    caller: call.frames.as_ref().and_then(|stack| stack.caller()).cloned(),
-                    at_start: self.selection.has_server && !self.request_sites.contains(&call.site()),
-                    failure,
-                    code: if is_probe(failure) { variant.map(str::to_owned) } else { None },
-                    test: test.map(str::to_owned),
-                    cluster,
-                    text: format!("{lines}{text}\n"),
-                };
+                let mut plan = self.plan(call, &name, failure, test);
+                plan.place = self.planned.calls - 1;
+                plan.text = format!("[[fault]]\nfunction = \"{}\"\n{lines}{text}\n", call.function);
+                if let Some(variant) = variant {
+                    plan.name += &format!(" {variant}");
+                    plan.code = is_probe(failure).then(|| variant.to_owned());
+                }
+
                 let plans = if spare_turn.is_some() { &mut self.spare } else { &mut self.plans };
                 plans.push(((failure.round(), turn, functions::priority(&call.function), plan.place), plan));
             }
+        }
+    }
+
+    /// Decides whether a call gets a failure that can happen to it.
+    fn is_wanted(
+        &mut self,
+        failure: FailureKind,
+        call: &RecordedCall,
+        test: Option<&str>,
+        is_spare: bool,
+    ) -> bool {
+        let served = &mut self.planned.served;
+        match failure.spec().targets {
+            Targets::AllCalls => !is_spare && served.insert((full_name("", call, test), failure)),
+            _ if is_spare => failure.round() == 1 || self.selection.failures.contains(&failure),
+            Targets::EachFunction => {
+                served.insert((call.function.clone(), failure)) || self.selection.thorough
+            }
+            Targets::EachGroup | Targets::Probes => true,
+            Targets::WholeRun => false,
+        }
+    }
+
+    /// Returns a plan without its place and its text.
+    fn plan(&self, call: &RecordedCall, name: &str, failure: FailureKind, test: Option<&str>) -> Plan {
+        Plan {
+            name: format!("{name}: {failure}"),
+            call: name.to_owned(),
+            place: 0,
+            function: call.function.clone(),
+            mechanism: call.mechanism.clone(),
+            key: call.key.clone(),
+            caller: call.stack().caller().cloned(),
+            at_start: self.selection.has_server && !self.request_sites.contains(&call.site()),
+            failure,
+            code: None,
+            test: test.map(str::to_owned),
+            cluster: call.cluster.unwrap_or_default(),
+            text: String::new(),
         }
     }
 
@@ -289,6 +321,14 @@ impl Selection {
     }
 }
 
+/// Adds a call's cluster and test to a name.
+fn full_name(name: &str, call: &RecordedCall, test: Option<&str>) -> String {
+    let cluster = call.cluster.unwrap_or_default();
+    let of_cluster = if cluster > 0 { format!(" of cluster {cluster}") } else { String::new() };
+    let of_test = test.map(|test| format!(" in {test}")).unwrap_or_default();
+    format!("{name}{of_cluster}{of_test}")
+}
+
 fn is_probe(failure: FailureKind) -> bool {
     failure.spec().targets == Targets::Probes
 }
@@ -308,6 +348,7 @@ fn groups(recording: &Recording) -> impl Iterator<Item = (usize, &RecordedCall, 
             program: call.program.clone(),
             site: call.site(),
             can_be_stale: call.if_stale.is_some(),
+            answers: UnusualAnswer::ALL.map(|answer| call.can_answer(answer)),
             mechanism: call.mechanism.clone(),
             class: call.class(),
             attributes: call.read_attributes().to_vec(),

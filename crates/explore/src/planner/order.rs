@@ -33,8 +33,8 @@ impl History {
         self.found.iter().any(|plan| plan.test.as_deref() == Some(test))
     }
 
-    /// Sorts indexes of plans. Earlier findings come first, then a server's four big questions, its requests
-    /// and its start. Within a round, new callers come first.
+    /// Sorts indexes of plans. Earlier findings come first, then a server's four big questions, its loads,
+    /// its requests and its start. Within a round, new callers come first.
     pub fn sort(&self, indexes: &mut [usize], plans: &[Plan], has_server: bool) {
         let chosen = || indexes.iter().map(|index| (*index, &plans[*index]));
         let again = |old: &Plan| {
@@ -56,6 +56,7 @@ impl History {
             first.extend(
                 with(Outage).filter(|(_, plan)| Some(plan.place) > login).min_by_key(|(_, plan)| plan.place),
             );
+            first.extend(chosen().filter(|(_, plan)| plan.is_load()));
         }
         indexes.sort_by_cached_key(|index| {
             let plan = &plans[*index];

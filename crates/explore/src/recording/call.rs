@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
-use strongroom_model::{AWS_OK, AwsService};
+use strongroom_model::{AWS_OK, AwsService, UnusualAnswer};
 
 use crate::{Frame, Plan, Stack, functions};
 
@@ -17,7 +17,7 @@ pub(crate) struct RecordedCall {
     time: String,
     duration_us: u64,
     pub(crate) process: u64,
-    pub(super) thread: u64,
+    pub(crate) thread: u64,
     pub(crate) program: Option<String>,
     pub(crate) function: String,
     #[serde(default)]
@@ -32,7 +32,13 @@ pub(crate) struct RecordedCall {
     /// Further IDs and aliases by which the condition `key` selects a KMS call.
     #[serde(default)]
     pub(crate) other_key_names: Vec<String>,
-    fault: Option<usize>,
+    /// The first handles that it has returned.
+    #[serde(default)]
+    pub(super) handles: Vec<u64>,
+    /// Whether a forked child has used its parent's initialization or session.
+    #[serde(default)]
+    pub(crate) inherited: bool,
+    pub(crate) fault: Option<usize>,
     pub(super) plan: Option<String>,
     /// How many attempts the SDK has made at an AWS call. The result is that of the last.
     #[serde(default)]
@@ -63,8 +69,32 @@ pub(crate) struct RecordedCall {
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct Arguments {
     pub(crate) session: Option<u64>,
+    pub(super) object: Option<u64>,
+    pub(crate) flags: Option<u64>,
+    pub(crate) mutex_functions: Option<u64>,
     template: Option<Template>,
+    public: Option<Template>,
+    private: Option<Template>,
     pub(super) returned_len: Option<u64>,
+    pub(super) returned_count: Option<u64>,
+    #[serde(rename = "SigningAlgorithm")]
+    signing_algorithm: Option<String>,
+}
+
+/// The thread of a call, and its time in seconds of the day.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timing {
+    thread: u64,
+    begin: f64,
+    end: f64,
+}
+
+impl Timing {
+    /// Reports whether two threads were in these calls at the same time.
+    pub(crate) fn overlaps(self, other: Self) -> bool {
+        // Recordings round their times to microseconds.
+        self.thread != other.thread && self.end.min(other.end) - self.begin.max(other.begin) > 2e-6
+    }
 }
 
 /// What matters of a template.
@@ -72,6 +102,7 @@ pub(crate) struct Arguments {
 #[serde(from = "BTreeMap<String, Value>")]
 struct Template {
     class: Option<u64>,
+    is_token: bool,
     /// The names of its attributes.
     names: Vec<String>,
 }
@@ -80,6 +111,7 @@ impl From<BTreeMap<String, Value>> for Template {
     fn from(attributes: BTreeMap<String, Value>) -> Self {
         Self {
             class: attributes.get("CKA_CLASS").and_then(Value::as_u64),
+            is_token: attributes.get("CKA_TOKEN").and_then(Value::as_bool).unwrap_or(false),
             names: attributes.into_keys().collect(),
         }
     }
@@ -138,6 +170,55 @@ impl RecordedCall {
     /// Reports whether the call failed.
     pub(crate) fn has_failed(&self) -> bool {
         is_failure(&self.result)
+    }
+
+    /// Reports whether its code says that the caller has mixed up its sessions, operations or objects.
+    pub(crate) fn blames_caller(&self) -> bool {
+        const CODES: [&str; 5] = [
+            "CKR_CRYPTOKI_NOT_INITIALIZED",
+            "CKR_OPERATION_ACTIVE",
+            "CKR_OPERATION_NOT_INITIALIZED",
+            "CKR_SESSION_CLOSED",
+            "CKR_SESSION_HANDLE_INVALID",
+        ];
+        CODES.contains(&self.result.as_str()) || self.names_missing_object()
+    }
+
+    /// Reports whether it failed because the handle of a key or another object is invalid.
+    pub(crate) fn names_missing_object(&self) -> bool {
+        self.result.ends_with("KEY_HANDLE_INVALID") || self.result == "CKR_OBJECT_HANDLE_INVALID"
+    }
+
+    /// Reports whether it creates an object that can outlast its session. A copy may inherit that.
+    pub(crate) fn may_create_token_object(&self) -> bool {
+        let Arguments { template, public, private, .. } = &self.arguments;
+        let asks_for_token =
+            [template, public, private].into_iter().flatten().any(|template| template.is_token);
+        functions::creates(&self.function) && (asks_for_token || self.function == "C_CopyObject")
+    }
+
+    /// Reports whether this answer would differ from the call's usual one.
+    pub(crate) fn can_answer(&self, answer: UnusualAnswer) -> bool {
+        if !self.is_ok() || !answer.suits_function(&self.function) {
+            return false;
+        }
+
+        match answer {
+            UnusualAnswer::LeadingZeroR | UnusualAnswer::LeadingZeroS => {
+                let algorithm = self.mechanism.as_ref().or(self.arguments.signing_algorithm.as_ref());
+                algorithm.is_some_and(|name| name.trim_start_matches("CKM_").starts_with("ECDSA"))
+            }
+            // The daemon doesn't count the items of an AWS response in CBOR.
+            UnusualAnswer::ShortPage => {
+                self.arguments.returned_count.map_or(self.service().is_some(), |count| count > 1)
+            }
+            UnusualAnswer::OtherSlot => true,
+        }
+    }
+
+    pub(crate) fn timing(&self) -> Timing {
+        let begin = self.begin();
+        Timing { thread: self.thread, begin, end: begin + self.duration_us as f64 / 1e6 }
     }
 
     /// Returns the class of the objects that the call looks for or creates.

@@ -1,8 +1,10 @@
 //! The calls of a run.
 
 mod call;
+mod holdings;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -10,7 +12,8 @@ use strongroom_model::AwsService;
 use strongroom_model::function::Stage;
 
 use self::call::Outline;
-pub(crate) use self::call::{RecordedCall, is_failure};
+pub(crate) use self::call::{RecordedCall, Timing, is_failure};
+pub(crate) use self::holdings::Leak;
 use crate::{Plan, Stack, functions};
 
 /// The longest recording from which plans are made, in bytes.
@@ -22,6 +25,8 @@ const SOURCE: &str = "explore";
 #[derive(Clone, Debug, Default)]
 pub struct Recording {
     pub(crate) calls: Vec<RecordedCall>,
+    /// The calls that a server has made after the last request of a baseline. They get no plans.
+    pub(crate) idle_calls: Vec<RecordedCall>,
     /// The tests that a kit has named, each with the place of its first call.
     pub(crate) tests: Vec<(usize, String)>,
     /// The processes that are known to have ended with an exit code other than 0.
@@ -104,6 +109,11 @@ impl Recording {
         for call in &mut self.calls {
             call.frames = call.stack_name.as_deref().and_then(&mut find);
         }
+    }
+
+    /// Sets the calls aside that came when the recording had this length, and a server got no more requests.
+    pub fn set_idle_from(&mut self, length: u64) {
+        self.idle_calls = self.calls.split_off(self.during(&(0..length)).len());
     }
 
     /// Returns the call sites that a server uses once it's ready, or all those of a command.
@@ -200,11 +210,20 @@ impl Recording {
         sessions
     }
 
-    /// Reports whether a process makes calls with several threads.
-    pub(crate) fn has_threads(&self) -> bool {
-        let threads: BTreeSet<_> = self.counted().map(|call| (call.process, call.thread)).collect();
-        let processes: BTreeSet<_> = threads.iter().map(|(process, _)| process).collect();
-        threads.len() > processes.len()
+    /// Returns the calls whose lines begin in these bytes of the recording.
+    pub(crate) fn during(&self, bytes: &Range<u64>) -> &[RecordedCall] {
+        let [first, end] =
+            [bytes.start, bytes.end].map(|at| self.calls.partition_point(|call| call.offset < at));
+        &self.calls[first..end]
+    }
+
+    /// Returns the calls of `C_FindObjects` that begin a search, and find nothing.
+    pub(crate) fn empty_searches(&self) -> impl Iterator<Item = &RecordedCall> {
+        let mut latest = HashMap::new();
+        self.calls.iter().filter(move |call| {
+            let before = latest.insert((call.process, call.arguments.session), call.function.as_str());
+            before == Some("C_FindObjectsInit") && call.arguments.returned_count == Some(0)
+        })
     }
 
     /// Counts the calls by their functions.
@@ -215,25 +234,11 @@ impl Recording {
         }
         tally
     }
+}
 
-    /// Returns the number of sessions that the processes hadn't closed when they ended, or finalized the module for the last time.
-    pub(crate) fn open_sessions(&self) -> usize {
-        // For each process: the sessions that it has opened, and the handles of those that it has given up.
-        let mut processes = BTreeMap::<u64, (usize, BTreeSet<u64>)>::new();
-        for call in &self.calls {
-            let (opened, closed) = processes.entry(call.process).or_default();
-            match (call.function.as_str(), call.result.as_str()) {
-                ("C_OpenSession", "CKR_OK") => *opened += 1,
-                ("C_Initialize", "CKR_OK") | ("C_CloseAllSessions", _) | (_, "CKR_DEVICE_REMOVED") => {
-                    (*opened, *closed) = Default::default();
-                }
-                // A program that tries to close a session, or learns that it's gone, has done its part.
-                ("C_CloseSession", _) | (_, "CKR_SESSION_HANDLE_INVALID" | "CKR_SESSION_CLOSED") => {
-                    closed.extend(call.arguments.session);
-                }
-                _ => {}
-            }
-        }
-        processes.values().map(|(opened, closed)| opened.saturating_sub(closed.len())).sum()
-    }
+/// Reports whether a process makes these calls with several threads.
+pub(crate) fn has_threads<'a>(calls: impl Iterator<Item = &'a RecordedCall>) -> bool {
+    let threads: BTreeSet<_> = calls.map(|call| (call.process, call.thread)).collect();
+    let processes: BTreeSet<_> = threads.iter().map(|(process, _)| process).collect();
+    threads.len() > processes.len()
 }

@@ -171,6 +171,13 @@ pub struct Run {
     pub detail: Detail,
 }
 
+impl Run {
+    /// Reports whether a fault has hit the plan's call.
+    pub fn has_hit_call(&self) -> bool {
+        self.result != RunResult::NotReached && !self.plan.is_load()
+    }
+}
+
 /// What a person needs to understand a run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Detail {

@@ -78,16 +78,78 @@ fn id_survives_moved_lines_but_no_new_call_inherits_it() {
 }
 
 #[test]
-fn crash_is_one_finding_unless_only_a_helper_aborts() {
+fn crash_is_one_finding_whichever_call_of_a_helper_fails() {
     let calls = "C_OpenSession,stack:connect@1<main@7 C_Login,stack:connect@2<main@7";
     let count = |frames| {
         let crashing = |calls: &str| Observation {
-            crashes: vec![Crash { signal: 11, stack: stack(frames) }],
+            crashes: vec![Crash { signal: 11, stack: stack(frames), script: Default::default() }],
             ..run(139, calls)
         };
         after_errors(calls, &[0, 1], crashing).len()
     };
-    assert_eq!(["main@8", "abort@<die<main@8"].map(count), [1, 2]);
+    assert_eq!(["main@8", "abort@<die<main@8"].map(count), [1, 1]);
+}
+
+#[test]
+fn crash_of_an_error_path_is_one_finding_that_each_trigger_accepts() {
+    let calls = "C_OpenSession,stack:main@1 C_Login,stack:main@2 C_Sign,stack:main@3";
+    let crashing = |index, frames| {
+        let crashes = vec![Crash { signal: 11, stack: stack(frames), script: Default::default() }];
+        (Error, Observation { crashes, ..run(139, &until_failure(calls, index)) })
+    };
+    let of = |runs: &[Tried], known: &[&str]| found(&run(0, calls), runs, known);
+    let runs = [crashing(0, "main@9"), crashing(1, "main@9"), crashing(2, "main@9")];
+    let [all] = &of(&runs, &[])[..] else { panic!("not one finding") };
+    let single = of(&runs[1..2], &[]).remove(0).id;
+
+    assert!(!of(&runs, &[&single])[0].is_new() && !of(&runs[..1], &[&all.id])[0].is_new());
+    let aborts = [crashing(0, "abort@<die<main@1"), crashing(1, "abort@<die<main@2")];
+    assert_eq!(of(&aborts, &[]).len(), 2);
+}
+
+#[test]
+fn deadlock_is_at_the_last_failure_of_the_faults_thread() {
+    let hanging = |calls: &str| {
+        let mut hanging = run(1, calls);
+        (hanging.ended.exit, hanging.ended.seconds) = (Exit::Stopped(Limit::Time), 60.0);
+        (Outage, hanging)
+    };
+    let runs = [
+        hanging("!C_Sign=DEVICE_ERROR,stack:a !C_OpenSession=DEVICE_ERROR,stack:b"),
+        hanging("!C_OpenSession=DEVICE_ERROR,stack:b !C_Login=DEVICE_ERROR,thread:8"),
+    ];
+
+    let [hang] = &found(&run(0, "C_Sign,stack:a C_OpenSession,stack:b"), &runs, &[])[..] else {
+        panic!("not one finding")
+    };
+    assert!(hang.headline.starts_with("hangs after a failed C_OpenSession"), "{}", hang.headline);
+}
+
+#[test]
+fn replay_of_another_crash_is_not_the_same_finding() {
+    let calls = "C_Sign,stack:main@1";
+    let crashing = |frames| {
+        let crashes = vec![Crash { signal: 11, stack: stack(frames), script: Default::default() }];
+        Observation { crashes, ..run(139, &until_failure(calls, 0)) }
+    };
+    let repeats = |finding: &Finding, again: &Observation| {
+        judge(&Baseline::new(&run(0, calls)), &plan("C_Sign", Error), again, Expect::Clean).repeats(finding)
+    };
+    let crash = found(&run(0, calls), &[(Error, crashing("print@5<main@2"))], &[]).remove(0);
+    let silent = after_errors(calls, &[0], ignoring).remove(0);
+
+    assert!(repeats(&crash, &crashing("print@6<main@2")) && !repeats(&crash, &crashing("save@9<main@3")));
+    assert!(repeats(&Finding { result: RunResult::Output, ..silent }, &ignoring(&until_failure(calls, 0))));
+}
+
+#[test]
+fn server_that_opens_a_session_is_told_to_log_in() {
+    let calls = "!C_Sign=SESSION_HANDLE_INVALID C_OpenSession C_SignInit=USER_NOT_LOGGED_IN";
+    assert!(
+        of_server(&[(Restart, serving(false, calls))], &[])[0]
+            .headline
+            .starts_with("reconnects without C_Login")
+    );
 }
 
 #[test]

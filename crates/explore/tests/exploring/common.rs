@@ -7,9 +7,13 @@ use strongroom_explore::{
     Ended, Exit, FailureKind, FileState, Frame, Object, Observation, Plan, Recording, SecondRun, Stack, State,
 };
 
+/// The length of each line of a recording, so that tests can name the bytes of a request.
+pub(crate) const LINE: u64 = 500;
+
 /// Makes a recording from calls such as `C_Sign`, with a tenth of a second between them.
 ///
-/// `!` before a call marks the fault, and `=CODE` after it is its result. Words with `:` set members for it, as in `key:tls`.
+/// `!` before a call marks the fault, and `=CODE` after it is its result. Words with `:` set members for it, as in `key:tls` or
+/// `arguments.flags:2`.
 pub(crate) fn recording(calls: &str) -> Recording {
     let mut counts = HashMap::<&str, u64>::new();
     let mut lines = String::new();
@@ -25,10 +29,14 @@ pub(crate) fn recording(calls: &str) -> Recording {
             "process_number": 1, "session_number": 1, "plan": "explore-0", "fault": head.starts_with('!').then_some(1),
         });
         for (name, value) in parts.filter_map(|part| part.split_once(':')) {
-            line[name] = value.parse::<u64>().map_or_else(|_| json!(value), |number| json!(number));
+            let value = serde_json::from_str(value).unwrap_or_else(|_| json!(value));
+            match name.strip_prefix("arguments.") {
+                Some(argument) => line["arguments"][argument] = value,
+                None => line[name] = value,
+            }
         }
         line["arguments"]["session"] = line["session_number"].clone();
-        lines += &format!("{line}\n");
+        lines += &format!("{:<width$}\n", line.to_string(), width = LINE as usize - 1);
     }
     let mut recording = Recording::of_run(lines.as_bytes());
     recording.attach_stacks(|name| Some(stack(name).into()));

@@ -4,5 +4,7 @@ mod causes;
 mod common;
 mod findings;
 mod judge;
+mod loads;
 mod planner;
 mod released_ids;
+mod rules;

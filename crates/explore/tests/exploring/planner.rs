@@ -39,10 +39,11 @@ fn planner_tries_one_call_per_group_and_each_function_first() {
 #[test]
 fn every_plan_is_valid_and_the_rounds_are_in_order() {
     let program = format!(
-        "C_Initialize C_OpenSession C_Login C_GenerateKey,mechanism:CKM_AES_KEY_GEN {SIGN} \
+        "C_Initialize C_GetSlotList C_OpenSession C_Login C_FindObjects,arguments.returned_count:2 \
+         C_GenerateKey,mechanism:CKM_AES_KEY_GEN {SIGN} \
          kms:CreateKey,attempt:1,created:new kms:Sign,attempt:1,key:new C_DestroyObject,key:a\"\\"
     );
-    let all = Selection { failures: FailureKind::ALL.to_vec(), ..Selection::default() };
+    let all = Selection { failures: FailureKind::ALL.to_vec(), has_server: true, ..Selection::default() };
     let plans = plans(&all, &[&program, &format!("C_GetInfo {program}")]).required;
     for plan in &plans {
         assert_eq!(strongroom_faults::Plan::parse(plan.text.as_bytes()).err(), None, "{}", plan.text);
@@ -50,6 +51,24 @@ fn every_plan_is_valid_and_the_rounds_are_in_order() {
     // Within a round, the failures that mostly test the module come after the codes.
     assert!(plans.is_sorted_by_key(|plan| (plan.failure.round(), plan.failure > FailureKind::Code)));
     assert!(FailureKind::ALL.iter().all(|failure| plans.iter().any(|plan| plan.failure == *failure)));
+}
+
+#[test]
+fn unusual_answer_has_a_plan_only_if_it_would_differ() {
+    let names = |failure, program| {
+        plans(&only(failure), &[program]).required.into_iter().map(|plan| plan.name).collect::<Vec<_>>()
+    };
+    let searches = "C_FindObjects,arguments.returned_count:1 C_FindObjects,arguments.returned_count:3";
+    let signatures = "C_Sign,mechanism:CKM_RSA_PKCS C_Sign,mechanism:CKM_ECDSA";
+
+    assert_eq!(names(FailureKind::ShortPage, searches), ["C_FindObjects #2: short-page"]);
+    assert_eq!(
+        names(FailureKind::LeadingZero, signatures),
+        ["C_Sign #2: leading-zero", "C_Sign #2: leading-zero of s"]
+    );
+    assert_eq!(names(FailureKind::OtherSlot, "C_GetSlotList C_GetSlotList").len(), 1);
+    assert_eq!(names(FailureKind::Parallel, "C_Sign C_Sign,process:8").len(), 0);
+    assert_eq!(names(FailureKind::Parallel, "C_Sign C_Sign,thread:8"), ["threads: parallel"]);
 }
 
 #[test]

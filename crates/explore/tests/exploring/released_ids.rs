@@ -21,7 +21,10 @@ fn stopped(limit: Limit, calls: &str) -> Observation {
 }
 
 fn crashed(frames: &str) -> Observation {
-    Observation { crashes: vec![Crash { signal: 11, stack: stack(frames) }], ..run(139, FAILED) }
+    Observation {
+        crashes: vec![Crash { signal: 11, stack: stack(frames), script: Default::default() }],
+        ..run(139, FAILED)
+    }
 }
 
 #[test]
@@ -35,7 +38,6 @@ fn mistakes_of_commands_keep_their_ids() {
         (Error, crashed("main@9")),
         (Error, crashed("abort@<die<main@9")),
         (Error, stopped(Limit::Time, FAILED)),
-        (Outage, stopped(Limit::Time, &format!("{FAILED} C_Login=DEVICE_ERROR,stack:retry"))),
         (Outage, stopped(Limit::Calls, &retries)),
         (Outage, run(1, &retries)),
         (Error, Observation { state: lost_file, ..run(1, FAILED) }),
@@ -53,7 +55,6 @@ fn mistakes_of_commands_keep_their_ids() {
             "b7e928d420c6",
             "2f174b02d877",
             "e11ace156734",
-            "e11ace156734",
             "de9e2f446795",
             "e5539d7dd314",
             "75f211e1bbba",
@@ -62,6 +63,14 @@ fn mistakes_of_commands_keep_their_ids() {
             "012bbf63037d"
         ]
     );
+}
+
+#[test]
+fn deadlock_is_accepted_by_the_id_of_its_trigger() {
+    let runs = [(Outage, stopped(Limit::Time, &format!("{FAILED} C_Login=DEVICE_ERROR,stack:retry")))];
+
+    assert!(found(&run(0, CALLS), &runs, &[])[0].is_new());
+    assert!(!found(&run(0, CALLS), &runs, &["e11ace156734"])[0].is_new());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use std::ffi::{c_int, c_void};
 use std::fs::File;
-use std::io::Write;
+use std::io::{Cursor, Write};
 use std::os::fd::FromRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::sync::OnceLock;
@@ -11,10 +11,12 @@ use std::{mem, ptr};
 
 use libc::{SA_ONSTACK, SA_SIGINFO, SIG_DFL, SIG_IGN, sigaction, siginfo_t};
 
-use super::{FOLDER, java, native};
+use super::{FOLDER, java, native, python};
 use crate::CRASH_PREFIX;
 
 const SIGNALS: [c_int; 5] = [libc::SIGABRT, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGSEGV];
+/// How long a crashed interpreter may take to return its frames.
+const PYTHON_SECONDS: u32 = 2;
 
 /// The application's actions for [`SIGNALS`].
 static PREVIOUS: OnceLock<[sigaction; 5]> = OnceLock::new();
@@ -85,5 +87,25 @@ fn save(signal: c_int) -> Option<()> {
     };
     writeln!(file, "{signal}").ok()?;
     native::write_frames(&mut file);
+
+    if python::is_loaded() {
+        file.write_all(&python_frames()?).ok()?;
+    }
     Some(())
+}
+
+/// Returns the Python frames if the interpreter has crashed, whose native stack is the same for many mistakes.
+/// That isn't async-signal-safe, so it comes last, and an alarm ends the process if it blocks.
+fn python_frames() -> Option<Vec<u8>> {
+    let mut innermost = Cursor::new([0_u8; 2048]);
+    native::write_frames(&mut innermost);
+    let length = innermost.position() as usize;
+    let lines = str::from_utf8(&innermost.get_ref()[..length]).ok()?.lines();
+
+    // SAFETY: both are async-signal-safe, and the process is about to end.
+    unsafe {
+        libc::signal(libc::SIGALRM, SIG_DFL);
+        libc::alarm(PYTHON_SECONDS);
+    }
+    python::frames(lines.filter(|line| !line.contains("/libc.so")))
 }

@@ -38,7 +38,8 @@ pub fn save() -> Option<String> {
     let lines = java::frames().unwrap_or_else(|| {
         let mut lines = Vec::new();
         native::write_frames(&mut lines);
-        python::frames(&String::from_utf8_lossy(&lines)).unwrap_or(lines)
+        let script = python::frames(String::from_utf8_lossy(&lines).lines());
+        script.unwrap_or(lines)
     });
     let name = format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(&lines));
     // Most calls come from a place that has its file already.

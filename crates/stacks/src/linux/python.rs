@@ -43,12 +43,18 @@ api! {
     release = c"Py_DecRef": fn(Object);
 }
 
+static API: OnceLock<Option<Api>> = OnceLock::new();
+
+/// Reports whether an earlier call has found an interpreter in the process.
+pub(crate) fn is_loaded() -> bool {
+    matches!(API.get(), Some(Some(_)))
+}
+
 /// Returns the lines for the thread's Python frames. `native` has those of its native frames.
-pub(crate) fn frames(native: &str) -> Option<Vec<u8>> {
-    static API: OnceLock<Option<Api>> = OnceLock::new();
+pub(crate) fn frames<'a>(native: impl Iterator<Item = &'a str>) -> Option<Vec<u8>> {
     let api = API.get_or_init(Api::find).as_ref()?;
     // A C library in between may hold a lock for which the owner of the GIL waits.
-    let mut files = native.lines().filter_map(|line| line.rsplit('/').next());
+    let mut files = native.filter_map(|line| line.rsplit('/').next());
     files
         .find(|file| !BINDINGS.iter().any(|part| file.contains(part)))
         .filter(|file| file.contains("python"))?;

@@ -26,7 +26,8 @@ The command runs hundreds of times, so it must not send mail or change shared sy
 the working directory, a TMPDIR, and a free port in STRONGROOM_PORT. It gets the variables of `strongroom run`.
 
 Failures, by round:
-  1  error, outage, lost-reply, logout, restart, throttled, stale
+  1  error, outage, lost-reply, logout, restart, throttled, stale;
+     without a failed call: leading-zero, short-page, other-slot, parallel, and repeated with --server
   2  removed, no-session-keys, no-key, slow, busy, full; reinitialize with --server or if --failures names it
   3  denied, code, node, broken; hang only if --failures names it
 

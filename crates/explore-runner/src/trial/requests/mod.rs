@@ -2,13 +2,19 @@
 //!
 //! It's a state machine without I/O or a clock. All times count from the server's start.
 
+mod load;
 #[cfg(test)]
 mod tests;
 
 use std::ops::Range;
 use std::time::Duration;
 
-use strongroom_explore::{Effect, Exit, FailedRequest, FailureKind, FailureSpec, Limit, Recovery, ServerRun};
+use strongroom_explore::{
+    Effect, Exit, FailedRequest, FailureKind, FailureSpec, Limit, Load, Recovery, ServerRun,
+};
+
+pub(crate) use self::load::requests_of;
+pub(super) use self::load::together;
 
 /// So many successes in a row show that a server works. One could come from its only sound worker.
 const SUCCESSES_IN_A_ROW: usize = 3;
@@ -30,6 +36,9 @@ const COMPARED_FAILURES: usize = 3;
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
 /// A request during an outage gets three times the baseline's time and this. It may be waiting for the HSM.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// A baseline ends with a pause that is this much longer than a request. So a timer that fires during every
+/// request fires then, too.
+const IDLE: Duration = Duration::from_millis(20);
 
 /// The times that a server is allowed, and usually needs.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +58,14 @@ pub(super) enum Step {
         pause: Duration,
         timeout: Duration,
     },
+    /// The same for several requests at once, as one command that fails if any of them does.
+    SendTogether {
+        timeout: Duration,
+    },
+    /// Send nothing for this time, to see which calls the server makes by itself.
+    Idle(Duration),
+    /// Call [`Requests::go_on`] if the server holds more and more.
+    LookForLeak,
     /// Note the token's objects: the server of a baseline is ready.
     ListObjects,
     /// Run `--check`: a request has succeeded despite a failed call.
@@ -91,9 +108,22 @@ pub(super) struct Requests {
 enum Phase {
     Baseline,
     BeforeFault,
-    DuringFault { requests_left: usize },
+    DuringFault {
+        requests_left: usize,
+    },
     AfterFault,
     Recovering(Wait),
+    /// The server of a load isn't ready yet.
+    Starting(Load),
+    /// Requests follow each other, up to so many after the first.
+    Repeating {
+        total: usize,
+    },
+    Overlapping {
+        batches_left: usize,
+    },
+    /// Overlapping requests have failed, and a single one shows whether the server hangs.
+    AfterOverlap,
     Done,
 }
 
@@ -110,7 +140,8 @@ struct Wait {
 impl Requests {
     pub(super) fn new(failure: Option<FailureKind>, times: Times) -> Self {
         let failure = failure.map(FailureKind::spec);
-        let phase = if failure.is_some() { Phase::BeforeFault } else { Phase::Baseline };
+        let phase = failure
+            .map_or(Phase::Baseline, |failure| failure.load().map_or(Phase::BeforeFault, Phase::Starting));
         let server = ServerRun::default();
         Self { failure, times, phase, due: None, successes: 0, pause: Duration::ZERO, server, ready_at: 0 }
     }
@@ -127,6 +158,7 @@ impl Requests {
         let mut timeout = self.times.timeout;
         match self.phase {
             Phase::Done => return Step::Stop,
+            Phase::Overlapping { .. } => return Step::SendTogether { timeout: self.timeout_together() },
             Phase::AfterFault => self.phase = Phase::Recovering(self.begin_wait(now)),
             Phase::BeforeFault | Phase::DuringFault { .. }
                 if self
@@ -144,8 +176,12 @@ impl Requests {
         self.count(response);
         let is_late = response.time.end > self.times.timeout;
         self.phase = match self.phase {
-            Phase::Baseline if self.server.failed > 0 || self.successes == SUCCESSES_IN_A_ROW => Phase::Done,
-            Phase::Baseline if self.successes == 0 && is_late => Phase::Done,
+            Phase::Baseline if self.server.failed > 0 => Phase::Done,
+            Phase::Baseline if self.successes == SUCCESSES_IN_A_ROW => {
+                self.due = Some(Step::Idle(Duration::from_secs_f64(self.server.request_seconds) + IDLE));
+                Phase::Done
+            }
+            Phase::Baseline | Phase::Starting(_) if self.successes == 0 && is_late => Phase::Done,
             Phase::Baseline => {
                 self.due = (self.successes == 1).then_some(Step::ListObjects);
                 Phase::Baseline
@@ -154,6 +190,10 @@ impl Requests {
             Phase::BeforeFault if self.successes > SUCCESSES_IN_A_ROW || is_late => Phase::Done,
             Phase::DuringFault { requests_left } => self.during_fault(requests_left - 1, response),
             Phase::Recovering(wait) => self.recovering(wait, response),
+            Phase::Starting(load) if self.successes > 0 => load::first_phase(load),
+            Phase::Repeating { total } => self.repeating(total, response),
+            Phase::Overlapping { batches_left } => self.overlapping(batches_left - 1),
+            Phase::AfterOverlap => self.end_load(response),
             phase => phase,
         };
         if response.server_exit.is_some()
@@ -175,6 +215,7 @@ impl Requests {
         }
         self.successes += 1;
         self.pause = Duration::ZERO;
+        server.served.push(response.calls.clone());
         server.request_seconds = server.request_seconds.max(response.seconds());
         if server.ready_after.is_none() {
             server.ready_after = Some(response.time.end.as_secs_f64());
@@ -226,7 +267,7 @@ impl Requests {
         }
         wait.unexcused_failures += 1;
         let latest = &mut self.server.latest_failures;
-        latest.push(FailedRequest { seconds: response.seconds(), calls: response.calls.clone() });
+        latest.push(response.as_failure());
         latest.drain(..latest.len().saturating_sub(COMPARED_FAILURES));
 
         let deadline = wait.excused_until + self.times.recovery;
@@ -250,6 +291,10 @@ impl Requests {
 }
 
 impl Response {
+    fn as_failure(&self) -> FailedRequest {
+        FailedRequest { seconds: self.seconds(), calls: self.calls.clone() }
+    }
+
     fn seconds(&self) -> f64 {
         (self.time.end - self.time.start).as_secs_f64()
     }

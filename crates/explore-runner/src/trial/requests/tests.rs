@@ -24,7 +24,14 @@ fn play(failure: Option<FailureKind>, server: impl Fn(u64, f64) -> (Exit, f64)) 
     let mut steps = Vec::new();
     while !matches!(steps.last(), Some((Step::Stop, _))) {
         assert!(now.as_secs() < 600, "the run has no end");
-        match requests.next(now) {
+        let step = match requests.next(now) {
+            Step::SendTogether { timeout } => {
+                steps.push((Step::SendTogether { timeout }, now.as_secs_f64()));
+                Step::Send { pause: Duration::ZERO, timeout }
+            }
+            step => step,
+        };
+        match step {
             Step::Send { pause, timeout } => {
                 let number = requests.server.requests as u64 + 1;
                 let sent = now + pause;
@@ -38,6 +45,8 @@ fn play(failure: Option<FailureKind>, server: impl Fn(u64, f64) -> (Exit, f64)) 
                     has_fault_fired: number >= 2,
                 });
             }
+            // As for a server that leaks.
+            Step::LookForLeak => requests.go_on(now),
             step => steps.push((step, now.as_secs_f64())),
         }
     }
@@ -132,4 +141,22 @@ fn hang_and_exit_end_the_run() {
 fn success_despite_a_single_fault_is_checked() {
     let is_checked = |failure| down_until(failure, 0.0).time_of(Step::Check).is_some();
     assert_eq!([FailureKind::Error, FailureKind::Outage].map(is_checked), [true, false]);
+}
+
+#[test]
+fn growing_server_gets_more_requests_if_they_are_quick() {
+    let requests = |seconds| play(Some(FailureKind::Repeated), |_, _| (OK, seconds)).server.requests;
+    assert_eq!([0.01, 1.0].map(requests), [271, 91]);
+}
+
+#[test]
+fn failed_overlap_is_followed_by_one_single_request() {
+    let sent = |failing| {
+        let played = play(Some(FailureKind::Parallel), |number, _| {
+            (if number == failing { FAILED } else { OK }, 0.01)
+        });
+        let together = played.steps.iter().filter(|(step, _)| matches!(step, Step::SendTogether { .. }));
+        (together.count(), played.server.requests)
+    };
+    assert_eq!([0, 3].map(sent), [(5, 6), (2, 4)]);
 }

@@ -59,7 +59,7 @@ pub(super) fn sentence(clause: &str) -> String {
 pub(super) fn meaning(result: RunResult, standing: Standing) -> String {
     match result {
         RunResult::Error if standing != Standing::CleanError => {
-            "The command fails cleanly, but the option --expect demands success.".to_owned()
+            "The command fails cleanly, but it should have succeeded.".to_owned()
         }
         _ => sentence(result.meaning()),
     }

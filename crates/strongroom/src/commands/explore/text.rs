@@ -58,10 +58,7 @@ fn listed(listing: &Listing) -> Output {
 
 fn replayed(Replay { finding, plan, run, verdict }: &Replay) -> (Output, u8) {
     let ended = &run.ended;
-    // One cause can have several results. The result decides if the ID differs, as after a rebuild.
-    let is_same = verdict.cause.as_ref().is_some_and(|cause| {
-        cause.id == finding.id || cause.key == finding.id || verdict.result == finding.result
-    });
+    let is_same = verdict.repeats(finding);
     let data = json!({
         "finding": finding.name, "plan": plan.text, "result": verdict.result, "reason": verdict.reason, "same": is_same,
         "stdout": ended.stdout, "stderr": ended.stderr,

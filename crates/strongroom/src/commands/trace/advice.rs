@@ -22,8 +22,18 @@ pub(super) struct Advice {
     pub(super) instead: String,
 }
 
-/// Returns the advice for a recording.
+/// Returns the advice for a recording, beginning with the rules of PKCS#11 that it breaks.
 pub(super) fn advice(summary: &Summary) -> Vec<Advice> {
+    let broken = summary.rules.broken().iter().map(|broken| Advice {
+        code: broken.rule.code(),
+        finding: format!("{}, first in line {}.", broken.what, broken.line),
+        instead: broken.rule.correction().to_owned(),
+    });
+    broken.chain(habits(summary)).collect()
+}
+
+/// Returns the advice about what PKCS#11 allows.
+fn habits(summary: &Summary) -> Vec<Advice> {
     let operations = summary.operations();
     let for_what = count(usize::try_from(operations).unwrap_or(usize::MAX), "operation");
     let per_operation = |function: &str| {
@@ -113,7 +123,7 @@ pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
     });
     // A command that does one thing has no habits.
     let is_apt = |advice: &Advice| summary.operations() > 1 || !advice.code.ends_with("per-operation");
-    let habits = advice(summary)
+    let habits = habits(summary)
         .into_iter()
         .filter(|advice| !advice.code.starts_with("refused-by-") && is_apt(advice));
     habits.map(|advice| format!("{} {}", advice.finding, advice.instead)).chain(refused).collect()

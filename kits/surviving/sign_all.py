@@ -1,0 +1,30 @@
+"""Signs a text with each P-256 key of KMS whose alias begins with a prefix, and prints signatures as JWS has them.
+
+docs/guides/surviving-hsm-failures.md explains it. Usage: python3 sign_all.py alias/PREFIX TEXT
+"""
+
+import sys
+from base64 import urlsafe_b64encode
+
+import boto3
+from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
+
+kms = boto3.client("kms")
+
+
+def aliases() -> list[str]:
+    pages = kms.get_paginator("list_aliases").paginate()
+    return [alias["AliasName"] for page in pages for alias in page["Aliases"]]
+
+
+def sign(alias: str, message: bytes) -> bytes:
+    der = kms.sign(KeyId=alias, Message=message, SigningAlgorithm="ECDSA_SHA_256")["Signature"]
+    r, s = decode_dss_signature(der)
+    return r.to_bytes(32, "big") + s.to_bytes(32, "big")
+
+
+if __name__ == "__main__":
+    prefix, text = sys.argv[1:]
+    for name in aliases():
+        if name.startswith(prefix):
+            print(name, urlsafe_b64encode(sign(name, text.encode())).rstrip(b"=").decode())

@@ -26,7 +26,7 @@ import org.junit.jupiter.api.parallel.ExecutionMode;
 @Target({ElementType.METHOD, ElementType.ANNOTATION_TYPE})
 @TestTemplate
 public @interface Explore {
-    /** Returns the kinds of failures, such as {@code logout}. The default is round 1 without {@code restart}. */
+    /** Returns the kinds of failures, such as {@code logout}. The default is that of {@code strongroom trace plans}. */
     String[] failures() default {};
 
     /** Returns the functions whose calls fail, such as {@code C_Sign*}. The default is all. */

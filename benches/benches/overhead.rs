@@ -24,7 +24,7 @@ macro_rules! call {
 
 fn main() {
     // Such a cluster prepares no keys in the background.
-    let cluster = Cluster::builder().secure_password_hashes().start();
+    let cluster = Cluster::builder().secure_password_hashes().durable().start();
     cluster.configure_this_process();
     let peer = Peer::strongroom(&cluster);
     println!("| operation | Strongroom, µs | p10 to p90 | AWS-LC, µs | p10 to p90 | share |");

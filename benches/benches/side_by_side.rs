@@ -20,7 +20,7 @@ const CROWD: usize = 1000;
 const AS_FAST: [(usize, f64); 2] = [(1, 1.0), (16, 1.0)];
 
 fn main() -> ExitCode {
-    let cluster = Cluster::builder().secure_password_hashes().nodes(2).start();
+    let cluster = Cluster::builder().secure_password_hashes().durable().nodes(2).start();
     cluster.configure_this_process();
     let folder = tempfile::tempdir().expect("a folder for SoftHSM");
     let softhsm = Peer::softhsm(folder.path());

@@ -5,7 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use strongroom_daemon_home::files::{self, FileError};
-use strongroom_os::files::{IfExists, PRIVATE, create_readable};
+use strongroom_os::files::{IfExists, PRIVATE, create_readable, flush, flush_data};
 
 /// Disk space that an image leaves, in bytes: twice what a store wants to be free before it commits. One that
 /// runs out of space in the middle of a commit takes no more until the daemon is started again.
@@ -63,7 +63,7 @@ impl ImageFile {
     /// Gives a temporary file a lasting name.
     pub(super) fn persist(self, to: &Path) -> io::Result<()> {
         let Self { file, mut temporary, .. } = self;
-        file.sync_all()?;
+        flush(&file, to)?;
         drop(file);
         files::rename(temporary.0.as_deref().ok_or(io::ErrorKind::InvalidInput)?, to)?;
         temporary.0 = None;
@@ -96,7 +96,8 @@ impl Write for ImageFile {
 
     fn flush(&mut self) -> io::Result<()> {
         self.unflushed = 0;
-        self.file.sync_data()
+        // Only a temporary file is written.
+        self.temporary.0.as_deref().map_or(Ok(()), |path| flush_data(&self.file, path))
     }
 }
 

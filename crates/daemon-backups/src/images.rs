@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use strongroom_cluster::SealedImage;
 use strongroom_daemon_home::KeyRing;
 use strongroom_daemon_home::files::{self, FileError};
-use strongroom_os::files::{IfExists, PRIVATE, create, flush_parent};
+use strongroom_os::files::{IfExists, PRIVATE, create, flush, flush_parent};
 
 use super::bucket::Bucket;
 use super::catalogue::new_id;
@@ -151,7 +151,7 @@ impl Images {
     pub(super) fn export(&self, id: &str, image: &ImageFile, to: &Path) -> Result<(), FileError> {
         let copy = || {
             let mut file = create(to, PRIVATE, IfExists::Fail)?;
-            let copied = io::copy(&mut image.rewound()?, &mut file).and_then(|_| file.sync_all());
+            let copied = io::copy(&mut image.rewound()?, &mut file).and_then(|_| flush(&file, to));
             drop(file);
             copied.and_then(|()| flush_parent(to)).inspect_err(|_| drop(fs::remove_file(to)))
         };

@@ -56,7 +56,7 @@ pub fn replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
 pub fn write_new(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let write = || {
         let mut file = files::create(path, PRIVATE, IfExists::Fail)?;
-        let written = file.write_all(content).and_then(|()| files::flush(&file));
+        let written = file.write_all(content).and_then(|()| files::flush(&file, path));
         drop(file);
         if written.is_err() {
             let _ = fs::remove_file(path);

@@ -13,6 +13,7 @@ mod key_source;
 mod lock;
 mod root_keys;
 mod saved_passwords;
+mod temporary;
 mod twins;
 mod volume;
 
@@ -327,6 +328,7 @@ impl Home {
             checked => checked?,
         }
         self.check_format()?;
+        self.skip_flushes_if_temporary();
         for (path, mode) in [
             (self.clusters(), PRIVATE_FOLDER),
             (self.backups(), PRIVATE_FOLDER),

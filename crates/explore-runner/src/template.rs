@@ -35,6 +35,7 @@ impl Template {
             job.workdir.fill(&context.options.directory, &context.out.reports(), &context.stop)?;
         }
         empty_temporary(job)?;
+        mark_temporary(job)?;
         context.host.prepare_home(&job.home)?;
         let status: Status = job.ask(&Request::StartDaemon { aws: options.aws, keeps_home: true })?;
         let environment = context.host.create_cluster(&job.home, &job.folder, status)?;
@@ -68,9 +69,14 @@ impl Template {
         tree::remove(home)
             .and_then(|()| tree::copy_all(&self.home, home))
             .map_err(file_failure("copied", &self.home))?;
+        mark_temporary(job)?;
         empty_temporary(job)?;
         self.work.as_ref().map_or(Ok(()), |work| job.workdir.restore(work, stop))
     }
+}
+
+fn mark_temporary(job: &Job) -> Result<(), RunnerError> {
+    job.home.prepare_temporary().map_err(|error| RunnerError::File(error.to_string()))
 }
 
 fn empty_temporary(job: &Job) -> Result<(), RunnerError> {

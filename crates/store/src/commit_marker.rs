@@ -74,7 +74,7 @@ impl CommitMarker {
         files::write_at(&file, &[0; 2 * SLOT], 0).map_err(failed)?;
         let newest = Mark::of(state);
         files::write_at(&file, &newest.encode(), newest.offset()).map_err(failed)?;
-        file.sync_all().map_err(failed)?;
+        files::flush(&file, path).map_err(failed)?;
         files::rename(&fresh, path).map_err(failed)?;
         if let Some(parent) = path.parent() {
             sync_dir(parent)?;
@@ -152,7 +152,7 @@ impl CommitMarker {
 
     fn write(&mut self, mark: Mark) -> Result<(), StoreError> {
         files::write_at(&self.file, &mark.encode(), mark.offset())
-            .and_then(|()| self.file.sync_data())
+            .and_then(|()| files::flush_data(&self.file, &self.path))
             .map_err(|error| StoreError::io("flush", &self.path, error))?;
         self.newest = mark;
         Ok(())

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use sled::{Batch, Db};
-use strongroom_os::files::is_full;
+use strongroom_os::files::{is_flushed, is_full};
 
 use crate::StoreError;
 use crate::disk;
@@ -40,9 +40,10 @@ impl Database {
     ///
     /// [`StoreError::Damaged`], also if sled panics.
     pub(crate) fn open(dir: &Path) -> Result<Self, StoreError> {
+        let configuration = if is_flushed(dir) { configuration(dir) } else { unflushed_configuration(dir) };
         let deadline = Instant::now() + CLOSING;
         loop {
-            match guarded(dir, "open", || configuration(dir).open()) {
+            match guarded(dir, "open", || configuration.open()) {
                 Err(StoreError::Locked { .. }) if Instant::now() < deadline => {
                     std::thread::sleep(LOCK_RETRY_PAUSE);
                 }
@@ -179,6 +180,19 @@ fn configuration(dir: &Path) -> sled::Config {
         .cache_capacity(CACHE)
         .flush_every_ms(Some(CLEAN_EVERY))
         .use_compression(false)
+}
+
+/// Returns the configuration in which sled writes each commit to its file, but doesn't flush it. sled still
+/// flushes when it opens a file with commits, and when it shortens one.
+///
+/// There is no cleaner, because it flushes at each interval. Commits also move pages out of old segments.
+fn unflushed_configuration(dir: &Path) -> sled::Config {
+    let configuration = configuration(dir).flush_every_ms(None).temporary(true);
+
+    // sled deletes a temporary database with the last reference to its configuration, but this one must
+    // outlast the daemon. The reference keeps about 300 bytes.
+    std::mem::forget(configuration.clone());
+    configuration
 }
 
 /// Calls sled, and turns a panic into an error.

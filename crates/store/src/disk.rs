@@ -101,6 +101,10 @@ pub(crate) fn len(path: &Path) -> Result<u64, StoreError> {
 /// Flushes a file, and removes it from the page cache, so that the next read returns the content of the disk. Otherwise
 /// a start after a failed flush would read pages that were never written.
 pub(crate) fn settle(path: &Path) -> Result<(), StoreError> {
+    if !files::is_flushed(path) {
+        return Ok(());
+    }
+
     let file = match File::options().read(true).write(true).open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 
 use sled::Batch;
+use strongroom_os::files;
 
 use crate::commit_marker::CommitMarker;
 use crate::database::Database;
@@ -171,7 +172,7 @@ impl Inner {
         });
         match reopened {
             Ok(database) => {
-                self.flush_data().map_err(|error| self.poison(StoreError::io("flush", dir, error)))?;
+                self.flush_data(dir).map_err(|error| self.poison(StoreError::io("flush", dir, error)))?;
                 self.database = Some(database);
                 Ok(())
             }
@@ -234,15 +235,15 @@ impl Inner {
     /// Makes a batch durable: first the data, then the commit marker.
     fn write(&mut self, batch: Batch, state: &State, dir: &Path) -> Result<(), StoreError> {
         self.database()?.write(batch)?;
-        self.flush_data().map_err(|error| StoreError::io("flush", &dir.join("db"), error))?;
+        self.flush_data(dir).map_err(|error| StoreError::io("flush", &dir.join("db"), error))?;
         self.marker.record(state)
     }
 
     /// Makes the data durable: after the database has emptied its buffers, its files still need an `fsync`.
-    fn flush_data(&mut self) -> io::Result<()> {
+    fn flush_data(&mut self, dir: &Path) -> io::Result<()> {
         #[cfg(test)]
         self.hooks.before_flush(&self.marker)?;
-        self.data.sync_all()
+        files::flush(&self.data, dir)
     }
 
     /// Stops the store for good, because the content of the disk is unknown. A failed flush is never repeated: the

@@ -8,24 +8,42 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use strongroom_os::files::{canonical, skip_flushes_in};
 use strongroom_store::{Revision, SledStore, Store, StoreError};
 
-use common::{Model, acknowledged, be_writer, changes, spawn_writer};
+use common::{Model, acknowledged, be_writer, changes, home_of_writer, spawn_writer};
 
-/// All rounds go on with one database.
 #[test]
 fn kill_keeps_acknowledged_commits() {
     be_writer();
-    let rounds: u32 = if std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full") { 120 } else { 24 };
+    kill_writers("kill_keeps_acknowledged_commits", tempfile::tempdir().unwrap().path(), 24);
+}
+
+#[test]
+fn kill_keeps_acknowledged_commits_without_flushes() {
+    if let Some(home) = home_of_writer() {
+        skip_flushes_in(&home);
+    }
+    be_writer();
+
+    let home = tempfile::tempdir().unwrap();
+    let real = canonical(home.path()).unwrap();
+    skip_flushes_in(&real);
+    kill_writers("kill_keeps_acknowledged_commits_without_flushes", &real, 8);
+}
+
+/// Runs and kills writers in the test of this name. All rounds go on with one database.
+fn kill_writers(test: &str, home: &Path, usual_rounds: u32) {
+    let is_full = std::env::var("NEXTEST_PROFILE").as_deref() == Ok("full");
+    let rounds = if is_full { 5 * usual_rounds } else { usual_rounds };
     let seed = rand::random();
     eprintln!("seed {seed}");
     let mut rng = StdRng::seed_from_u64(seed);
-    let home = tempfile::tempdir().unwrap();
-    let dir = home.path().join("store");
+    let dir = home.join("store");
     let mut model = Model::default();
     let (mut before_first, mut unacknowledged) = (0, 0);
     for round in 0..rounds {
-        let acknowledged = write_and_kill(&mut rng, seed, &dir);
+        let acknowledged = write_and_kill(test, &mut rng, seed, &dir);
         before_first += u32::from(acknowledged.is_none());
         let acknowledged = acknowledged.unwrap_or(model.revision);
 
@@ -45,8 +63,7 @@ fn kill_keeps_acknowledged_commits() {
 }
 
 /// Runs a writer, kills it, and returns the last revision that it acknowledged, if any.
-fn write_and_kill(rng: &mut StdRng, seed: u64, dir: &Path) -> Option<Revision> {
-    let test = "kill_keeps_acknowledged_commits";
+fn write_and_kill(test: &str, rng: &mut StdRng, seed: u64, dir: &Path) -> Option<Revision> {
     let mut child = spawn_writer(test, seed, Revision::MAX, dir);
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut last = None;

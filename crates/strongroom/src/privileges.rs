@@ -31,6 +31,7 @@ pub(crate) fn enter(path: impl AsRef<Path>) -> Result<Home, CliError> {
     // The kubelet can change the modes under a running daemon, too. After a failure, as on a read-only
     // volume, the commands that need private files say what is wrong.
     let _ = home.undo_fs_group();
+    home.skip_flushes_if_temporary();
     Ok(home)
 }
 

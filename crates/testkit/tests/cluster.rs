@@ -12,6 +12,23 @@ fn status(cluster: &Cluster) -> serde_json::Value {
     serde_json::from_str(&finished.stdout()).expect("JSON")
 }
 
+/// The daemon has sled's thread for flushes only if it flushes.
+#[test]
+fn only_a_durable_cluster_flushes() {
+    let flushes = |cluster: &Cluster| {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.daemon_pid())).expect("a daemon");
+        let name = |thread: std::fs::DirEntry| std::fs::read_to_string(thread.path().join("comm")).ok();
+        threads.flatten().filter_map(name).any(|name| name.trim() == "log flusher")
+    };
+
+    let mut temporary = Cluster::start();
+    temporary.restart();
+    let durable = Cluster::builder().durable().start();
+
+    wait_until("the durable cluster flushes", Duration::from_secs(30), || flushes(&durable));
+    assert!(!flushes(&temporary));
+}
+
 #[test]
 fn a_cluster_is_as_it_was_built_and_goes_when_dropped() {
     let cluster = Cluster::builder()

@@ -36,7 +36,7 @@ fn full_disk_refuses_new_keys_until_space_returns() {
         let folder = std::env::temp_dir();
         let mut mount = Command::new(strongroom_tests::program("mount", "mount"));
         run(mount.args(["-t", "tmpfs", "-o", "size=16m,mode=711", "strongroom"]).arg(&folder));
-        let mut cluster = Cluster::start();
+        let mut cluster = Cluster::builder().durable().start();
         let raw = Raw::start(&cluster);
         let session = raw.logged_in(&cluster);
         let pair = session.p256(true, "before").expect("a key pair");

@@ -25,7 +25,7 @@ fn kills_lose_nothing_that_was_acknowledged() {
         let seed: u64 = seed.unwrap_or_else(rand::random);
         eprintln!("seed {seed}; STRONGROOM_SEED={seed} repeats it, as far as time lets it");
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut cluster = Cluster::start();
+        let mut cluster = Cluster::builder().durable().start();
         let raw = Raw::start(&cluster);
         let session = raw.logged_in(&cluster);
         let mut clients = start_clients(&cluster, &mut rng);

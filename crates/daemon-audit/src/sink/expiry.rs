@@ -1,10 +1,10 @@
 //! Deletes the files of a stream at the end of their retention.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::sync::atomic::Ordering;
 
-use strongroom_os::files::flush_folder;
+use strongroom_os::files::{flush, flush_folder};
 
 use super::FileSink;
 use crate::line::Description;
@@ -43,7 +43,7 @@ impl FileSink {
             self.write_head(&mut state)?;
             [state.file.try_clone()?, state.head.try_clone()?]
         };
-        written.iter().try_for_each(File::sync_all)?;
+        written.iter().try_for_each(|file| flush(file, &self.dir))?;
         flush_folder(&self.dir)?;
         let mut expired = numbers.iter().take_while(|number| **number <= last_file);
         expired.try_for_each(|number| fs::remove_file(files::path(&self.dir, *number)))

@@ -6,14 +6,15 @@ use std::io;
 use std::path::PathBuf;
 
 use strongroom_daemon_home::{Home, HomeError};
-use strongroom_os::files::{flush_folder, remove_tree};
+use strongroom_os::files::{flush, flush_folder, remove_tree};
 
 /// The extension of the file that marks a cluster as removed.
 const MARK: &str = "removing";
 
 /// Marks a cluster as removed. From then on no start opens it.
 pub(crate) fn mark(home: &Home, name: &str) -> io::Result<()> {
-    File::create(mark_of(home, name))?.sync_all()?;
+    let mark = mark_of(home, name);
+    flush(&File::create(&mark)?, &mark)?;
     flush_folder(&home.clusters())
 }
 

@@ -4,6 +4,7 @@
 //! effect, in which the system and the administrators have the place of root.
 
 mod access;
+mod flushes;
 mod group;
 mod lock;
 #[cfg(unix)]
@@ -18,11 +19,13 @@ mod windows;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use self::access::{
     Access, PRIVATE, PRIVATE_FOLDER, User, access, command_to_restrict, command_to_take, copy_access,
     describe_mode, is_writable, set_mode,
+};
+pub use self::flushes::{
+    flush, flush_data, flush_file, flush_folder, flush_parent, is_flushed, skip_flushes, skip_flushes_in,
 };
 pub use self::group::has_private_group;
 pub use self::lock::{is_locked, lock, lock_holder, try_lock, try_lock_records_shared};
@@ -34,8 +37,6 @@ use self::windows as system;
 /// The number of files that a file system must still have room for, if it limits them, to have any free
 /// space.
 const SPARE_FILES: u64 = 16;
-
-static SKIPS_FLUSHES: AtomicBool = AtomicBool::new(false);
 
 /// What [`create`] does with a file that exists. Such a file keeps its mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,7 +168,7 @@ pub fn replace(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Resu
         let mut file = create(draft, PRIVATE, IfExists::Truncate)?;
         system::set_mode_of(&file, draft, mode)?;
         file.write_all(content)?;
-        flush(&file)
+        flush(&file, path)
     };
     write().and_then(|()| rename(draft, path)).inspect_err(|_| {
         // On a full disk the draft would take space that other files need.
@@ -207,31 +208,6 @@ pub fn open_real_folder(path: &Path) -> io::Result<File> {
     return system::open_real_folder(path);
     #[cfg(windows)]
     open_folder(path)
-}
-
-/// Turns [`flush`] and [`flush_folder`] off, for a process whose files are temporary.
-pub fn skip_flushes() {
-    SKIPS_FLUSHES.store(true, Ordering::Relaxed);
-}
-
-/// Makes the content of an open file durable.
-pub fn flush(file: &File) -> io::Result<()> {
-    if SKIPS_FLUSHES.load(Ordering::Relaxed) { Ok(()) } else { file.sync_all() }
-}
-
-/// Makes the content of a file durable that isn't open.
-pub fn flush_file(path: &Path) -> io::Result<()> {
-    system::flush_file(path)
-}
-
-/// Makes the entries of a folder durable.
-pub fn flush_folder(path: &Path) -> io::Result<()> {
-    if SKIPS_FLUSHES.load(Ordering::Relaxed) { Ok(()) } else { system::flush_folder(path) }
-}
-
-/// Makes it durable that a file or folder exists, or that it doesn't.
-pub fn flush_parent(path: &Path) -> io::Result<()> {
-    flush_folder(path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")))
 }
 
 /// Removes a flushed file from the page cache, so that the next read returns the content of the disk. Only

@@ -173,6 +173,6 @@ fn open_durable(path: &Path) -> Result<File, StoreError> {
         .write(true)
         .open(path)
         .map_err(|error| StoreError::io("open", path, error))?;
-    file.sync_all().map_err(|error| StoreError::io("flush", path, error))?;
+    files::flush(&file, path).map_err(|error| StoreError::io("flush", path, error))?;
     Ok(file)
 }

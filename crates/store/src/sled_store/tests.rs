@@ -107,6 +107,26 @@ fn no_page_ever_grows_into_a_file_of_its_own() {
 }
 
 #[test]
+fn unflushed_store_reuses_its_space_and_outlasts_closing() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = files::canonical(home.path()).unwrap().join("store");
+    files::skip_flushes_in(&dir);
+    let store = SledStore::open(&dir).unwrap();
+
+    // 40 MB replace each other, between small records that stay and so keep old segments in use.
+    let large = "x".repeat(100_000);
+    for revision in 0..400 {
+        let writes = [put("large", &large), put(&format!("small {revision}"), "1")].concat();
+        store.commit(revision, &[writes]).unwrap();
+    }
+    let len = disk::len(&dir.join("db")).unwrap();
+    assert!(len < 16 << 20, "{len} bytes");
+
+    drop(store);
+    assert_eq!(SledStore::open(&dir).unwrap().load().unwrap().records.len(), 401);
+}
+
+#[test]
 fn first_load_has_the_commits_since_opening() {
     let home = tempfile::tempdir().unwrap();
     let open = || SledStore::open(&home.path().join("store")).unwrap();

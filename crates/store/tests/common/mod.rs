@@ -96,6 +96,12 @@ pub(crate) fn be_writer() {
     strongroom_os::process::Process::open(std::process::id()).unwrap().kill().unwrap();
 }
 
+/// In a process started by [`spawn_writer`], returns the folder that has the store.
+pub(crate) fn home_of_writer() -> Option<PathBuf> {
+    let arguments = std::env::var(WRITER).ok()?;
+    Path::new(arguments.splitn(3, ' ').last()?).parent().map(Path::to_owned)
+}
+
 /// The revision in a line of a writer's output, if it's an acknowledgement; the harness may have
 /// printed in front of it.
 pub(crate) fn acknowledged(line: &str) -> Option<Revision> {

@@ -92,6 +92,7 @@ impl TemporaryCluster {
         };
         let directory = TemporaryFolder::create_in(&folder).map_err(failed)?;
         let home = Home::new(directory.path());
+        home.prepare_temporary()?;
         if !arguments.secure_password_hashes {
             daemon::configure_fast_password_hashes(&home)?;
         }

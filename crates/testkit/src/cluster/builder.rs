@@ -16,6 +16,7 @@ pub struct Builder {
     pub(super) by_tls: bool,
     daemon_config: Option<String>,
     secure_password_hashes: bool,
+    pub(super) durable: bool,
 }
 
 impl Builder {
@@ -94,6 +95,13 @@ impl Builder {
     /// Makes the daemon hash passwords at full cost, as in production. By default its hashes are fast and insecure.
     pub fn secure_password_hashes(mut self) -> Self {
         self.secure_password_hashes = true;
+        self
+    }
+
+    /// Makes the daemon flush each change to the disk, as in production. By default a change survives the
+    /// daemon, but not a power failure.
+    pub fn durable(mut self) -> Self {
+        self.durable = true;
         self
     }
 

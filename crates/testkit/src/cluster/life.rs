@@ -3,6 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
@@ -32,16 +33,7 @@ impl Cluster {
         // Clients of other users need access to the sockets.
         fs::set_permissions(folder.path(), Permissions::from_mode(0o711))
             .expect("permissions of a folder of one's own");
-        if let Some(config) = builder.config() {
-            let home = folder.path().join("h");
-            fs::create_dir(&home).expect("a new folder");
-            fs::set_permissions(&home, Permissions::from_mode(0o711))
-                .expect("permissions of a folder of one's own");
-            let file = home.join("config.toml");
-            fs::write(&file, config).expect("a new file");
-            // The daemon refuses a configuration with secrets that others can read.
-            fs::set_permissions(file, Permissions::from_mode(0o600)).expect("permissions of a new file");
-        }
+        create_home(&folder.path().join("h"), &builder);
         let guard = Guard::start(folder.path());
         let mut cluster = Self {
             _guard: guard,
@@ -163,5 +155,26 @@ impl Drop for Cluster {
             let _ = kill_process(pid, Signal::KILL);
             wait_for_end(self.up.pid, DOWN_TIMEOUT);
         }
+    }
+}
+
+/// Creates a home directory with the files that the daemon reads at each start.
+fn create_home(home: &Path, builder: &Builder) {
+    fs::create_dir(home).expect("a new folder");
+    fs::set_permissions(home, Permissions::from_mode(0o711)).expect("permissions of a folder of one's own");
+
+    let write = |name, content: &[u8]| {
+        let file = home.join(name);
+        fs::write(&file, content).expect("a new file");
+        // The daemon refuses a configuration with secrets that others can read.
+        fs::set_permissions(file, Permissions::from_mode(0o600)).expect("permissions of a new file");
+    };
+    if let Some(config) = builder.config() {
+        write("config.toml", config.as_bytes());
+    }
+    if !builder.durable {
+        // `crates/daemon-home/src/temporary.rs` reads this mark. Older daemons ignore it.
+        let real = fs::canonicalize(home).expect("the path of a new folder");
+        write("temporary", real.as_os_str().as_encoded_bytes());
     }
 }

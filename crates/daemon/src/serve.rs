@@ -10,7 +10,7 @@ use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::ControlServer;
 use strongroom_daemon_home::{Home, HomeError, KeySource, default_home};
-use strongroom_os::files::remove_tree_in_use;
+use strongroom_os::files::{remove_in_parallel, remove_tree_in_use};
 use strongroom_os::process::on_stop_signals;
 
 use crate::audited_requests::ACCEPT_STORE;
@@ -171,7 +171,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     tracing::info!("stopped");
     if options.is_temporary {
         // The process that started this one deletes it, too, if both live.
-        let _ = remove_tree_in_use(home.path());
+        let _ = remove_in_parallel(home.path(), remove_tree_in_use);
     }
     Ok(())
 }

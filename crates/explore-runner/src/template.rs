@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use strongroom_daemon_control::Status;
 use strongroom_explore::Object;
+use strongroom_os::files::remove_in_parallel;
 
 use crate::error::RunnerError;
 use crate::job::{self, Job};
@@ -66,7 +67,7 @@ impl Template {
     /// Makes a job's folder ready for a run.
     pub(crate) fn copy_to(&self, job: &mut Job, stop: &Stop) -> Result<(), RunnerError> {
         let home = job.home.path();
-        tree::remove(home)
+        remove_in_parallel(home, tree::remove)
             .and_then(|()| tree::copy_all(&self.home, home))
             .map_err(file_failure("copied", &self.home))?;
         mark_temporary(job)?;

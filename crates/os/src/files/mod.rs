@@ -9,6 +9,7 @@ mod group;
 mod lock;
 #[cfg(unix)]
 mod overlay;
+mod removal;
 #[cfg(test)]
 mod tests;
 #[cfg(unix)]
@@ -29,6 +30,7 @@ pub use self::flushes::{
 };
 pub use self::group::has_private_group;
 pub use self::lock::{is_locked, lock, lock_holder, try_lock, try_lock_records_shared};
+pub use self::removal::remove_in_parallel;
 #[cfg(unix)]
 use self::unix as system;
 #[cfg(windows)]

@@ -67,6 +67,18 @@ pub(super) fn remove_tree(path: &Path) -> io::Result<()> {
 
 pub(super) use remove_tree as remove_tree_in_use;
 
+/// Opens a file of any kind without touching it, so that its space isn't freed yet when it's deleted.
+#[cfg(target_os = "linux")]
+pub(super) fn hold(path: &Path) -> Option<File> {
+    use rustix::fs::{Mode, OFlags, open};
+    open(path, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty()).ok().map(File::from)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) const fn hold(_: &Path) -> Option<File> {
+    None
+}
+
 pub(super) fn open_folder(path: &Path) -> io::Result<File> {
     File::open(path)
 }

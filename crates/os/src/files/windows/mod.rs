@@ -139,6 +139,11 @@ pub(super) fn open_folder(path: &Path) -> io::Result<File> {
     open(path, FILE_READ_ATTRIBUTES)
 }
 
+/// Opens nothing, because an open file can keep its folder from being deleted.
+pub(super) const fn hold(_: &Path) -> Option<File> {
+    None
+}
+
 pub(super) fn flush_file(path: &Path) -> io::Result<()> {
     open(path, FILE_GENERIC_WRITE)?.sync_all()
 }

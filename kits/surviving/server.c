@@ -89,7 +89,7 @@ static void work(void)
     CK_C_INITIALIZE_ARGS arguments = { .flags = CKF_OS_LOCKING_OK };
     must(p11->C_Initialize(&arguments));
 
-    /* The login is for all sessions of the process, and lasts as long as one of them is open. */
+    /* The login is for all sessions of the process, while one of them is open. */
     CK_SESSION_HANDLE session;
     must(p11->C_OpenSession(slot, CKF_SERIAL_SESSION, NULL, NULL, &session));
     CK_RV login = p11->C_Login(session, CKU_USER, (CK_BYTE *)pin, strlen(pin));
@@ -121,7 +121,7 @@ int main(int argc, char **argv)
     if (bind(listener, (struct sockaddr *)&address, sizeof address) || listen(listener, 16)) err(1, "can't listen");
 
     for (int status;; usleep(200 * 1000)) {
-        if (fork() == 0) work(); /* Only the child calls the module, beginning with C_Initialize. */
+        if (fork() == 0) work(); /* Only the child initializes and calls the module. */
         if (wait(&status) < 0 || WEXITSTATUS(status) == 2) return 1;
     }
 }

@@ -18,9 +18,9 @@ def aliases() -> list[str]:
 
 
 def sign(alias: str, message: bytes) -> bytes:
-    der = kms.sign(KeyId=alias, Message=message, SigningAlgorithm="ECDSA_SHA_256")["Signature"]
-    r, s = decode_dss_signature(der)
-    return r.to_bytes(32, "big") + s.to_bytes(32, "big")
+    signed = kms.sign(KeyId=alias, Message=message, SigningAlgorithm="ECDSA_SHA_256")
+    r, s = decode_dss_signature(signed["Signature"])
+    return b"".join(number.to_bytes(32, "big") for number in (r, s))
 
 
 if __name__ == "__main__":

@@ -45,7 +45,8 @@ static CK_RV find_token(CK_SLOT_ID *slot)
     for (CK_ULONG at = 0; at < count; at++) {
         CK_TOKEN_INFO token;
         *slot = slots[at];
-        if (p11->C_GetTokenInfo(*slot, &token) == CKR_OK && memcmp(token.label, padded, 32) == 0) return CKR_OK;
+        if (p11->C_GetTokenInfo(*slot, &token) != CKR_OK) continue;
+        if (memcmp(token.label, padded, 32) == 0) return CKR_OK;
     }
     return CKR_TOKEN_NOT_PRESENT;
 }

@@ -27,7 +27,8 @@ the working directory, a TMPDIR, and a free port in STRONGROOM_PORT. It gets the
 
 Failures, by round:
   1  error, outage, lost-reply, logout, restart, throttled, stale;
-     without a failed call: leading-zero, short-page, other-slot, parallel, and repeated with --server
+     without a failed call: leading-zero, short-page, other-slot, parallel;
+     repeated with --server
   2  removed, no-session-keys, no-key, slow, busy, full; reinitialize with --server or if --failures names it
   3  denied, code, node, broken; hang only if --failures names it
 

@@ -69,7 +69,7 @@ impl Run<'_> {
         let stop = if plan.is_load() {
             "no call fails, so set a breakpoint yourself"
         } else if AwsService::of(&plan.function).is_some() {
-            "it fires once, and set a breakpoint yourself, since no library of Strongroom sees an AWS call"
+            "it fires once; set a breakpoint yourself, since no library of Strongroom sees an AWS call"
         } else {
             stacks::set_breakpoint(self.job, self.fault_line)?;
             "it fires once, and a native debugger stops there with SIGTRAP"

@@ -302,4 +302,12 @@ mod tests {
         }
         assert!(FailureKind::ALL.is_sorted_by_key(|kind| kind.round()));
     }
+
+    #[test]
+    fn reference_lists_each_failure_in_its_round() {
+        let page = include_str!("../../../../docs/reference/explore.md");
+        for kind in FailureKind::ALL {
+            assert!(page.contains(&format!("| {} | `{kind}` |", kind.round())), "{kind}");
+        }
+    }
 }

@@ -40,8 +40,8 @@ impl<'a> Ids<'a> {
         Some(if self.ambiguous.contains(&*cause.id) { cause.key.clone() } else { cause.id.clone() })
     }
 
-    /// Returns the ID that a report shows for the finding with these runs. A crash with one trigger has the ID
-    /// of that, which also tells it from a later crash in the same function.
+    /// Returns the ID that a report shows for the finding with these runs. A crash with one trigger has the
+    /// ID of that, which also tells it from a later crash in the same function.
     pub(crate) fn shown(&self, members: &[usize]) -> Option<String> {
         let first = self.by_trigger(members[0]).next();
         let is_crash = self.judged[members[0]].cause.as_ref()?.mistake == Mistake::Crash;

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::ck;
 
-/// The message of all calls after a fault plan's `forget = "clients"`. The module learns of the restart by it.
+/// The message of all calls after a fault plan's `forget = "clients"`. The module learns of the restart by
+/// it.
 pub const NEEDS_REINITIALIZATION: &str =
     "the HSM has restarted: call C_Finalize and C_Initialize (fault plan)";
 

@@ -74,8 +74,8 @@ pub struct Exploration {
 }
 
 impl Exploration {
-    /// Returns the defaults: the default cluster, the failures of `strongroom trace plans`, and one call of each
-    /// group.
+    /// Returns the defaults: the default cluster, the failures of `strongroom trace plans`, and one call of
+    /// each group.
     pub fn new() -> Self {
         Self::default()
     }

@@ -15,8 +15,8 @@ const COUNT: u64 = ROTATED.end - ROTATED.start;
 /// zero.
 const PLAUSIBLE: u64 = 1 << 24;
 
-/// The offset of each slot since its last restart, or zero. It outlasts `C_Finalize`. Slots beyond these share
-/// an entry.
+/// The offset of each slot since its last restart, or zero. It outlasts `C_Finalize`. Slots beyond these
+/// share an entry.
 static AFTER_RESTART: [AtomicU64; 64] = [const { AtomicU64::new(0) }; 64];
 
 /// Translates the handles of a slot.

@@ -15,7 +15,8 @@ use crate::recording::RecordedCall;
 
 macro_rules! kinds {
     ($($kind:ident = $row:ident,)*) => {
-        /// A way in which real HSMs fail, or in which production differs from a test. The order is that of the rounds.
+        /// A way in which real HSMs fail, or in which production differs from a test. The order is that of
+        /// the rounds.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
         #[expect(missing_docs, reason = "`meaning` describes each")]
@@ -190,7 +191,8 @@ pub(crate) enum CleanError {
     Suspicious(&'static str),
     /// It's always a finding, because no call has failed.
     Finding,
-    /// It gives this hint, like all else but a crash, because the program may have chosen to work in this way.
+    /// It gives this hint, like all else but a crash, because the program may have chosen to work in this
+    /// way.
     Choice(&'static str),
 }
 

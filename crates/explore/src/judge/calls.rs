@@ -94,8 +94,8 @@ impl Case<'_> {
         found.or_else(planned).or(calls.first())
     }
 
-    /// Returns the last call that failed in the fault's thread. An outage can begin long before the error that
-    /// blocks a program, and which calls of other threads fail is a race.
+    /// Returns the last call that failed in the fault's thread. An outage can begin long before the error
+    /// that blocks a program, and which calls of other threads fail is a race.
     pub(super) fn last_failure_of_thread(&self, fault: &RecordedCall) -> Option<&RecordedCall> {
         self.new_failures().filter(|call| (call.process, call.thread) == (fault.process, fault.thread)).last()
     }
@@ -154,8 +154,8 @@ impl Case<'_> {
         lacking.map(|difference| difference.uncertain_if(calls_vary)).collect()
     }
 
-    /// Finds out whether the calls of a command or a request lack a result that it needs so many times: a call
-    /// failed, and no later call did the same.
+    /// Finds out whether the calls of a command or a request lack a result that it needs so many times: a
+    /// call failed, and no later call did the same.
     pub(super) fn lacking<'c>(
         &self,
         result: &str,

@@ -28,7 +28,8 @@ pub struct Cause {
     /// The mistake, as a clause: `never reconnects`.
     pub title: String,
     pub(crate) former: FormerId,
-    /// The ID and the key that a crash or a deadlock has by the call that triggers it. Users' files have those.
+    /// The ID and the key that a crash or a deadlock has by the call that triggers it. Users' files have
+    /// those.
     #[serde(default)]
     pub(crate) by_trigger: Option<(String, String)>,
 }
@@ -131,8 +132,8 @@ impl Case<'_> {
         (id, key)
     }
 
-    /// Moves a crash or a deadlock from its trigger to the place that all of its triggers share. Returns the ID
-    /// and the key that it had.
+    /// Moves a crash or a deadlock from its trigger to the place that all of its triggers share. Returns the
+    /// ID and the key that it had.
     fn move_to_cause<'a>(&'a self, diagnosis: &mut Diagnosis<'a>) -> Option<(String, String)> {
         let by_trigger = self.identify(diagnosis);
         match diagnosis.mistake {

@@ -1,4 +1,5 @@
-//! The rules for a server. Its requests show whether it works, and each successful one is judged like a command.
+//! The rules for a server. Its requests show whether it works, and each successful one is judged like a
+//! command.
 
 use super::calls::STORM;
 use super::{Case, Expect, STAYS_DOWN, Verdict, failed_check};

@@ -215,8 +215,8 @@ impl<'a> Planner<'a> {
         self.planned.calls - self.planned.spare_calls > MAX_CALLS
     }
 
-    /// Adds the plans for a call. `lines` tell it from other calls of its function. A call that isn't the first of
-    /// its group has a `spare_turn`.
+    /// Adds the plans for a call. `lines` tell it from other calls of its function. A call that isn't the
+    /// first of its group has a `spare_turn`.
     fn add_call(
         &mut self,
         call: &RecordedCall,

@@ -12,8 +12,8 @@ pub(crate) const LINE: u64 = 500;
 
 /// Makes a recording from calls such as `C_Sign`, with a tenth of a second between them.
 ///
-/// `!` before a call marks the fault, and `=CODE` after it is its result. Words with `:` set members for it, as in `key:tls` or
-/// `arguments.flags:2`.
+/// `!` before a call marks the fault, and `=CODE` after it is its result. Words with `:` set members for it,
+/// as in `key:tls` or `arguments.flags:2`.
 pub(crate) fn recording(calls: &str) -> Recording {
     let mut counts = HashMap::<&str, u64>::new();
     let mut lines = String::new();

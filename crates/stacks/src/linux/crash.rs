@@ -94,8 +94,8 @@ fn save(signal: c_int) -> Option<()> {
     Some(())
 }
 
-/// Returns the Python frames if the interpreter has crashed, whose native stack is the same for many mistakes.
-/// That isn't async-signal-safe, so it comes last, and an alarm ends the process if it blocks.
+/// Returns the Python frames if the interpreter has crashed, whose native stack is the same for many
+/// mistakes. That isn't async-signal-safe, so it comes last, and an alarm ends the process if it blocks.
 fn python_frames() -> Option<Vec<u8>> {
     let mut innermost = Cursor::new([0_u8; 2048]);
     native::write_frames(&mut innermost);

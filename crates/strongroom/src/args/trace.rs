@@ -46,8 +46,9 @@ pub(crate) enum TraceCommand {
     },
     /// Print a fault plan for each failure of the recorded calls
     ///
-    /// These are the plans that `strongroom explore` tries, by default error, outage, lost-reply, logout, throttled and stale. Without a file, it prints a line when it
-    /// has begun to record, and the plans when standard input ends. The test kits use this.
+    /// These are the plans that `strongroom explore` tries, by default error, outage, lost-reply, logout,
+    /// throttled and stale. Without a file, it prints a line when it has begun to record, and the plans when
+    /// standard input ends. The test kits use this.
     Plans {
         /// Recording; - reads standard input
         #[arg(value_name = "FILE")]

@@ -44,7 +44,8 @@ pub(super) const fn first_phase(load: Load) -> Phase {
 }
 
 impl Requests {
-    /// Sends more requests after [`Step::LookForLeak`], if there is time. The requests so far took until `now`.
+    /// Sends more requests after [`Step::LookForLeak`], if there is time. The requests so far took until
+    /// `now`.
     pub(in crate::trial) fn go_on(&mut self, now: Duration) {
         let sent = self.successes - 1;
         let took = now.saturating_sub(Duration::from_secs_f64(self.server.ready_after.unwrap_or_default()));

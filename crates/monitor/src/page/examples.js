@@ -99,6 +99,13 @@ return = "CKR_PIN_LOCKED"
 `,
   },
   {
+    title: "A signature begins with zero",
+    summary: "No call fails, but each ECDSA signature has a short number, which a conversion must pad.",
+    plan: `[[fault]]
+answer = "leading-zero"
+`,
+  },
+  {
     title: "The HSM restarts",
     summary: "At the next signature, all processes lose their sessions and their login.",
     plan: `[[fault]]

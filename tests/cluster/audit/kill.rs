@@ -46,8 +46,12 @@ fn kills_lose_no_record_of_what_was_acknowledged() {
         for round in 0..rounds {
             clients.iter_mut().for_each(|client| client.say("go"));
             let user = format!("user{round}");
-            let creation = create_user(&cluster, &user);
+            let mut creation = create_user(&cluster, &user);
             thread::sleep(Duration::from_micros(rng.random_range(0..60_000)));
+            // On a busy machine, the kill would otherwise come before each user's acknowledgment.
+            if round % 10 == 0 {
+                creation.wait().expect("its end");
+            }
             cluster.kill();
             cluster.start_again();
             acknowledged.users.extend(succeeded(creation).then_some(user));

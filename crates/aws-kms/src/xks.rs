@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use strongroom_aws::hsm::{Hsm, KeyName, LazyHsm, is_unreachable};
 use strongroom_aws::{Access, Api, ApiConfig, Caller, request_id};
-use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Reply};
 use strongroom_model::{AttributeType as A, Blob, Error, KeyType, ObjectClass, ReturnCode};
 
 use crate::values::Bytes;
@@ -181,14 +181,18 @@ impl XksServer {
         let plaintext = self.hsm()?.open(&name(key), &aad, &sealed).map_err(xks_error)?;
         Ok(json!({"plaintext": Base64::encode_string(&plaintext)}))
     }
-}
 
-impl Handler for XksServer {
-    fn handle(&self, request: &HttpRequest<'_>) -> HttpResponse {
+    fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
         match self.carry_out(request) {
             Ok(body) => response(200, &body),
             Err(XksError(name, status, message)) => response(status, &error(name, &message)),
         }
+    }
+}
+
+impl Handler for XksServer {
+    fn handle(&self, request: &HttpRequest<'_>) -> Reply {
+        Reply::Now(self.respond(request))
     }
 
     fn handle_error(&self, _: &str, _: &HeaderMap, cause: HttpError) -> HttpResponse {

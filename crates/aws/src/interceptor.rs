@@ -1,11 +1,14 @@
 //! Lets the daemon record calls and make them fail.
 
+use std::cell::RefCell;
+use std::sync::Arc;
+
 use serde_json::Value;
-use strongroom_http::HttpRequest;
+use strongroom_http::{Delay, HttpRequest};
 use strongroom_model::UnusualAnswer;
 
 use crate::idempotency::{invocation_id, is_repeated};
-use crate::{Api, Exception, Operation};
+use crate::{Api, Caller, Exception, Operation, Service};
 
 /// The members that name the resource of a call. The first that a request has counts.
 const RESOURCES: [&str; 6] =
@@ -16,9 +19,22 @@ pub type CallResult = Result<Vec<u8>, Exception>;
 
 /// Stands between the server and the services.
 pub trait Interceptor: Send + Sync {
-    /// Answers an attempt, usually with the result of `perform`. An exception with the name
+    /// Decides what happens to an attempt.
+    fn intercept(self: Arc<Self>, call: &ApiCall<'_>) -> Box<dyn Interception>;
+}
+
+/// What an [`Interceptor`] has decided about an attempt.
+pub trait Interception: Send {
+    /// Returns how long the attempt waits before [`Self::finish`].
+    fn delay(&self) -> Option<Delay>;
+
+    /// Answers the attempt, usually with the result of `perform`. An exception with the name
     /// [`strongroom_model::AWS_NO_REPLY`] closes the connection.
-    fn intercept(&self, call: &ApiCall<'_>, perform: &mut dyn FnMut(Delivery) -> CallResult) -> CallResult;
+    fn finish(
+        self: Box<Self>,
+        call: &ApiCall<'_>,
+        perform: &mut dyn FnMut(Delivery) -> CallResult,
+    ) -> CallResult;
 }
 
 /// Whether a response reaches its client.
@@ -36,19 +52,28 @@ pub enum Delivery {
 pub struct ApiCall<'a> {
     /// Its API.
     pub api: &'static Api,
+    /// Who makes it.
+    pub caller: &'a Caller,
     /// Its operation.
     pub operation: Operation,
     /// The ID of the key, CA or cluster that it names, or the name of the alias.
     pub resource: Option<String>,
     /// The `SigningAlgorithm` that it names.
     pub signing_algorithm: Option<String>,
-    /// Looks up [`Service::resource_names`](crate::Service::resource_names), before the call is performed.
-    pub resource_names: &'a dyn Fn() -> Vec<String>,
     /// Its request.
     pub request: &'a HttpRequest<'a>,
+    pub(crate) service: &'a dyn Service,
+    /// `None` once the call is performed.
+    pub(crate) input: &'a RefCell<Option<Value>>,
 }
 
 impl ApiCall<'_> {
+    /// Looks up [`Service::resource_names`], before the call is performed.
+    pub fn resource_names(&self) -> Vec<String> {
+        let input = self.input.borrow();
+        input.as_ref().map_or_else(Vec::new, |input| self.service.resource_names(self.caller, input))
+    }
+
     /// Returns the ID that an SDK gives to all attempts of one call.
     pub fn invocation_id(&self) -> Option<&str> {
         invocation_id(self.request.headers)

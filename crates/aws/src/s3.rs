@@ -5,9 +5,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use strongroom_http::{HeaderMap, HttpRequest, HttpResponse};
 
-use crate::scope::Authorization;
 use crate::xml::{code, element};
-use crate::{Api, Exception, Timestamp};
+use crate::{Api, Exception, Timestamp, foreign};
 
 /// The names of the API.
 pub static API: Api = Api {
@@ -128,11 +127,13 @@ pub fn refusal(exception: &Exception) -> HttpResponse {
     }
 }
 
-/// Returns the refusal of another operation of S3; `None` if the request isn't signed for S3.
-pub(crate) fn refuse_other(request: &HttpRequest<'_>) -> Option<HttpResponse> {
-    let signed = Authorization::parse(request.headers.get("authorization")?.to_str().ok()?).ok()?;
-    let message = "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and CRLs of Private CA.";
-    (signed.service == SCOPE).then(|| refusal(&Exception::new(501, "NotImplemented", message)))
+/// Returns the message for a call that needs a real S3.
+pub(crate) fn no_buckets() -> String {
+    format!(
+        "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and CRLs \
+         of Private CA. {}",
+        foreign::advice("AWS_ENDPOINT_URL")
+    )
 }
 
 /// Returns a time without the fraction of its second, which HTTP's dates lack.

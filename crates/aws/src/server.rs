@@ -4,12 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, Server, Tls};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Reply, Server, Tls};
 use thiserror::Error;
 
 use crate::access::Access;
 use crate::config::ApiConfig;
-use crate::front::{ApiResponse, Front, refused, request_id};
+use crate::front::{Front, refused, request_id};
 use crate::{Exception, Interceptor, Protocol, Service};
 
 pub use strongroom_http::{Limits, MAX_BODY};
@@ -90,19 +90,21 @@ impl ApiServer {
 }
 
 impl Handler for Front {
-    fn handle(&self, request: &HttpRequest<'_>) -> strongroom_http::HttpResponse {
-        self.fetch(request).unwrap_or_else(|| {
-            let id = request_id();
-            response(self.handle(request, &id), id)
-        })
+    fn handle(&self, request: &HttpRequest<'_>) -> Reply {
+        match self
+            .fetch(request)
+            .or_else(|| self.refuse_foreign(request.path, request.query, request.headers))
+        {
+            Some(response) => Reply::Now(response),
+            None => self.call(request),
+        }
     }
 
-    fn handle_error(
-        &self,
-        path: &str,
-        headers: &HeaderMap,
-        error: HttpError,
-    ) -> strongroom_http::HttpResponse {
+    fn handle_error(&self, path: &str, headers: &HeaderMap, error: HttpError) -> HttpResponse {
+        if let Some(refusal) = self.refuse_foreign(path, None, headers) {
+            return refusal;
+        }
+
         let protocol = Protocol::of(path, None, headers);
         let api = self.service(protocol, path, headers).api();
         let exception = match error {
@@ -119,22 +121,6 @@ impl Handler for Front {
             }
             HttpError::Panicked => api.internal("The AWS API failed. See the daemon's log."),
         };
-        let id = request_id();
-        response(refused(protocol, api, &exception, &id), id)
+        refused(protocol, api, &exception, request_id())
     }
-}
-
-fn response(response: ApiResponse, id: String) -> strongroom_http::HttpResponse {
-    if response.error == Some(strongroom_model::AWS_NO_REPLY) {
-        return strongroom_http::HttpResponse::NONE;
-    }
-    let mut headers =
-        vec![("content-type", response.protocol.content_type().to_owned()), ("x-amzn-requestid", id)];
-    if response.protocol == Protocol::Cbor {
-        headers.push(("smithy-protocol", "rpc-v2-cbor".to_owned()));
-    }
-    if let Some(error) = response.error.filter(|_| response.protocol != Protocol::Query) {
-        headers.push(("x-amzn-errortype", error.to_owned()));
-    }
-    strongroom_http::HttpResponse { status: response.status, headers, body: response.body }
 }

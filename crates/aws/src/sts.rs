@@ -2,9 +2,9 @@
 
 use serde_json::Value;
 
-use crate::{Api, Caller, Exception, Identity, Operation, Protocol, Service, shown, xml};
+use crate::{Api, Caller, Exception, Identity, Operation, Protocol, Service, foreign, shown, xml};
 
-static API: Api = Api {
+pub(crate) static API: Api = Api {
     name: "sts",
     target: "AWSSecurityTokenServiceV20110615",
     scope: SCOPE,
@@ -33,9 +33,10 @@ impl Service for Sts {
 
     fn unknown(&self, name: &str) -> Exception {
         Exception::unknown_operation(format!(
-            "There is no operation {}. The daemon has only {} of STS, and the APIs of KMS and CloudHSM, and that of Private CA.",
+            "There is no operation {}. The daemon has only {} of STS, and the APIs of KMS and CloudHSM, and that of Private CA. {}",
             shown(name),
-            GET_CALLER_IDENTITY.name
+            GET_CALLER_IDENTITY.name,
+            foreign::advice("AWS_ENDPOINT_URL_STS")
         ))
     }
 

@@ -4,7 +4,7 @@ use strongroom_model::{AwsService, UnusualAnswer};
 use toml::de::DeTable;
 
 use crate::matching::Part;
-use crate::parse::{ACTIONS, ATTEMPTS, BURST, LASTS, ONWARDS};
+use crate::parse::{ACTIONS, ATTEMPTS, BURST, LASTS, MESSAGE, ONWARDS};
 use crate::plan::{Action, Fault, Forgotten};
 
 /// The conditions that AWS calls lack.
@@ -132,6 +132,14 @@ fn check_aws(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, St
         let advice = "name only such calls in `function`, as in \"kms:Encrypt\" or \"kms:*\"";
         return Err(("return", format!("only AWS calls can fail with {}: {advice}", exception.name)));
     }
+
+    let throws = matches!(action, Some(Action::Throw(_) | Action::Rate(_) | Action::Forget(_)));
+    if fault.exception_message.is_some() && (hits_pkcs11 || !throws) {
+        let message =
+            "only AWS exceptions have a message: name AWS calls in `function`, and an exception in `return`";
+        return Err((MESSAGE, message.to_owned()));
+    }
+
     let Some(function) = when.aws_function() else { return Ok(()) };
     if let Some(name) = PKCS11_CONDITIONS.into_iter().find(|name| table.contains_key(*name)) {
         return Err((

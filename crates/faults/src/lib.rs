@@ -21,7 +21,7 @@ mod words;
 
 pub use capacity::{Capacity, Load};
 pub use counting::Numbers;
-pub use exceptions::AwsException;
+pub use exceptions::{AwsException, FailedCall};
 pub use judge::{DueEvent, FaultStatus, InterceptedCall, Judge, Outcome, Progress, Verdict};
 pub use parse::ACTIONS as FAULT_KINDS;
 pub use plan::{

@@ -55,6 +55,8 @@ pub(crate) const ONWARDS: &str = "onwards";
 pub(crate) const BURST: &str = "burst";
 /// Limits a fault to the first attempts of an AWS call.
 pub(crate) const ATTEMPTS: &str = "attempts";
+/// The message of an AWS exception.
+pub(crate) const MESSAGE: &str = "message";
 
 /// What [`Action::Full`] can name. The last two are events.
 const RESOURCES: [&str; 4] = ["sessions", "keys", "disk", "audit-log"];
@@ -105,7 +107,7 @@ impl Plan {
 }
 
 fn fault_members() -> impl Iterator<Item = &'static str> {
-    CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS, ONWARDS, BURST, ATTEMPTS])
+    CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS, ONWARDS, BURST, ATTEMPTS, MESSAGE])
 }
 
 fn fault(text: &Text<'_>, entry: Found<'_, '_>, number: usize) -> Result<Fault, InvalidPlan> {
@@ -133,6 +135,8 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>, number: usize) -> Result<Fault, 
     let onwards = table.get(ONWARDS).map_or(Ok(false), |value| text.boolean(ONWARDS, value))?;
     let burst = table.get(BURST).map(|value| text.integer(BURST, value, 1)).transpose()?;
     let attempts = table.get(ATTEMPTS).map(|value| text.integer(ATTEMPTS, value, 1)).transpose()?;
+    let message = table.get(MESSAGE).map(|value| text.string(MESSAGE, value)).transpose()?;
+
     let line = text.place(entry.span().start).line;
     let places =
         table.iter().map(|(name, value)| (name.get_ref().to_string(), text.place(value.span().start)));
@@ -147,6 +151,7 @@ fn fault(text: &Text<'_>, entry: Found<'_, '_>, number: usize) -> Result<Fault, 
         onwards,
         burst,
         attempts,
+        exception_message: message.map(str::to_owned),
     };
     check(&fault, table).map_err(|(name, message)| {
         let span = table.get(name).map_or(entry.span(), |value| value.span());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use strongroom_model::{AwsService, MechanismType, NodeId, ReturnCode, UnusualAnswer};
 
-use crate::AwsException;
+use crate::{AwsException, FailedCall};
 
 /// The longest plan, in bytes.
 pub const MAX_PLAN: usize = 512 * 1024;
@@ -45,6 +45,8 @@ pub struct Fault {
     pub burst: Option<u64>,
     /// How many attempts of an AWS call it hits; `None` for all.
     pub attempts: Option<u64>,
+    /// The message of its AWS exception, if the plan sets one.
+    pub exception_message: Option<String>,
 }
 
 /// A place in the text of a plan.
@@ -236,6 +238,17 @@ impl Fault {
     /// from dictionaries knows none.
     pub fn message(&self) -> String {
         format!("injected fault {} makes the call fail (fault plan)", self.number)
+    }
+
+    /// Returns the message of an AWS call that it fails.
+    pub fn aws_message(&self, call: &FailedCall<'_>) -> String {
+        if let Some(message) = &self.exception_message {
+            return message.clone();
+        }
+        match call.usual_message() {
+            Some(usual) => format!("{usual} [{}]", self.message()),
+            None => self.message(),
+        }
     }
 
     /// Returns the event and its length, if the fault causes one.

@@ -214,3 +214,13 @@ fn attempts_are_refused_where_they_would_be_ignored() {
         assert!(error.place.line == 2 && error.message.contains("attempts"), "{error}");
     }
 }
+
+#[test]
+fn message_needs_an_aws_exception() {
+    let parse = |fault: &str| Plan::parse(format!("fault = [{{ {fault}, message = 'no' }}]").as_bytes());
+
+    assert!(parse("function = 'kms:*', rate = 1").is_ok());
+    for fault in ["function = 'kms:*', hang = '1s'", "return = 'CKR_DEVICE_ERROR'", "rate = 1"] {
+        assert!(parse(fault).unwrap_err().message.contains("only AWS exceptions"), "{fault}");
+    }
+}

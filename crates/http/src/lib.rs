@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+mod deferred;
 mod spelling;
 mod tls;
 
@@ -26,12 +27,14 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
-use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinSet;
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
+use crate::deferred::DeferredRequests;
 use crate::tls::Accepted;
 
+pub use deferred::{Continuation, Delay, Reply};
 pub use hyper::HeaderMap;
 pub use rustls::ServerConfig;
 pub use tls::{CertificateSource, Tls};
@@ -121,7 +124,7 @@ pub enum HttpError {
 /// Answers calls.
 pub trait Handler: Send + Sync + 'static {
     /// Answers a call. This may block.
-    fn handle(&self, request: &HttpRequest<'_>) -> HttpResponse;
+    fn handle(&self, request: &HttpRequest<'_>) -> Reply;
 
     /// Returns the response for a request that failed, of which the head is known.
     fn handle_error(&self, path: &str, headers: &HeaderMap, error: HttpError) -> HttpResponse;
@@ -167,7 +170,15 @@ impl Server {
         let address = listener.local_addr()?;
         let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(MAX_CALLS).build()?;
         let (stop, stopped) = watch::channel(false);
-        let site = Site { name, limits, tls, handler, spelling: Extensions::new() };
+        let site = Site {
+            name,
+            limits,
+            tls,
+            handler,
+            spelling: Extensions::new(),
+            connections: Arc::new(Semaphore::new(limits.connections)),
+            deferred: DeferredRequests::new(),
+        };
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
             .spawn(move || run(runtime, listener, site, stopped))?;
@@ -199,6 +210,44 @@ struct Site {
     handler: Arc<dyn Handler>,
     /// See [`spelling::of_aws`].
     spelling: Extensions,
+    connections: Arc<Semaphore>,
+    deferred: DeferredRequests,
+}
+
+/// A client's connection.
+struct Connection {
+    peer: IpAddr,
+    site: Site,
+    stopped: watch::Receiver<bool>,
+    /// `None` while its request is deferred.
+    permit: Mutex<Option<OwnedSemaphorePermit>>,
+}
+
+/// The owner of what an [`HttpRequest`] borrows.
+struct ReceivedRequest {
+    peer: IpAddr,
+    head: Parts,
+    body: Bytes,
+}
+
+impl ReceivedRequest {
+    /// Passes the request to a handler, in a thread that may block.
+    async fn pass_to<T: Send + 'static>(
+        self: Arc<Self>,
+        handler: impl FnOnce(&HttpRequest<'_>) -> T + Send + 'static,
+    ) -> Result<T, HttpError> {
+        let handled = spawn_blocking(move || {
+            handler(&HttpRequest {
+                peer: self.peer,
+                method: self.head.method.as_str(),
+                path: self.head.uri.path(),
+                query: self.head.uri.query(),
+                headers: &self.head.headers,
+                body: &self.body,
+            })
+        });
+        handled.await.map_err(|_| HttpError::Panicked)
+    }
 }
 
 fn run(runtime: Runtime, listener: std::net::TcpListener, mut site: Site, stopped: watch::Receiver<bool>) {
@@ -213,7 +262,6 @@ fn run(runtime: Runtime, listener: std::net::TcpListener, mut site: Site, stoppe
 }
 
 async fn accept(listener: &TcpListener, site: &Site, mut stopped: watch::Receiver<bool>) {
-    let permits = Arc::new(Semaphore::new(site.limits.connections));
     let mut connections = JoinSet::new();
     loop {
         let stream = tokio::select! {
@@ -221,13 +269,15 @@ async fn accept(listener: &TcpListener, site: &Site, mut stopped: watch::Receive
             _ = stopped.changed() => break,
             Some(_) = connections.join_next() => continue,
         };
-        match (stream, Arc::clone(&permits).try_acquire_owned()) {
+        match (stream, Arc::clone(&site.connections).try_acquire_owned()) {
             (Ok((stream, peer)), Ok(permit)) => {
-                let (site, stopped) = (site.clone(), stopped.clone());
-                connections.spawn(async move {
-                    connect(stream, peer.ip(), site, stopped).await;
-                    drop(permit);
-                });
+                let client = Connection {
+                    peer: peer.ip(),
+                    site: site.clone(),
+                    stopped: stopped.clone(),
+                    permit: Mutex::new(Some(permit)),
+                };
+                connections.spawn(connect(stream, client));
             }
             (Ok((stream, _)), Err(_)) => reject(&stream, site.name),
             (Err(error), _) => {
@@ -237,7 +287,12 @@ async fn accept(listener: &TcpListener, site: &Site, mut stopped: watch::Receive
             }
         }
     }
-    let _ = timeout(STOP_TIME, async { while connections.join_next().await.is_some() {} }).await;
+
+    let answered = async {
+        while connections.join_next().await.is_some() {}
+        site.deferred.drain().await;
+    };
+    let _ = timeout(STOP_TIME, answered).await;
 }
 
 fn reject(stream: &TcpStream, name: &str) {
@@ -246,7 +301,9 @@ fn reject(stream: &TcpStream, name: &str) {
         .try_write(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
 }
 
-async fn connect(stream: TcpStream, peer: IpAddr, site: Site, mut stopped: watch::Receiver<bool>) {
+async fn connect(stream: TcpStream, client: Connection) {
+    let site = &client.site;
+    let mut stopped = client.stopped.clone();
     let _ = stream.set_nodelay(true);
     let accepted = tokio::select! {
         biased;
@@ -254,24 +311,20 @@ async fn connect(stream: TcpStream, peer: IpAddr, site: Site, mut stopped: watch
         _ = stopped.wait_for(|stopped| *stopped) => return,
     };
     match accepted.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(Accepted::Plain(stream)) => converse(stream, peer, site, stopped).await,
-        Ok(Accepted::Encrypted(stream)) => converse(stream, peer, site, stopped).await,
+        Ok(Accepted::Plain(stream)) => converse(stream, Arc::new(client)).await,
+        Ok(Accepted::Encrypted(stream)) => converse(stream, Arc::new(client)).await,
         Err(error) => tracing::debug!(%error, "a TLS handshake with {} failed", site.name),
     }
 }
 
-async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
-    stream: S,
-    peer: IpAddr,
-    site: Site,
-    mut stopped: watch::Receiver<bool>,
-) {
-    let (name, limits) = (site.name, site.limits);
+async fn converse<S: AsyncRead + AsyncWrite + Unpin>(stream: S, client: Arc<Connection>) {
+    let Site { name, limits, .. } = client.site;
+    let mut stopped = client.stopped.clone();
     let service = service_fn(move |request| {
-        let site = site.clone();
+        let client = Arc::clone(&client);
         async move {
-            let spelling = site.spelling.clone();
-            let mut response = serve(request, peer, site).await.ok_or(io::ErrorKind::ConnectionAborted)?;
+            let spelling = client.site.spelling.clone();
+            let mut response = serve(request, client).await.ok_or(io::ErrorKind::ConnectionAborted)?;
             *response.extensions_mut() = spelling;
             Ok::<_, io::Error>(response)
         }
@@ -298,26 +351,44 @@ async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     let _ = timeout(STOP_TIME, connection).await;
 }
 
-async fn serve(request: Request<Incoming>, peer: IpAddr, site: Site) -> Option<Response<Full<Bytes>>> {
+async fn serve(request: Request<Incoming>, client: Arc<Connection>) -> Option<Response<Full<Bytes>>> {
+    let site = &client.site;
     let (head, body) = request.into_parts();
     let fail = |head: &Parts, error| site.handler.handle_error(head.uri.path(), &head.headers, error);
-    let body = match read(&head, body, site.limits).await {
-        Ok(body) => body,
+    let request = match read(&head, body, site.limits).await {
+        Ok(body) => Arc::new(ReceivedRequest { peer: client.peer, head, body }),
         Err(error) => return Some(response(fail(&head, error), true)),
     };
-    let (handler, of_call) = (Arc::clone(&site.handler), head.clone());
-    let answered = tokio::task::spawn_blocking(move || {
-        handler.handle(&HttpRequest {
-            peer,
-            method: of_call.method.as_str(),
-            path: of_call.uri.path(),
-            query: of_call.uri.query(),
-            headers: &of_call.headers,
-            body: &body,
-        })
-    });
-    let answer = answered.await.unwrap_or_else(|_| fail(&head, HttpError::Panicked));
-    (answer.status != HttpResponse::NONE.status).then(|| response(answer, false))
+
+    // In a task of its own, a call takes effect although its client has timed out.
+    let answered = tokio::spawn(handle(Arc::clone(&request), Arc::clone(&client))).await;
+    let answer =
+        answered.unwrap_or(Err(HttpError::Panicked)).unwrap_or_else(|error| fail(&request.head, error));
+
+    // When many deferred requests end together, their idle connections must leave room for new clients.
+    let mut permit = client.permit.lock().await;
+    if permit.is_none() && site.connections.available_permits() > site.limits.connections / 2 {
+        *permit = Arc::clone(&site.connections).try_acquire_owned().ok();
+    }
+    (answer.status != HttpResponse::NONE.status).then(|| response(answer, permit.is_none()))
+}
+
+async fn handle(request: Arc<ReceivedRequest>, client: Arc<Connection>) -> Result<HttpResponse, HttpError> {
+    let site = &client.site;
+    let handler = Arc::clone(&site.handler);
+    let (delay, continuation) =
+        match Arc::clone(&request).pass_to(move |request| handler.handle(request)).await? {
+            Reply::Now(response) => return Ok(response),
+            Reply::Deferred(delay, continuation) => (delay, continuation),
+        };
+
+    let Some(_deferred) = site.deferred.admit(request.body.len()) else {
+        tracing::warn!("{} has too many delayed calls, so it rejected one", site.name);
+        return Ok(HttpResponse { status: 503, headers: Vec::new(), body: Vec::new() });
+    };
+    *client.permit.lock().await = None;
+    delay.elapse(client.stopped.clone()).await;
+    request.pass_to(continuation).await
 }
 
 /// Reads a body, if it isn't too large.

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use hmac::{Hmac, KeyInit, Mac};
 use serde_json::{Value, json};
 use sha2::Sha256;
-use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Limits, Server};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Limits, Reply, Server};
 use strongroom_model::hex;
 use subtle::ConstantTimeEq;
 
@@ -69,7 +69,32 @@ struct Page {
 }
 
 impl Handler for Page {
-    fn handle(&self, request: &HttpRequest<'_>) -> HttpResponse {
+    fn handle(&self, request: &HttpRequest<'_>) -> Reply {
+        Reply::Now(self.respond(request))
+    }
+
+    fn handle_error(&self, _: &str, _: &HeaderMap, error: HttpError) -> HttpResponse {
+        refuse(400, &format!("the request can't be answered: {error:?}"))
+    }
+}
+
+impl Page {
+    /// Checks `Host`, and `Origin` if the browser sent one.
+    fn is_own_name(&self, headers: &HeaderMap) -> bool {
+        let Some(port) = self.port.get() else { return false };
+        let own = ["127.0.0.1", "localhost", "[::1]"].map(|name| format!("{name}:{port}"));
+        let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+        let is_own = |name: &str| own.iter().any(|own| own == name);
+        text("host").is_some_and(is_own)
+            && text("origin").is_none_or(|origin| origin.strip_prefix("http://").is_some_and(is_own))
+    }
+
+    fn has_token(&self, headers: &HeaderMap) -> bool {
+        let given = headers.get("authorization").and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        given.is_some_and(|given| self.bearers.iter().any(|bearer| given.ct_eq(bearer.as_bytes()).into()))
+    }
+
+    fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
         if !self.is_own_name(request.headers) {
             return refuse(
                 403,
@@ -100,27 +125,6 @@ impl Handler for Page {
         };
         let (status, value) = result.map_or_else(SourceError::answer, |value| (200, value));
         data(status, &value)
-    }
-
-    fn handle_error(&self, _: &str, _: &HeaderMap, error: HttpError) -> HttpResponse {
-        refuse(400, &format!("the request can't be answered: {error:?}"))
-    }
-}
-
-impl Page {
-    /// Checks `Host`, and `Origin` if the browser sent one.
-    fn is_own_name(&self, headers: &HeaderMap) -> bool {
-        let Some(port) = self.port.get() else { return false };
-        let own = ["127.0.0.1", "localhost", "[::1]"].map(|name| format!("{name}:{port}"));
-        let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
-        let is_own = |name: &str| own.iter().any(|own| own == name);
-        text("host").is_some_and(is_own)
-            && text("origin").is_none_or(|origin| origin.strip_prefix("http://").is_some_and(is_own))
-    }
-
-    fn has_token(&self, headers: &HeaderMap) -> bool {
-        let given = headers.get("authorization").and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        given.is_some_and(|given| self.bearers.iter().any(|bearer| given.ct_eq(bearer.as_bytes()).into()))
     }
 }
 

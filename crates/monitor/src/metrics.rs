@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Limits, Server};
+use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Limits, Reply, Server};
 
 use crate::Source;
 use crate::metrics_format::Format;
@@ -34,8 +34,8 @@ impl Metrics {
 
 struct Exporter(Arc<dyn Source>);
 
-impl Handler for Exporter {
-    fn handle(&self, request: &HttpRequest<'_>) -> HttpResponse {
+impl Exporter {
+    fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
         match (request.method, request.path) {
             ("GET", "/metrics") => match families::text(self.0.figures()) {
                 Ok(text) => {
@@ -47,6 +47,12 @@ impl Handler for Exporter {
             ("GET", _) => refuse(404, "the metrics are at /metrics\n".to_owned()),
             _ => refuse(405, "metrics are read with GET\n".to_owned()),
         }
+    }
+}
+
+impl Handler for Exporter {
+    fn handle(&self, request: &HttpRequest<'_>) -> Reply {
+        Reply::Now(self.respond(request))
     }
 
     fn handle_error(&self, _: &str, _: &HeaderMap, error: HttpError) -> HttpResponse {

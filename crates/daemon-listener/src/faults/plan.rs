@@ -8,6 +8,7 @@ use std::{fmt, io};
 use parking_lot::{Condvar, Mutex};
 use strongroom_faults::{DueEvent, Event, Fault, Judge, Outcome, Plan};
 use strongroom_monitor::{Moment, short};
+use tokio::sync::Notify;
 
 use super::shared_counts;
 
@@ -32,6 +33,8 @@ pub struct RunningPlan {
     act: Act,
     state: Mutex<State>,
     changed: Condvar,
+    /// Wakes the AWS calls that hang, which have no thread.
+    ending: Notify,
     shared_counts: OnceLock<Mutex<File>>,
 }
 
@@ -59,6 +62,7 @@ impl RunningPlan {
             act,
             state: Mutex::default(),
             changed: Condvar::new(),
+            ending: Notify::new(),
             shared_counts: OnceLock::new(),
         });
         // What is due at once has happened when the command returns.
@@ -193,11 +197,21 @@ impl RunningPlan {
             std::mem::take(&mut state.lasting)
         };
         self.changed.notify_all();
+        self.ending.notify_waiters();
         lasting.into_iter().for_each(|(due, ..)| self.finish(&due));
     }
 
+    /// Waits for the end of the plan.
+    pub async fn ended(self: Arc<Self>) {
+        // It's created first, so that it misses no end after the check.
+        let ending = self.ending.notified();
+        if !self.state.lock().is_ended {
+            ending.await;
+        }
+    }
+
     /// Blocks for a time, until the plan ends or `has_ended` returns true.
-    pub fn delay(&self, delay: Duration, has_ended: impl Fn() -> bool) {
+    pub(crate) fn delay(&self, delay: Duration, has_ended: impl Fn() -> bool) {
         let until = Instant::now() + delay;
         let mut state = self.state.lock();
         while !state.is_ended && !has_ended() {

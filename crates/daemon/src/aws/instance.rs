@@ -36,7 +36,6 @@ pub(super) struct Running {
     /// The threads that follow other machines.
     followers: Vec<StoreFollower>,
     server: Option<ApiServer>,
-    interceptor: Option<Arc<AwsInterceptor>>,
     /// Disconnects when all workers have ended. It's `None` until they start.
     workers: Option<Receiver<()>>,
 }
@@ -85,13 +84,12 @@ impl Running {
                 open_private_ca(store, manager, config, clock(CA_CLUSTER))
             })?;
             let tls = https::tls(manager, &config.api);
-            let interceptor = aws.interceptor.insert(AwsInterceptor::new(manager)).clone();
             let server = ApiServer::start_with_tls(
                 config.api.clone(),
                 aws.front.clone(),
                 Limits::default(),
                 tls,
-                Some(interceptor),
+                Some(AwsInterceptor::new(manager)),
             );
             let address = aws.server.insert(server.map_err(|error| AwsError::at(&path, error))?).local_addr();
             if let Some(service) = private_ca {
@@ -158,9 +156,6 @@ impl Running {
 impl Drop for Running {
     /// Stops the server, then the workers. What they can't finish in time is repeated after the next start.
     fn drop(&mut self) {
-        if let Some(interceptor) = &self.interceptor {
-            interceptor.stop();
-        }
         drop(self.server.take());
         for (_, service) in &self.services {
             service.worker().stop();

@@ -5,16 +5,18 @@
 
 mod retries;
 
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use strongroom_aws::{ApiCall, CallResult, Delivery, Exception, Interceptor};
+use strongroom_aws::{ApiCall, CallResult, Delivery, Exception, Interception, Interceptor};
 use strongroom_client::trace_file;
 use strongroom_daemon_listener::RunningPlan;
-use strongroom_faults::{Break, InterceptedCall, Outcome, Verdict};
+use strongroom_faults::{Break, FailedCall, InterceptedCall, Outcome, Verdict};
+use strongroom_http::Delay;
 use strongroom_model::{AWS_NO_REPLY, AWS_OK, AWS_THROTTLING, AwsService, MechanismType, ck};
 use strongroom_monitor::{ListedCall, Moment, short};
 use strongroom_wire::recorded_time;
@@ -31,38 +33,105 @@ pub(super) struct AwsInterceptor {
     manager: Arc<ClusterManager>,
     retries: Retries,
     default_cluster: Mutex<Option<(String, Instant)>>,
-    is_stopping: AtomicBool,
+}
+
+/// An attempt at a call, from its arrival to its response.
+struct Attempt {
+    interceptor: Arc<AwsInterceptor>,
+    begun: Instant,
+    /// `None` while there is neither a plan nor a recording.
+    decision: Option<Decision>,
+}
+
+/// What happens to an attempt, and what its line in a recording needs.
+struct Decision {
+    cluster: Arc<ClusterService>,
+    plan: Option<Arc<RunningPlan>>,
+    outcome: Outcome,
+    /// The attempt's number.
+    attempt: u32,
+    /// Its arrival, since 1970.
+    time: Duration,
+    key_names: Vec<String>,
+    /// The recording.
+    file: Option<PathBuf>,
 }
 
 impl Interceptor for AwsInterceptor {
-    fn intercept(&self, call: &ApiCall<'_>, perform: &mut dyn FnMut(Delivery) -> CallResult) -> CallResult {
+    fn intercept(self: Arc<Self>, call: &ApiCall<'_>) -> Box<dyn Interception> {
         self.manager.common().is_used.store(true, Ordering::Relaxed);
-        let recorder = &self.manager.common().recorder;
-        let begun = Instant::now();
-        let file = self.manager.aws_recording.read().clone();
-        let is_watched = recorder.is_watching() || file.is_some();
-        let Some(cluster) = is_watched.then(|| self.cluster_for(call)).flatten() else {
-            let result = perform(Delivery::Sent);
-            self.list(call, &result, None, begun);
-            return result;
+        Box::new(Attempt { begun: Instant::now(), decision: self.watch(call), interceptor: self })
+    }
+}
+
+impl Interception for Attempt {
+    fn delay(&self) -> Option<Delay> {
+        let Decision { plan, outcome, .. } = self.decision.as_ref()?;
+        let duration = match outcome.verdict {
+            Verdict::Hang(limit) => outcome.delay + limit,
+            _ => outcome.delay,
         };
+        if duration.is_zero() {
+            return None;
+        }
+        Some(Delay { duration, canceled: Box::pin(plan.clone()?.ended()) })
+    }
+
+    fn finish(
+        self: Box<Self>,
+        call: &ApiCall<'_>,
+        perform: &mut dyn FnMut(Delivery) -> CallResult,
+    ) -> CallResult {
+        let Self { interceptor, begun, decision } = *self;
+        let result = match &decision {
+            Some(Decision { plan: Some(plan), outcome, .. }) => carry_out(plan, outcome, call, perform),
+            _ => perform(Delivery::Sent),
+        };
+
+        interceptor.list(call, &result, decision.as_ref().and_then(|decision| decision.outcome.line), begun);
+        if let Some(decision) = decision {
+            interceptor.record(call, &result, decision, begun);
+        }
+        result
+    }
+}
+
+impl AwsInterceptor {
+    pub(super) fn new(manager: &Arc<ClusterManager>) -> Arc<Self> {
+        Arc::new(Self {
+            manager: Arc::clone(manager),
+            retries: Retries::default(),
+            default_cluster: Mutex::default(),
+        })
+    }
+
+    /// Counts an attempt and asks the plan about it, if there is a plan or a recording.
+    fn watch(&self, call: &ApiCall<'_>) -> Option<Decision> {
+        let recorder = &self.manager.common().recorder;
+        let file = self.manager.aws_recording.read().clone();
+        if !recorder.is_watching() && file.is_none() {
+            return None;
+        }
+
+        let cluster = self.cluster_for(call)?;
         let time = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let function = function(call);
         let plan = cluster.interceptor().plan.read().clone();
-        let is_recorded = || file.is_some() || recorder.is_on();
+
         // Finding them reads all aliases.
         let mut faults = plan.iter().flat_map(|plan| &plan.judge.plan().faults);
-        let needs_names = is_recorded() || faults.any(|fault| fault.when.key.is_some());
-        let mut key_names = if needs_names { (call.resource_names)() } else { Vec::new() };
+        let needs_names = file.is_some() || recorder.is_on() || faults.any(|fault| fault.when.key.is_some());
+        let key_names = if needs_names { call.resource_names() } else { Vec::new() };
+
         let (outcome, attempt) = self.decide(&cluster, plan.as_ref(), call, &key_names);
-        let result = match &plan {
-            Some(plan) => self.carry_out(plan, &outcome, perform),
-            None => perform(Delivery::Sent),
-        };
-        self.list(call, &result, outcome.line, begun);
-        // A recording may have begun during the call.
-        if !is_recorded() {
-            return result;
+        Some(Decision { cluster, plan, outcome, attempt, time, key_names, file })
+    }
+
+    /// Adds an attempt to the recordings, which may have begun during the call.
+    fn record(&self, call: &ApiCall<'_>, result: &CallResult, decision: Decision, begun: Instant) {
+        let Decision { cluster, plan, outcome, attempt, time, mut key_names, file } = decision;
+        let recorder = &self.manager.common().recorder;
+        if file.is_none() && !recorder.is_on() {
+            return;
         }
 
         key_names.retain(|name| !name.starts_with("arn:") && call.resource.as_ref() != Some(name));
@@ -70,9 +139,9 @@ impl Interceptor for AwsInterceptor {
             "time": recorded_time(time.as_micros() as u64),
             // The daemon doesn't know them, and programs that read recordings rely on these members.
             "process": 0, "thread": 0,
-            "arguments": arguments(call, &result),
-            "function": function,
-            "result": result_name(&result),
+            "arguments": arguments(call, result),
+            "function": function(call),
+            "result": result_name(result),
             "duration_us": begun.elapsed().as_micros() as u64,
             "nth": outcome.numbers.nth,
             "attempt": attempt,
@@ -89,23 +158,6 @@ impl Interceptor for AwsInterceptor {
             tracing::warn!("an AWS call can't be recorded: {error}");
         }
         recorder.add_line(cluster.cluster().name(), line);
-        result
-    }
-}
-
-impl AwsInterceptor {
-    pub(super) fn new(manager: &Arc<ClusterManager>) -> Arc<Self> {
-        Arc::new(Self {
-            manager: Arc::clone(manager),
-            retries: Retries::default(),
-            default_cluster: Mutex::default(),
-            is_stopping: AtomicBool::new(false),
-        })
-    }
-
-    /// Releases the calls that a plan delays, because the server waits for them before it stops.
-    pub(super) fn stop(&self) {
-        self.is_stopping.store(true, Ordering::Relaxed);
     }
 
     /// Returns the cluster whose plan, recording and timeline have a call; `None` for a call of STS.
@@ -155,36 +207,6 @@ impl AwsInterceptor {
         })
     }
 
-    /// Does what a plan has decided about an attempt.
-    fn carry_out(
-        &self,
-        plan: &RunningPlan,
-        outcome: &Outcome,
-        perform: &mut dyn FnMut(Delivery) -> CallResult,
-    ) -> CallResult {
-        let Some(fault) = plan.fired(outcome) else {
-            return perform(Delivery::Sent);
-        };
-        let wait = |time| plan.delay(time, || self.is_stopping.load(Ordering::Relaxed));
-        let fail = |status, name| Err(Exception::new(status, name, fault.message()));
-        wait(outcome.delay);
-        match &outcome.verdict {
-            Verdict::Throw(exception) => return fail(exception.status, exception.name),
-            Verdict::Busy => return fail(400, AWS_THROTTLING),
-            Verdict::Drop(point) => {
-                if *point == Break::After {
-                    let _ = perform(Delivery::Lost);
-                }
-                return fail(500, AWS_NO_REPLY);
-            }
-            Verdict::Answer(answer) => return perform(Delivery::Unusual(*answer)),
-            Verdict::Hang(limit) => wait(*limit),
-            Verdict::Event(due) => _ = plan.cause(due),
-            Verdict::GoOn | Verdict::Fail(_) | Verdict::Forget(_) => {}
-        }
-        perform(Delivery::Sent)
-    }
-
     /// Adds an attempt to the timeline: each one while the daemon measures, and otherwise those that fail.
     fn list(&self, call: &ApiCall<'_>, result: &CallResult, fault: Option<usize>, begun: Instant) {
         if (result.is_err() || self.manager.common().is_measured())
@@ -200,6 +222,49 @@ impl AwsInterceptor {
             cluster.interceptor().timeline.add(listed, Moment::now(), Some(begun.elapsed()));
         }
     }
+}
+
+/// Does what a plan has decided about an attempt, whose delay has passed.
+fn carry_out(
+    plan: &RunningPlan,
+    outcome: &Outcome,
+    call: &ApiCall<'_>,
+    perform: &mut dyn FnMut(Delivery) -> CallResult,
+) -> CallResult {
+    let Some(fault) = plan.fired(outcome) else {
+        return perform(Delivery::Sent);
+    };
+    let fail = |status, exception| {
+        let failed = FailedCall {
+            exception,
+            caller: &call.caller.arn(),
+            function: &function(call),
+            resource: &resource_arn(call),
+        };
+        Err(Exception::new(status, exception, fault.aws_message(&failed)))
+    };
+
+    match &outcome.verdict {
+        Verdict::Throw(exception) => return fail(exception.status, exception.name),
+        Verdict::Busy => return fail(400, AWS_THROTTLING),
+        Verdict::Drop(point) => {
+            if *point == Break::After {
+                let _ = perform(Delivery::Lost);
+            }
+            return fail(500, AWS_NO_REPLY);
+        }
+        Verdict::Answer(answer) => return perform(Delivery::Unusual(*answer)),
+        Verdict::Event(due) => _ = plan.cause(due),
+        Verdict::GoOn | Verdict::Hang(_) | Verdict::Fail(_) | Verdict::Forget(_) => {}
+    }
+    perform(Delivery::Sent)
+}
+
+/// Returns the resource of a call as AWS's messages name it: a key by its ARN, also if the call has an alias.
+fn resource_arn(call: &ApiCall<'_>) -> String {
+    let arn =
+        call.resource_names().into_iter().find(|name| name.starts_with("arn:") && !name.contains(":alias/"));
+    arn.or_else(|| call.resource.clone()).unwrap_or_else(|| "*".to_owned())
 }
 
 fn function(call: &ApiCall<'_>) -> String {

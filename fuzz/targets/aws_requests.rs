@@ -32,7 +32,8 @@ pub(crate) fn request(body: &[u8]) {
                     assert!(members.keys().all(is_known), "{}: {checked}", operation.name);
                 }
                 Err(exception) => {
-                    assert!(exception.message.starts_with(operation.name), "{exception}");
+                    let (of_aws, _) = exception.message.split_once(operation.name).expect("the operation");
+                    assert!(of_aws.is_empty() || of_aws.contains(" validation error"), "{exception}");
                     check_length(&exception);
                 }
             }

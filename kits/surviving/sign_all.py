@@ -14,7 +14,8 @@ kms = boto3.client("kms")
 
 def aliases() -> list[str]:
     pages = kms.get_paginator("list_aliases").paginate()
-    return [alias["AliasName"] for page in pages for alias in page["Aliases"]]
+    names = [alias["AliasName"] for page in pages for alias in page["Aliases"]]
+    return [name for name in names if not name.startswith("alias/aws/")]
 
 
 def sign(alias: str, message: bytes) -> bytes:

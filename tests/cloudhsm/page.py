@@ -3,7 +3,8 @@
 import re
 
 import cells
-from evidence import AREAS, KINDS, OBSERVATIONS, SOURCES
+from evidence import AREAS, OBSERVATIONS, SOURCES
+from observation import KINDS
 from outcome import REFUSED, WORKS
 
 ALL = list(OBSERVATIONS.values())

@@ -11,10 +11,10 @@ import sys
 import unittest
 
 from evidence import HERE, OBSERVATIONS
-from outcome import WORKS, Refusal, differences, unmet_guesses
 
 sys.path.append(str(HERE.parent / "support"))
 from daemon import BIN, LIMIT, PASSWORD, PIN, USER, AwsDaemon, Daemon, end, free_port, main, wait_until
+from outcome import WORKS, Refusal
 
 __all__ = ["BIN", "LIMIT", "PASSWORD", "PIN", "USER", "AwsDaemon", "Daemon", "end", "free_port", "main", "wait_until"]
 
@@ -57,8 +57,7 @@ class ReplayCase(unittest.TestCase):
         return WORKS if outcome is None else outcome
 
     def compare(self, outcome):
-        found = differences(self.observation.ours or self.observation.answer, outcome)
-        found += unmet_guesses(self.observation.guess, outcome)
+        found = self.observation.differences(outcome)
         if found:
             self.fail("\n".join([self.observation.call, *found]))
 

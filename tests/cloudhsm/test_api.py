@@ -1,5 +1,6 @@
 """The CloudHSM API, through boto3."""
 
+import json
 import os
 
 import boto3
@@ -32,23 +33,31 @@ class ApiClient:
             del os.environ[name]
         os.environ.update(SETTINGS)
         keys = {"aws_access_key_id": "111111111111", "aws_secret_access_key": "unused"}
-        config = Config(retries={"total_max_attempts": 1})
+        config = Config(retries={"total_max_attempts": 1}, parameter_validation=False)
         cls.client = boto3.client("cloudhsmv2", "us-east-1", endpoint_url=cls.cluster.endpoint, config=config, **keys)
 
     def cluster_with_hsm(self):
         """Returns a new cluster with an active HSM, and the response to `CreateHsm`."""
-        name = self.create_cluster(HsmType="hsm2m.medium", Mode="FIPS")["Cluster"]["ClusterId"]
+        name = self.empty_cluster()
+        response = self.call("create_hsm", ClusterId=name, AvailabilityZone=min(self.describe(name)["SubnetMapping"]))
+        self.wait_for(name, lambda cluster: cluster["Hsms"][0]["State"] == "ACTIVE")
+        return self.describe(name), response["Hsm"]
 
-        def cluster():
-            return self.call("describe_clusters", Filters={"clusterIds": [name]})["Clusters"][0]
-
-        replay.wait_until(lambda: cluster()["State"] == "UNINITIALIZED", cluster)
-        response = self.call("create_hsm", ClusterId=name, AvailabilityZone=min(cluster()["SubnetMapping"]))
-        replay.wait_until(lambda: cluster()["Hsms"][0]["State"] == "ACTIVE", cluster)
-        return cluster(), response["Hsm"]
+    def empty_cluster(self, **request):
+        """Returns the ID of a new cluster without HSMs."""
+        name = self.create_cluster(HsmType="hsm2m.medium", Mode="FIPS", **request)["Cluster"]["ClusterId"]
+        self.wait_for(name, lambda cluster: cluster["State"] == "UNINITIALIZED")
+        return name
 
     def create_cluster(self, **request):
-        return self.call("create_cluster", SubnetIds=SUBNETS, **request)
+        return self.call("create_cluster", **{"SubnetIds": SUBNETS} | request)
+
+    def describe(self, name):
+        clusters = self.call("describe_clusters", Filters={"clusterIds": [name]})["Clusters"]
+        return clusters[0] if clusters else {"State": "not listed"}
+
+    def wait_for(self, name, condition):
+        replay.wait_until(lambda: condition(self.describe(name)), lambda: self.describe(name))
 
     def call(self, operation, **request):
         """Returns the response, or raises a `Refusal` whose message has `ID` in place of the cluster's ID."""
@@ -56,7 +65,8 @@ class ApiClient:
             return getattr(self.client, operation)(**request)
         except ClientError as failure:
             error = failure.response["Error"]
-            raise Refusal(error["Code"], error["Message"].replace(request.get("ClusterId", "ID"), "ID")) from failure
+            name = request.get("ClusterId", request.get("ResourceId", "ID"))
+            raise Refusal(error["Code"], error["Message"].replace(name, "ID")) from failure
 
 
 class Api(ApiClient, replay.ReplayCase):
@@ -74,6 +84,65 @@ class Api(ApiClient, replay.ReplayCase):
 
     def replay_api_without_mode(self):
         return attempt(self.create_cluster, HsmType="hsm2m.medium")
+
+    def replay_api_validation(self):
+        return attempt(self.create_cluster, Mode="FIPS")
+
+    def replay_api_error_members(self):
+        bodies = []
+
+        def record(http_response, **_):
+            bodies.append(json.loads(http_response.content))
+
+        self.client.meta.events.register("after-call", record)
+        attempt(self.create_cluster, Mode="FIPS")
+        self.client.meta.events.unregister("after-call", record)
+        return " ".join(sorted(bodies[0]))
+
+    def replay_api_repeated_subnet(self):
+        def count_subnets():
+            return str(len(self.describe(self.empty_cluster(SubnetIds=SUBNETS[:1] * 2))["SubnetMapping"]))
+
+        return attempt(count_subnets)
+
+    def replay_api_unknown_subnet(self):
+        return attempt(self.create_cluster, HsmType="hsm2m.medium", Mode="FIPS", SubnetIds=["subnet-ffffffff"])
+
+    def replay_api_retention_before_initialization(self):
+        def modify(name):
+            self.call("modify_cluster", ClusterId=name, BackupRetentionPolicy={"Type": "DAYS", "Value": "200"})
+            return self.describe(name)["BackupRetentionPolicy"]["Value"]
+
+        return attempt(modify, self.empty_cluster())
+
+    def replay_api_deleted_cluster(self):
+        return self.describe(self.deleted_cluster())["State"]
+
+    def replay_api_deleted_cluster_tags(self):
+        return attempt(self.call, "list_tags", ResourceId=self.deleted_cluster())
+
+    def replay_api_backup_without_policy(self):
+        cluster, _ = self.cluster_with_hsm()
+        name = cluster["ClusterId"]
+        run = self.cluster.run
+        anchor = run(*f"openssl req -x509 -nodes -newkey {P_256} -subj /CN=ca -keyout ca.key".split()).stdout.decode()
+        csr = cluster["Certificates"]["ClusterCsr"].encode()
+        signed = run("openssl", "x509", "-req", "-CA", self.cluster.file(anchor), "-CAkey", "ca.key", stdin=csr).stdout
+        self.call("initialize_cluster", ClusterId=name, SignedCert=signed.decode(), TrustAnchor=anchor)
+        self.wait_for(name, lambda cluster: cluster["State"] == "INITIALIZED")
+        self.command("cluster activate --cluster", name, "--password", replay.PASSWORD)
+
+        def backups():
+            return self.call("describe_backups", Filters={"clusterIds": [name], "states": ["READY"]})["Backups"]
+
+        replay.wait_until(backups, lambda: self.describe(name))
+        return self.call("get_resource_policy", ResourceArn=backups()[0]["BackupArn"]).get("Policy", "absent")
+
+    def deleted_cluster(self):
+        name = self.empty_cluster()
+        self.call("delete_cluster", ClusterId=name)
+        self.wait_for(name, lambda cluster: cluster["State"] != "DELETE_IN_PROGRESS")
+        return name
 
 
 class TrustAnchors(ApiClient, replay.ReplayCase):

@@ -6,7 +6,7 @@ import unittest
 
 import page
 import replay
-from evidence import AREAS, HERE, KINDS, MODES, OBSERVATIONS, SOURCES
+from evidence import EVIDENCE, HERE, MODES, OBSERVATIONS
 from outcome import Refusal, differences, unmet_guesses
 
 PAGE = HERE / "../../docs/reference/fidelity.md"
@@ -39,19 +39,10 @@ class Observations(unittest.TestCase):
                 if observation.hsm:
                     self.assertEqual({case.hsm for case in cases}, {observation.hsm})
 
-    def test_fields_have_known_values(self):
+    def test_fields_sources_and_areas_are_consistent(self):
+        self.assertEqual(list(EVIDENCE.mistakes()), [])
         for name, observation in OBSERVATIONS.items():
-            with self.subTest(name):
-                self.assertIn(observation.kind, [kind for kinds in KINDS.values() for kind in kinds])
-                self.assertLessEqual(observation.modes, set(MODES))
-                self.assertEqual(bool(observation.ours), bool(observation.reason))
-                self.assertNotEqual(observation.ours, observation.answer)
-
-    def test_each_source_is_cited_and_each_file_has_an_area(self):
-        cited = {name for observation in OBSERVATIONS.values() for name in observation.sources}
-        cited |= {name for row in OBSERVATIONS.values() if row.conflict for name in row.conflict["sources"]}
-        self.assertEqual(cited, set(SOURCES))
-        self.assertEqual({path.stem for path in HERE.glob("observations/*")}, set(AREAS))
+            self.assertLessEqual(observation.modes, set(MODES), name)
 
     def test_page_is_current(self):
         found = PAGE.read_text()

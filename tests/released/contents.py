@@ -124,9 +124,15 @@ def aws_resources(home, region):
         "backups": found,
         "tags": {one: api.list_tags(ResourceId=one)["TagList"]
                  for one in [*(one["ClusterId"] for one in clusters), *(one["BackupId"] for one in found)]},
-        "policies": {one["BackupId"]: api.get_resource_policy(ResourceArn=arn + one["BackupId"]).get("Policy") for one in found},
+        "policies": {one["BackupId"]: policy_of(api, arn + one["BackupId"]) for one in found},
     }
     return json.loads(json.dumps(described, default=str))
+
+
+def policy_of(api, arn):
+    """The policy of a backup. The lists have None where the API answers with an empty one."""
+    policy = api.get_resource_policy(ResourceArn=arn)["Policy"]
+    return None if policy == "{}" else policy
 
 
 def services(home):

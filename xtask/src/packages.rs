@@ -27,14 +27,18 @@ const SLIM: &str = r#"--customize-hook=cd "$1"/usr/share && rm -rf doc/* locale/
 /// What the tests use from PyPI.
 const PYTHON: &[&str] = &[
     "aws-encryption-sdk==4.0.7",
-    "boto3==1.44.5",
+    "boto3==1.45.11",
     CRYPTOGRAPHY,
     "dynamodb-encryption-sdk==3.3.0",
+    "Flask==3.1.3",
+    "flask-cors==6.1.0",
+    "moto==5.2.7",
     PYKCS11,
     "pymongo==4.20.3",
     "pymongocrypt==1.21.4",
     PYTHON_PKCS11,
     "PyYAML==6.0.5",
+    "six==1.17.0",
 ];
 
 /// What the tests under Wine use from PyPI.

@@ -108,7 +108,7 @@ impl Output for InitializeClusterOutput {
 
 impl Output for Option<ResourcePolicy> {
     fn write<M: SerializeMap>(&self, members: &mut M) -> Result<(), M::Error> {
-        optional(members, "Policy", self)
+        members.serialize_entry("Policy", self.as_ref().map_or("{}", ResourcePolicy::as_str))
     }
 }
 

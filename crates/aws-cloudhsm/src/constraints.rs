@@ -1,5 +1,6 @@
 //! The constraints of the API's model on texts: lengths and patterns, in one table.
 
+use strongroom_aws::tags::TAG_PATTERN;
 use strongroom_aws::{MAX_TEXT, Text, texts};
 
 texts! {
@@ -33,16 +34,14 @@ texts! {
         "[a-zA-Z0-9+-/=\\s]*",
         "a certificate in PEM, which has letters, digits, white space and the characters + , - . / and = only",
     );
-    TAG_KEY = Text::new(1, 128, Some(TAG_CHARACTERS), "letters, digits, spaces and the characters _ . : / = + - @ only");
-    TAG_VALUE = Text::new(0, 256, Some(TAG_CHARACTERS), "letters, digits, spaces and the characters _ . : / = + - @ only");
+    TAG_KEY = Text::new(1, 128, Some(TAG_PATTERN), "letters, digits, spaces and the characters _ . : / = + - @ only");
+    TAG_VALUE = Text::new(0, 256, Some(TAG_PATTERN), "letters, digits, spaces and the characters _ . : / = + - @ only");
     RESOURCE_POLICY = Text::new(1, MAX_TEXT, None, "a policy");
     /// The texts of a filter, which have no limit in the model.
     FILTER_VALUE = Text::new(0, MAX_TEXT, None, "a text");
     /// The model has 256, which is too short for the place of a tag with the longest key there may be.
     NEXT_TOKEN = Text::new(0, 1024, None, "a token");
 }
-
-const TAG_CHARACTERS: &str = "([\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]*)";
 
 #[cfg(test)]
 mod tests {

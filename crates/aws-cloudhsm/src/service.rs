@@ -20,6 +20,7 @@ pub static API: Api = Api {
     invalid: "CloudHsmInvalidRequestException",
     denied: "CloudHsmAccessDeniedException",
     internal: "CloudHsmInternalFailureException",
+    message_member: "Message",
 };
 
 operations! {

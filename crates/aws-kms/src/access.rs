@@ -12,6 +12,7 @@ use crate::identifiers::{Names, resolve};
 use crate::key_state::{KeyState, StateRule};
 use crate::proxy::NOT_CONNECTED;
 use crate::records::{Core, KeyPlace};
+use crate::specs::KeyOrigin;
 use crate::state::{Key, State};
 use crate::{Kms, errors};
 
@@ -59,22 +60,25 @@ impl Found {
     pub(crate) fn arn(&self) -> String {
         self.place().arn()
     }
+
+    pub(crate) fn check_origin(&self, origin: KeyOrigin) -> Result<(), Exception> {
+        if self.core.origin == origin {
+            return Ok(());
+        }
+        Err(errors::unsupported(format!(
+            "{} origin is {} which is not valid for this operation. Use a key with origin {origin}.",
+            self.arn(),
+            self.core.origin
+        )))
+    }
 }
 
 /// What a request says beside the key, for conditions of policies and constraints of grants.
 #[derive(Default)]
 pub(crate) struct Facts<'a> {
     pub(crate) context: Option<&'a Context>,
-    pub(crate) grant_tokens: &'a [String],
     /// The name by which the request calls the key, if that's an alias.
     pub(crate) alias: Option<&'a str>,
-}
-
-impl<'a> Facts<'a> {
-    pub(crate) fn tokens(mut self, tokens: &'a [String]) -> Self {
-        self.grant_tokens = tokens;
-        self
-    }
 }
 
 impl Kms {
@@ -123,9 +127,8 @@ impl Kms {
         if let Some(store) = &found.core.store {
             call.note("customKeyStoreId", store.as_str());
         }
-        for token in facts.grant_tokens {
-            self.open_grant_token(token)?;
-        }
+
+        // Grants take effect at once, so grant tokens add nothing. AWS doesn't refuse unknown ones either.
         let decision = match is_own || FOR_OTHER_ACCOUNTS.contains(&action) {
             true => self.ask_policy(call, state, &found, action, facts),
             false => Decision::Denied,

@@ -27,8 +27,6 @@ pub(crate) struct DeriveInput {
     key_id: String,
     key_agreement_algorithm: String,
     public_key: Bytes,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
     recipient: Option<Recipient>,
 }
 
@@ -40,16 +38,12 @@ pub(crate) struct EncapsulationInput {
     /// Only in requests to decapsulate.
     #[serde(default)]
     shared_secret_ciphertext_blob: Bytes,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct PublicKeyInput {
     key_id: String,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
 }
 
 impl Kms {
@@ -59,7 +53,7 @@ impl Kms {
         input: DeriveInput,
     ) -> Result<Value, Exception> {
         let algorithm = &input.key_agreement_algorithm;
-        let facts = Facts::default().tokens(&input.grant_tokens);
+        let facts = Facts::default();
         let found = self.using(call, &input.key_id, KeyUsage::KeyAgreement, algorithm, &facts)?;
         let public = point(&input.public_key.0, found.core.spec)?;
         let key = self.key_name(&found, current(&found)?);
@@ -142,7 +136,7 @@ impl Kms {
     }
 
     fn encapsulating(&self, call: &ApiCall<'_>, input: &EncapsulationInput) -> Result<Found, Exception> {
-        let facts = Facts::default().tokens(&input.grant_tokens);
+        let facts = Facts::default();
         let usage = KeyUsage::EncapsulateDecapsulate;
         self.using(call, &input.key_id, usage, &input.encapsulation_algorithm, &facts)
     }
@@ -157,7 +151,7 @@ impl Kms {
     ) -> Result<Found, Exception> {
         let rule = StateRule::Cryptographic;
         let found = self.find(call, key, Names::KeysAndAliases, call.operation, rule, facts)?;
-        check_use(&found, usage, algorithm)?;
+        check_use(call, &found, usage, algorithm)?;
         Ok(found)
     }
 
@@ -166,7 +160,7 @@ impl Kms {
         call: &ApiCall<'_>,
         input: PublicKeyInput,
     ) -> Result<Value, Exception> {
-        let facts = Facts::default().tokens(&input.grant_tokens);
+        let facts = Facts::default();
         let rule = StateRule::PublicKey;
         let found = self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, rule, &facts)?;
         let core = &found.core;

@@ -1,10 +1,13 @@
 //! Aliases: names that can move from one key to another.
 
+use std::ops::Bound;
+
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::{Exception, shown};
 
-use crate::access::Found;
+use crate::access::{Found, alias_in};
+use crate::aws_managed::{AWS_PREFIX, predefined_aliases};
 use crate::call::ApiCall;
 use crate::identifiers::aliases_of;
 use crate::key_state::StateRule;
@@ -40,7 +43,7 @@ pub(crate) struct ListAliasesInput {
 impl Kms {
     pub(crate) fn create_alias(&self, call: &ApiCall<'_>, input: AliasInput) -> Result<Value, Exception> {
         let place = alias_place(call, &input.alias_name)?;
-        let found = self.managed(call, &input.target_key_id, StateRule::Edit)?;
+        let found = self.target(call, &input)?;
         self.change(|state| {
             if state.aliases.contains_key(&place) {
                 return Err(errors::already_exists(format!(
@@ -49,24 +52,23 @@ impl Kms {
                 )));
             }
             check_room(state, &found)?;
-            let alias = Alias { target: found.core.id.clone(), created: call.now, updated: call.now };
+            let alias = Alias::new(&found.core.id, call.now);
             Ok((vec![Entry::Alias(place.clone(), alias)], json!({})))
         })
     }
 
     pub(crate) fn update_alias(&self, call: &ApiCall<'_>, input: AliasInput) -> Result<Value, Exception> {
         let place = alias_place(call, &input.alias_name)?;
-        let found = self.managed(call, &input.target_key_id, StateRule::Edit)?;
+        let found = self.target(call, &input)?;
         // The caller also needs the permission for the key that loses the alias.
         let old = self.records.read().aliases.get(&place).cloned().ok_or_else(|| not_found(&place))?;
         self.managed(call, &old.target, StateRule::Any)?;
         self.change(|state| {
             let alias = state.aliases.get(&place).ok_or_else(|| not_found(&place))?;
-            if state.cores.get(&alias.target).is_some_and(|old| !can_replace(old, &found.core)) {
-                return Err(errors::validation(
-                    "The new key must have the same type and key usage as the current one: delete the alias, and create it for the new \
-                     key.",
-                ));
+            if let Some(old) = state.cores.get(&alias.target)
+                && !can_replace(old, &found.core)
+            {
+                return Err(cannot_replace(&place.name, old, &found.core));
             }
             if alias.target != found.core.id {
                 check_room(state, &found)?;
@@ -100,13 +102,37 @@ impl Kms {
         let list = format!("aliases {account} {region} {target:?}");
         let state = self.records.read();
         input.paging.answer(&list, "Aliases", 50, |after| {
-            let name = after.unwrap_or_default().to_owned();
-            let start = AliasPlace { account: account.clone(), region: region.clone(), name };
-            let own = state.aliases.range(start.clone()..).skip_while(move |(place, _)| **place == start);
-            own.take_while(|(place, _)| place.account == *account && place.region == *region)
+            let start = AliasPlace::new(account, region, after.unwrap_or_default());
+            let mut own = state
+                .aliases
+                .range((Bound::Excluded(&start), Bound::Unbounded))
+                .take_while(|(place, _)| place.account == *account && place.region == *region)
                 .filter(|(_, alias)| target.as_ref().is_none_or(|target| alias.target == *target))
                 .map(|(place, alias)| (place.name.clone(), entry(place, alias)))
+                .peekable();
+            let mut keyless = predefined_aliases(call.caller)
+                .skip_while(move |place| *place <= start)
+                .filter(|place| target.is_none() && !state.aliases.contains_key(place))
+                .map(|place| (place.name.clone(), json!({"AliasName": place.name, "AliasArn": place.arn()})))
+                .peekable();
+
+            // Both are sorted by name, as markers require of the result.
+            std::iter::from_fn(move || {
+                keyless
+                    .next_if(|(name, _)| own.peek().is_none_or(|(next, _)| name < next))
+                    .or_else(|| own.next())
+            })
         })
+    }
+
+    /// Finds the key that an alias is to name.
+    fn target(&self, call: &ApiCall<'_>, input: &AliasInput) -> Result<Found, Exception> {
+        if alias_in(&input.target_key_id).is_some() {
+            return Err(errors::validation(
+                "Aliases must refer to keys. Not aliases. Use the key's ID as TargetKeyId.",
+            ));
+        }
+        self.managed(call, &input.target_key_id, StateRule::Edit)
     }
 }
 
@@ -127,6 +153,18 @@ fn can_replace(old: &Core, new: &Core) -> bool {
     (old.spec.is_asymmetric(), old.usage) == (new.spec.is_asymmetric(), new.usage)
 }
 
+fn cannot_replace(alias: &str, old: &Core, new: &Core) -> Exception {
+    const ADVICE: &str = "The new key must have the same type and key usage as the current one: delete the alias, and create it for the new key.";
+    if old.usage == new.usage {
+        return errors::validation(ADVICE);
+    }
+    errors::validation(format!(
+        "Alias {alias} cannot be changed from a CMK with key usage {} to a CMK with key usage {}. The key usage of the \
+         current CMK and the new CMK must be the same. {ADVICE}",
+        old.usage, new.usage
+    ))
+}
+
 fn not_found(place: &AliasPlace) -> Exception {
     errors::not_found(format!("Alias {} is not found.", place.arn()))
 }
@@ -144,14 +182,18 @@ fn alias_place(call: &ApiCall<'_>, name: &str) -> Result<AliasPlace, Exception> 
             "The alias has no name after \"alias/\": add one, such as alias/orders.",
         ));
     }
-    if rest.starts_with("aws/") || rest.contains(':') {
+    if name.starts_with(AWS_PREFIX) {
+        return Err(errors::not_authorized(
+            "The alias name for a customer managed CMK cannot begin with alias/aws/. These names belong to AWS.",
+        ));
+    }
+    if rest.contains(':') {
         return Err(errors::invalid_alias_name(format!(
-            "{} isn't possible: names below alias/aws/ belong to AWS, and others have no colon.",
+            "{} isn't possible: aliases have no colon.",
             shown(name)
         )));
     }
-    let (account, region) = (call.caller.account.clone(), call.caller.region.clone());
-    Ok(AliasPlace { account, region, name: name.to_owned() })
+    Ok(AliasPlace::new(&call.caller.account, &call.caller.region, name))
 }
 
 /// Checks that a key can have another alias.
@@ -196,7 +238,7 @@ mod tests {
             ("orders", "ValidationException", "must start with the prefix"),
             ("alias", "ValidationException", "must start with the prefix"),
             ("alias/", "ValidationException", "has no name after"),
-            ("alias/aws/s3", "InvalidAliasNameException", "belong to AWS"),
+            ("alias/aws/s3", "NotAuthorizedException", "belong to AWS"),
             ("alias/a:b", "InvalidAliasNameException", "no colon"),
         ] {
             let error = alias_place(&call, name).unwrap_err();

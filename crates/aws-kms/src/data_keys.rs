@@ -27,8 +27,6 @@ pub(crate) struct DataKeyInput {
     encryption_context: Context,
     number_of_bytes: Option<u32>,
     key_spec: Option<String>,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
     recipient: Option<Recipient>,
 }
 
@@ -39,15 +37,13 @@ pub(crate) struct DataKeyPairInput {
     #[serde(default)]
     encryption_context: Context,
     key_pair_spec: String,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
     recipient: Option<Recipient>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct RandomInput {
-    number_of_bytes: u32,
+    number_of_bytes: Option<u32>,
     custom_key_store_id: Option<String>,
     recipient: Option<Recipient>,
 }
@@ -79,7 +75,7 @@ impl Kms {
             _ => return Err(errors::validation("Please specify either number of bytes or key spec.")),
         };
         let context = &input.encryption_context;
-        let facts = facts(context, &input.grant_tokens);
+        let facts = facts(context);
         let found = self.encrypting(call, &input.key_id, call.operation, SYMMETRIC, &facts)?;
         let key = self.hsm_of(&found)?.random(len).map_err(|error| self.failed(&found, error))?;
         let (blob, material) = self.seal(call, &found, SYMMETRIC, context, &key)?;
@@ -115,7 +111,7 @@ impl Kms {
             errors::unsupported("KeyPairSpec SM2 isn't supported: use one such as ECC_NIST_P256.")
         })?;
         let context = &input.encryption_context;
-        let facts = facts(context, &input.grant_tokens);
+        let facts = facts(context);
         let found = self.encrypting(call, &input.key_id, call.operation, SYMMETRIC, &facts)?;
         if found.core.store.is_some() {
             return Err(errors::unsupported(format!(
@@ -137,9 +133,10 @@ impl Kms {
     }
 
     pub(crate) fn generate_random(&self, call: &ApiCall<'_>, input: RandomInput) -> Result<Value, Exception> {
+        let len = input.number_of_bytes.ok_or_else(|| errors::validation("NumberOfBytes is required."))?;
         let random = match &input.custom_key_store_id {
-            Some(id) => self.random_of_store(call, id, input.number_of_bytes)?,
-            None => self.own_hsm()?.random(input.number_of_bytes).map_err(|error| self.own_failed(error))?,
+            Some(id) => self.random_of_store(call, id, len)?,
+            None => self.own_hsm()?.random(len).map_err(|error| self.own_failed(error))?,
         };
         let mut answer = json!({});
         add_secret(&mut answer, "Plaintext", &random, input.recipient.as_ref())?;

@@ -4,12 +4,13 @@ mod opening;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::Exception;
 use strongroom_aws::hsm::KeyName;
+use strongroom_aws::{Exception, shown};
 use strongroom_model::{Blob, ObjectClass};
 
 use crate::access::{Context, Facts, Found};
 use crate::call::ApiCall;
+use crate::ciphertext::{Content, Format};
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
 use crate::recipient::{Recipient, add_secret};
@@ -21,6 +22,8 @@ use opening::Source;
 
 /// The algorithm of symmetric keys.
 pub(crate) const SYMMETRIC: &str = "SYMMETRIC_DEFAULT";
+/// The most bytes in the keys and values of an encryption context. AWS's limit was measured with one pair.
+const MAX_CONTEXT: usize = 8150;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -29,8 +32,6 @@ pub(crate) struct EncryptInput {
     plaintext: Bytes,
     #[serde(default)]
     encryption_context: Context,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
     encryption_algorithm: Option<String>,
 }
 
@@ -40,8 +41,6 @@ pub(crate) struct DecryptInput {
     ciphertext_blob: Option<Bytes>,
     #[serde(default)]
     encryption_context: Context,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
     key_id: Option<String>,
     encryption_algorithm: Option<String>,
     recipient: Option<Recipient>,
@@ -64,8 +63,6 @@ pub(crate) struct ReEncryptInput {
     source_encryption_algorithm: Option<String>,
     destination_encryption_algorithm: Option<String>,
     #[serde(default)]
-    grant_tokens: Vec<String>,
-    #[serde(default)]
     dry_run: bool,
     #[serde(default)]
     dry_run_modifiers: Vec<String>,
@@ -74,7 +71,7 @@ pub(crate) struct ReEncryptInput {
 impl Kms {
     pub(crate) fn encrypt(&self, call: &ApiCall<'_>, input: EncryptInput) -> Result<Value, Exception> {
         let algorithm = input.encryption_algorithm.as_deref().unwrap_or(SYMMETRIC);
-        let facts = facts(&input.encryption_context, &input.grant_tokens);
+        let facts = facts(&input.encryption_context);
         let found = self.encrypting(call, &input.key_id, "Encrypt", algorithm, &facts)?;
         check_len(&found, algorithm, input.plaintext.0.len())?;
         let (blob, _) = self.seal(call, &found, algorithm, &input.encryption_context, &input.plaintext.0)?;
@@ -89,7 +86,6 @@ impl Kms {
             context: &input.encryption_context,
             key: input.key_id.as_deref(),
             algorithm: input.encryption_algorithm.as_deref(),
-            grant_tokens: &input.grant_tokens,
         };
         let opener = self.opener(call, &source)?;
         if source.ignores_ciphertext {
@@ -112,12 +108,11 @@ impl Kms {
             context: &input.source_encryption_context,
             key: input.source_key_id.as_deref(),
             algorithm: input.source_encryption_algorithm.as_deref(),
-            grant_tokens: &input.grant_tokens,
         };
         let opener = self.opener(call, &source)?;
         let algorithm = input.destination_encryption_algorithm.as_deref().unwrap_or(SYMMETRIC);
         let context = &input.destination_encryption_context;
-        let facts = facts(context, &input.grant_tokens);
+        let facts = facts(context);
         let found = self.encrypting(call, &input.destination_key_id, "ReEncryptTo", algorithm, &facts)?;
         if source.ignores_ciphertext {
             return Err(errors::dry_run());
@@ -151,7 +146,7 @@ impl Kms {
         facts: &Facts<'_>,
     ) -> Result<Found, Exception> {
         let found = self.find(call, key, Names::KeysAndAliases, action, StateRule::Cryptographic, facts)?;
-        check_use(&found, KeyUsage::EncryptDecrypt, algorithm)?;
+        check_use(call, &found, KeyUsage::EncryptDecrypt, algorithm)?;
         check_context(algorithm, facts.context)?;
         Ok(found)
     }
@@ -173,13 +168,16 @@ impl Kms {
             let sealed = hsm.encrypt(&key.as_class(ObjectClass::PublicKey), &oaep(algorithm), data);
             return Ok((sealed.map_err(failed)?.to_vec(), None));
         }
-        let aad = ciphertext::additional_data(&material.id, &found.core.id, context);
+
+        let content = Content::of(call);
+        let format = Format::Cms(content);
+        let aad = format.additional_data(&material.id, &found.core.id, context);
         let sealed = hsm.seal(&key, &aad, data).map_err(failed)?;
         let sealed = match &found.core.external_id {
             Some(_) => self.seal_by_proxy(call, found, &aad, &sealed)?,
             None => sealed,
         };
-        Ok((ciphertext::write(&material.id, &sealed), Some(material.id.clone())))
+        Ok((ciphertext::write(content, &material.id, &sealed), Some(material.id.clone())))
     }
 
     /// Returns the name of key material in its cluster.
@@ -199,18 +197,24 @@ pub(crate) fn current(found: &Found) -> Result<&Material, Exception> {
 }
 
 /// Returns what a request to encrypt or decrypt says beside the key.
-pub(crate) fn facts<'a>(context: &'a Context, tokens: &'a [String]) -> Facts<'a> {
-    Facts { context: Some(context), grant_tokens: tokens, ..Facts::default() }
+pub(crate) fn facts(context: &Context) -> Facts<'_> {
+    Facts { context: Some(context), ..Facts::default() }
 }
 
 /// Checks that a key has a usage and supports an algorithm.
-pub(crate) fn check_use(found: &Found, usage: KeyUsage, algorithm: &str) -> Result<(), Exception> {
+pub(crate) fn check_use(
+    call: &ApiCall<'_>,
+    found: &Found,
+    usage: KeyUsage,
+    algorithm: &str,
+) -> Result<(), Exception> {
     let core = &found.core;
     if core.usage != usage {
         return Err(errors::invalid_key_usage(format!(
-            "{} key usage is {} which is not valid for this operation: use a key with {usage}.",
+            "{} key usage is {} which is not valid for {}. Use a key with {usage}.",
             found.arn(),
-            core.usage
+            core.usage,
+            call.operation
         )));
     }
     let (_, algorithms) = core.spec.algorithms(usage);
@@ -218,15 +222,32 @@ pub(crate) fn check_use(found: &Found, usage: KeyUsage, algorithm: &str) -> Resu
         return Ok(());
     }
     Err(errors::invalid_key_usage(format!(
-        "Algorithm {algorithm} is incompatible with key spec {}: use {}.",
+        "Algorithm {algorithm} is incompatible with key spec {}. Use {}.",
         core.spec,
         algorithms.join(", ")
     )))
 }
 
 fn check_context(algorithm: &str, context: Option<&Context>) -> Result<(), Exception> {
-    if algorithm != SYMMETRIC && context.is_some_and(|context| !context.is_empty()) {
-        return Err(errors::validation("EncryptionContext is for symmetric keys only: leave it out."));
+    let Some(context) = context else { return Ok(()) };
+    if algorithm != SYMMETRIC && !context.is_empty() {
+        return Err(errors::validation(
+            "EncryptionContext is not supported when encrypting/decrypting with asymmetric CMKs. Leave it out.",
+        ));
+    }
+
+    if let Some((key, _)) = context.iter().find(|(_, value)| value.is_empty()) {
+        return Err(errors::validation(format!(
+            "Invalid EncryptionContext: the value of {} is empty. Leave the pair out.",
+            shown(key)
+        )));
+    }
+
+    let len: usize = context.iter().map(|(key, value)| key.len() + value.len()).sum();
+    if len > MAX_CONTEXT {
+        return Err(errors::validation(format!(
+            "Invalid EncryptionContext: its keys and values have {len} bytes, and at most {MAX_CONTEXT} are allowed."
+        )));
     }
     Ok(())
 }
@@ -245,7 +266,7 @@ fn check_len(found: &Found, algorithm: &str, len: usize) -> Result<(), Exception
         return Ok(());
     }
     Err(errors::validation(format!(
-        "{algorithm} with key spec {} encrypts at most {most} bytes, and Plaintext has {len}.",
+        "Algorithm {algorithm} and key spec {} cannot encrypt data larger than {most} bytes. Plaintext has {len}.",
         found.core.spec
     )))
 }

@@ -27,6 +27,7 @@ exceptions! {
     invalid_state = "KMSInvalidStateException";
     limit_exceeded = "LimitExceededException";
     malformed_policy = "MalformedPolicyDocumentException";
+    not_authorized = "NotAuthorizedException";
     not_found = "NotFoundException";
     store_has_keys = "CustomKeyStoreHasCMKsException";
     store_invalid_state = "CustomKeyStoreInvalidStateException";

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 use serde_json::Value;
-use strongroom_aws::{AccountId, Caller, Exception, Region, shown};
+use strongroom_aws::{AccountId, Caller, Exception, Region, echoed};
 
 use crate::ciphertext::Ciphertext;
 use crate::errors;
@@ -28,13 +28,18 @@ pub(crate) fn resolve(
     name: &str,
     names: Names,
 ) -> Result<KeyPlace, Exception> {
-    let invalid = || errors::not_found(format!("Invalid keyId {}", shown(name)));
+    let invalid = || errors::not_found(format!("Invalid keyId '{}'", echoed(name)));
     let (account, region, resource) = match name.strip_prefix("arn:") {
         None => (caller.account.clone(), caller.region.clone(), name.to_owned()),
         Some(_) => parse(caller, name)?,
     };
     if let Some(alias) = resource.strip_prefix("alias/") {
-        if names == Names::Keys || alias.is_empty() {
+        if names == Names::Keys {
+            return Err(errors::invalid_arn(
+                "Key Aliases are not supported for this operation. Use the KeyId that DescribeKey returns for the alias.",
+            ));
+        }
+        if alias.is_empty() {
             return Err(invalid());
         }
         let place = AliasPlace { account, region, name: resource };
@@ -55,7 +60,7 @@ pub(crate) fn resolve(
 }
 
 /// Returns the place of the key that made a ciphertext, if the caller's region has that key.
-pub(crate) fn key_of(state: &State, caller: &Caller, ciphertext: &Ciphertext<'_>) -> Option<KeyPlace> {
+pub(crate) fn key_of(state: &State, caller: &Caller, ciphertext: &Ciphertext) -> Option<KeyPlace> {
     let core = state.cores.get(state.materials.get(&ciphertext.material)?)?;
     Some(KeyPlace::new(&core.account, &caller.region, &core.id))
         .filter(|place| state.keys.contains_key(place))
@@ -86,7 +91,7 @@ pub(crate) fn aliases_of<'a>(state: &'a State, key: &'a KeyPlace) -> impl Iterat
 
 /// Splits an ARN into account, region and resource.
 fn parse(caller: &Caller, arn: &str) -> Result<(AccountId, Region, String), Exception> {
-    let invalid = || errors::not_found(format!("Invalid arn {}", shown(arn)));
+    let invalid = || errors::not_found(format!("Invalid arn {}", echoed(arn)));
     let ["arn", partition, "kms", region, account, resource] = arn.splitn(6, ':').collect::<Vec<_>>()[..]
     else {
         return Err(invalid());
@@ -97,7 +102,7 @@ fn parse(caller: &Caller, arn: &str) -> Result<(AccountId, Region, String), Exce
         return Err(errors::not_found(format!("Invalid arn {region}")));
     }
     if partition != region.partition() {
-        return Err(errors::not_found(format!("Invalid arn {}", shown(partition))));
+        return Err(errors::not_found(format!("Invalid arn {}", echoed(partition))));
     }
     Ok((account, region, resource.to_owned()))
 }

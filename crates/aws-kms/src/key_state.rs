@@ -1,5 +1,6 @@
 //! The states of keys, and what each state allows (AWS KMS Developer Guide, "Key states of AWS KMS keys":
-//! <https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html>).
+//! <https://docs.aws.amazon.com/kms/latest/developerguide/key-state.html>). Unlike that table, AWS gives the
+//! public key of a disabled key.
 
 use strongroom_aws::{Exception, Timestamp, choices, lasts};
 
@@ -102,7 +103,9 @@ impl KeyState {
         let is_allowed = match self {
             _ if rule == R::Any => true,
             Self::Enabled => true,
-            Self::Disabled => matches!(rule, R::Switch | R::Deletion | R::Edit) || rule.is_about_import(),
+            Self::Disabled => {
+                matches!(rule, R::PublicKey | R::Switch | R::Deletion | R::Edit) || rule.is_about_import()
+            }
             Self::PendingDeletion | Self::PendingReplicaDeletion => rule == R::ImportDeletion,
             Self::PendingImport => {
                 matches!(rule, R::Deletion | R::Edit | R::Rotation) || rule.is_about_import()

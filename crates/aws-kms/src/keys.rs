@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{DAY, Exception};
+use strongroom_aws::{DAY, Exception, Timestamp};
 
 use crate::access::Found;
 use crate::call::ApiCall;
@@ -51,14 +51,6 @@ pub(crate) struct OneKey {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct DescribeKeyInput {
-    key_id: String,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
 pub(crate) struct DeletionInput {
     key_id: String,
     pending_window_in_days: Option<u32>,
@@ -78,6 +70,22 @@ pub(crate) struct ListKeysInput {
     paging: Paging,
     #[serde(default)]
     resource_owners: Vec<String>,
+}
+
+impl KeyRecord {
+    /// Returns an enabled key with the default policy.
+    pub(crate) fn new(place: KeyPlace, created: Timestamp) -> Self {
+        Self {
+            policy: default_policy(&place),
+            place,
+            created,
+            description: String::new(),
+            is_enabled: true,
+            tags: BTreeMap::new(),
+            deletion: None,
+            passing: None,
+        }
+    }
 }
 
 impl Kms {
@@ -156,7 +164,12 @@ impl Kms {
     }
 
     /// Returns a new key with its first key material, if its origin isn't `EXTERNAL`.
-    fn with_material(&self, call: &ApiCall<'_>, place: &KeyPlace, mut core: Core) -> Result<Core, Exception> {
+    pub(crate) fn with_material(
+        &self,
+        call: &ApiCall<'_>,
+        place: &KeyPlace,
+        mut core: Core,
+    ) -> Result<Core, Exception> {
         match core.origin {
             KeyOrigin::AwsKms | KeyOrigin::External => {
                 if core.store.is_some() || core.external_id.is_some() {
@@ -186,12 +199,10 @@ impl Kms {
         Ok(core)
     }
 
-    pub(crate) fn describe_key(
-        &self,
-        call: &ApiCall<'_>,
-        input: DescribeKeyInput,
-    ) -> Result<Value, Exception> {
-        let facts = crate::access::Facts::default().tokens(&input.grant_tokens);
+    pub(crate) fn describe_key(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
+        self.provide_aws_managed_key(call, &input.key_id)?;
+
+        let facts = crate::access::Facts::default();
         let found =
             self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, StateRule::Any, &facts)?;
         Ok(json!({"KeyMetadata": self.metadata(&self.records.read(), &found, call.now)}))
@@ -294,7 +305,7 @@ impl Kms {
             })
         });
         Ok(json!({
-            "KeyId": found.arn(),
+            "KeyId": found.core.id,
             "KeyLastUsage": last_use.unwrap_or_else(|| json!({})),
             "TrackingStartDate": time(created.max(self.started)),
             "KeyCreationDate": time(created),

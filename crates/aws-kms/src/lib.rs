@@ -10,6 +10,7 @@
 mod access;
 mod agreement;
 mod aliases;
+mod aws_managed;
 mod call;
 mod ciphertext;
 mod clusters;

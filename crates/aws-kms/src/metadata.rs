@@ -5,6 +5,7 @@ use strongroom_aws::Timestamp;
 
 use crate::Kms;
 use crate::access::Found;
+use crate::aws_managed::is_aws_managed;
 use crate::key_state::KeyState;
 use crate::keys::{is_primary, replicas};
 use crate::records::{Deletion, KeyPlace, Material};
@@ -28,7 +29,7 @@ impl Kms {
             "KeyUsage": core.usage,
             "KeyState": key_state,
             "Origin": core.origin,
-            "KeyManager": "CUSTOMER",
+            "KeyManager": if is_aws_managed(state, &record.place) { "AWS" } else { "CUSTOMER" },
             "CustomerMasterKeySpec": core.spec,
             "KeySpec": core.spec,
             name: algorithms,

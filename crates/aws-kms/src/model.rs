@@ -26,7 +26,7 @@ texts! {
     GRANT_TOKEN = Text::new(1, 8192, None, "");
     GRANT_ID = Text::new(1, 128, None, "");
     POLICY = Text::new(1, 131_072, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]+"), "a policy in Latin-1 characters");
-    POLICY_NAME = Text::new(1, 128, Some("\\w+"), "letters, digits and _ only");
+    POLICY_NAME = Text::new(1, 128, Some("[\\w]+"), "letters, digits and _ only");
     DESCRIPTION = Text::new(0, 8192, None, "");
     TAG_KEY = Text::new(1, 128, None, "");
     TAG_VALUE = Text::new(0, 256, None, "");
@@ -68,7 +68,7 @@ const KEY_SPECS: &[&str] = &{
     all
 };
 const MAC: Shape = Shape::Choice(&["HMAC_SHA_224", "HMAC_SHA_256", "HMAC_SHA_384", "HMAC_SHA_512"]);
-const MESSAGE_TYPE: Shape = Shape::Choice(&["RAW", "DIGEST", "EXTERNAL_MU"]);
+const MESSAGE_TYPE: Shape = Shape::Choice(&["RAW", "DIGEST", "EXTERNAL_MU", "PRE_HASH"]);
 const PAIR_SPEC: Shape = Shape::Choice(&[
     "RSA_2048",
     "RSA_3072",
@@ -91,7 +91,8 @@ const DRY_RUN: Member = optional("DryRun", Shape::Boolean);
 const ONE_TOKEN: Shape = Shape::Text(&GRANT_TOKEN);
 const GRANT_TOKENS: Member = optional("GrantTokens", Shape::List(&ONE_TOKEN, 0, 10));
 const ENCRYPTION_CONTEXT: Member = optional("EncryptionContext", Shape::Map(&CONTEXT));
-const LIMIT: Member = limit(1000);
+/// The API reference names less for most operations, but AWS enforces only the model.
+const LIMIT: Member = optional("Limit", Shape::Number(1, 1000));
 const AFTER: Member = optional("Marker", Shape::Text(&MARKER));
 const PLAINTEXT: Shape = Shape::Bytes(1, 4096);
 const CIPHERTEXT: Shape = Shape::Bytes(1, 6144);
@@ -119,11 +120,6 @@ const CREDENTIAL: Shape = Shape::Structure(&[
     required("RawSecretAccessKey", Shape::Text(&XKS_SECRET_KEY)),
 ]);
 const CONNECTIVITY: Shape = Shape::Choice(&["PUBLIC_ENDPOINT", "VPC_ENDPOINT_SERVICE"]);
-
-/// The greatest length of a page. The model has 1000 for all, and the reference of most operations has less.
-const fn limit(most: u32) -> Member {
-    optional("Limit", Shape::Number(1, most))
-}
 
 /// Operations whose only member is the key.
 pub(crate) static ONE_KEY: &[Member] = &[KEY];
@@ -237,7 +233,7 @@ pub(crate) static GENERATE_DATA_KEY_PAIR: &[Member] =
 pub(crate) static GENERATE_MAC: &[Member] =
     &[required("Message", PLAINTEXT), KEY, required("MacAlgorithm", MAC), GRANT_TOKENS, DRY_RUN];
 pub(crate) static GENERATE_RANDOM: &[Member] = &[
-    required("NumberOfBytes", Shape::Number(1, 1024)),
+    optional("NumberOfBytes", Shape::Number(1, 1024)),
     optional("CustomKeyStoreId", Shape::Text(&STORE_ID)),
     RECIPIENT,
 ];
@@ -267,9 +263,9 @@ pub(crate) static IMPORT_KEY_MATERIAL: &[Member] = &[
     optional("KeyMaterialDescription", Shape::Text(&MATERIAL_DESCRIPTION)),
     optional("KeyMaterialId", Shape::Text(&MATERIAL_ID)),
 ];
-pub(crate) static LIST_ALIASES: &[Member] = &[optional("KeyId", Shape::Text(&KEY_ID)), limit(100), AFTER];
+pub(crate) static LIST_ALIASES: &[Member] = &[optional("KeyId", Shape::Text(&KEY_ID)), LIMIT, AFTER];
 pub(crate) static LIST_GRANTS: &[Member] = &[
-    limit(100),
+    LIMIT,
     AFTER,
     KEY,
     optional("GrantId", Shape::Text(&GRANT_ID)),
@@ -277,7 +273,7 @@ pub(crate) static LIST_GRANTS: &[Member] = &[
     optional("GranteeServicePrincipal", Shape::Text(&SERVICE_PRINCIPAL)),
 ];
 pub(crate) static LIST_KEY_POLICIES: &[Member] = &[KEY, LIMIT, AFTER];
-pub(crate) static LIST_RESOURCE_TAGS: &[Member] = &[KEY, limit(50), AFTER];
+pub(crate) static LIST_RESOURCE_TAGS: &[Member] = &[KEY, LIMIT, AFTER];
 pub(crate) static LIST_ROTATIONS: &[Member] = &[
     KEY,
     optional("IncludeKeyMaterial", Shape::Choice(&["ALL_KEY_MATERIAL", "ROTATIONS_ONLY"])),
@@ -290,7 +286,7 @@ pub(crate) static LIST_KEYS: &[Member] = &[
     optional("ResourceOwners", Shape::List(&Shape::Choice(&["SELF", "OTHER_ACCOUNTS_VIA_RAM"]), 1, 2)),
 ];
 pub(crate) static LIST_RETIRABLE: &[Member] = &[
-    limit(100),
+    LIMIT,
     AFTER,
     optional("RetiringPrincipal", Shape::Text(&PRINCIPAL)),
     optional("RetiringServicePrincipal", Shape::Text(&SERVICE_PRINCIPAL)),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::policy::{ConditionKey, Decision, Policy};
+use strongroom_aws::policy::{ConditionKey, Decision, Policy, formatted};
 use strongroom_aws::{Caller, Exception, shown};
 
 use crate::access::Facts;
@@ -49,7 +49,7 @@ impl Kms {
     ) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Any)?;
         check_name(input.policy_name.as_deref())?;
-        Ok(json!({"Policy": found.key.record.policy, "PolicyName": NAME}))
+        Ok(json!({"Policy": formatted(&found.key.record.policy), "PolicyName": NAME}))
     }
 
     pub(crate) fn put_key_policy(
@@ -102,11 +102,13 @@ impl Kms {
                 text.len()
             )));
         }
-        let policy = Policy::read(text, &place.region)
-            .map_err(|why| errors::malformed_policy(format!("The policy {why}.")))?;
+
+        let malformed = |why| errors::malformed_policy(format!("Policy {why}."));
+        let policy = Policy::read(text, &place.region).map_err(malformed)?;
+        policy.require_principals().map_err(malformed)?;
         if let Some(violation) = policy.foreign_principal(&place.region) {
             return Err(errors::malformed_policy(format!(
-                "The policy contains a statement with one or more invalid principals: {violation}."
+                "Policy contains a statement with one or more invalid principals. {violation}."
             )));
         }
         check_conditions(&policy)?;
@@ -166,7 +168,7 @@ fn warn_of_no_effect(policy: &Policy, place: &KeyPlace) {
     let arn = place.arn();
     for statement in policy.without_effect().take(MAX_WARNINGS) {
         tracing::warn!(
-            "the statement {} in the policy of {arn} has no effect: add Action, Resource and Principal",
+            "the statement {} in the policy of {arn} has no effect: add Action and Resource",
             shown(statement)
         );
     }

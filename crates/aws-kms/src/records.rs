@@ -120,6 +120,23 @@ choices! {
 }
 
 impl Core {
+    /// Returns a key of one region in KMS's own cluster, without material.
+    pub(crate) fn new(place: &KeyPlace, spec: KeySpec, usage: KeyUsage) -> Self {
+        Self {
+            id: place.id.clone(),
+            account: place.account.clone(),
+            spec,
+            usage,
+            origin: KeyOrigin::AwsKms,
+            store: None,
+            external_id: None,
+            primary: None,
+            materials: Vec::new(),
+            rotation: None,
+            on_demand: 0,
+        }
+    }
+
     /// Returns the material that encrypts.
     pub(crate) fn current(&self) -> Option<&Material> {
         self.materials.iter().rev().find(|material| material.since.is_some())
@@ -161,7 +178,17 @@ pub(crate) struct AliasPlace {
     pub(crate) name: String,
 }
 
+impl Alias {
+    pub(crate) fn new(target: &str, now: Timestamp) -> Self {
+        Self { target: target.to_owned(), created: now, updated: now }
+    }
+}
+
 impl AliasPlace {
+    pub(crate) fn new(account: &AccountId, region: &Region, name: &str) -> Self {
+        Self { account: account.clone(), region: region.clone(), name: name.to_owned() }
+    }
+
     pub(crate) fn arn(&self) -> String {
         format!("arn:{}:kms:{}:{}:{}", self.region.partition(), self.region, self.account, self.name)
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use strongroom_aws::policy::formatted;
 use strongroom_aws::{Caller, Exception, Region};
 
 use crate::access::{Facts, Found, lookup};
@@ -74,7 +75,7 @@ impl Kms {
         if let Some(members) = metadata.as_object_mut() {
             members.remove("CurrentKeyMaterialId");
         }
-        let mut answer = json!({"ReplicaKeyMetadata": metadata, "ReplicaPolicy": record.policy});
+        let mut answer = json!({"ReplicaKeyMetadata": metadata, "ReplicaPolicy": formatted(&record.policy)});
         if !record.tags.is_empty() {
             let tag = |(key, value)| json!({"TagKey": key, "TagValue": value});
             answer["ReplicaTags"] = record.tags.iter().map(tag).collect();

@@ -16,7 +16,7 @@ use crate::values::{Paging, random_hex, time};
 use crate::{Kms, errors};
 
 /// The usual time between rotations, in days.
-const ROTATION_DAYS: u32 = 365;
+pub(crate) const ROTATION_DAYS: u32 = 365;
 /// The greatest number of a key's rotations on demand.
 const MAX_ON_DEMAND: u32 = 25;
 
@@ -36,6 +36,13 @@ pub(crate) struct ListRotationsInput {
     paging: Paging,
 }
 
+impl Rotation {
+    /// Returns a schedule that begins now.
+    pub(crate) fn every(days: u32, now: Timestamp) -> Self {
+        Self { days, next: now.plus_seconds(i64::from(days) * DAY) }
+    }
+}
+
 impl Kms {
     pub(crate) fn enable_key_rotation(
         &self,
@@ -43,8 +50,7 @@ impl Kms {
         input: EnableRotationInput,
     ) -> Result<Value, Exception> {
         let days = input.rotation_period_in_days.unwrap_or(ROTATION_DAYS);
-        let next = call.now.plus_seconds(i64::from(days) * DAY);
-        self.set_rotation(call, &input.key_id, Some(Rotation { days, next }))
+        self.set_rotation(call, &input.key_id, Some(Rotation::every(days, call.now)))
     }
 
     pub(crate) fn disable_key_rotation(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
@@ -58,14 +64,16 @@ impl Kms {
         rotation: Option<Rotation>,
     ) -> Result<Value, Exception> {
         let found = self.managed(call, key, StateRule::Any)?;
-        if !rotates_by_itself(&found.core) {
+        found.check_origin(KeyOrigin::AwsKms)?;
+        self.key_state(&self.records.read(), &found, call.now).check(StateRule::Rotation, &found.arn())?;
+        if rotation.is_some() && found.core.spec != KeySpec::SymmetricDefault {
             return Err(errors::unsupported(format!(
                 "{} can't be rotated automatically: only symmetric keys with origin AWS_KMS can.",
                 found.arn()
             )));
         }
-        self.key_state(&self.records.read(), &found, call.now).check(StateRule::Rotation, &found.arn())?;
-        check_primary(&found)?;
+        check_primary(call, &found)?;
+
         self.change(|state| {
             let core = Core { rotation: rotation.clone(), ..core_of(state, &found.core.id)? };
             Ok((vec![Entry::Core(core)], json!({})))
@@ -98,16 +106,20 @@ impl Kms {
     pub(crate) fn rotate_key_on_demand(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
         let found = self.managed(call, &input.key_id, StateRule::Rotation)?;
         let core = &found.core;
+        if !core.is_complete(call.now) && core.pending().is_none() {
+            return Err(errors::invalid_state(format!("{} is pending import.", found.arn())));
+        }
         if core.spec != KeySpec::SymmetricDefault || core.store.is_some() {
             return Err(errors::unsupported(format!(
                 "{} can't be rotated: only symmetric keys outside of custom key stores can.",
                 found.arn()
             )));
         }
-        check_primary(&found)?;
+        check_primary(call, &found)?;
         if core.on_demand >= MAX_ON_DEMAND {
             return Err(errors::limit_exceeded(format!(
-                "{} has been rotated on demand {MAX_ON_DEMAND} times, which is the maximum.",
+                "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be \
+                 performed for this key: {}. It has been rotated on demand {MAX_ON_DEMAND} times.",
                 found.arn()
             )));
         }
@@ -142,7 +154,7 @@ impl Kms {
                 RotationType::OnDemand => core.on_demand += 1,
                 RotationType::Automatic => {
                     if let Some(rotation) = &mut core.rotation {
-                        rotation.next = now.plus_seconds(i64::from(rotation.days) * DAY);
+                        *rotation = Rotation::every(rotation.days, now);
                     }
                 }
             }
@@ -179,7 +191,7 @@ impl Kms {
 
 fn nothing_pending(found: &Found) -> Exception {
     errors::invalid_state(format!(
-        "{} has no key material pending rotation: import some with ImportType NEW_KEY_MATERIAL.",
+        "No available key material pending rotation for the key: {}. Import some with ImportType NEW_KEY_MATERIAL.",
         found.arn()
     ))
 }
@@ -208,16 +220,12 @@ fn entry(found: &Found, material: &Material, current: Option<&str>, now: Timesta
     entry
 }
 
-/// Returns whether a key can have a schedule.
-fn rotates_by_itself(core: &Core) -> bool {
-    core.spec == KeySpec::SymmetricDefault && core.origin == KeyOrigin::AwsKms
-}
-
-fn check_primary(found: &Found) -> Result<(), Exception> {
+fn check_primary(call: &ApiCall<'_>, found: &Found) -> Result<(), Exception> {
     match &found.core.primary {
         Some(primary) if !is_primary(found) => Err(errors::unsupported(format!(
-            "{} is a replica: change the rotation of the primary key, in {primary}.",
-            found.arn()
+            "{} is a multi-region replica key which is not valid for {}. Change the rotation of the primary key, in {primary}.",
+            found.arn(),
+            call.operation
         ))),
         _ => Ok(()),
     }

@@ -13,6 +13,7 @@ use strongroom_aws::{
 use strongroom_model::KMS_CLUSTER;
 use strongroom_store::{Export, RecordsError, Store};
 
+use crate::aws_managed::{AWS_PREFIX, is_aws_managed};
 use crate::call::ApiCall;
 use crate::trail::Finished;
 use crate::values::wipe;
@@ -28,6 +29,7 @@ pub static API: Api = Api {
     invalid: "ValidationException",
     denied: "AccessDeniedException",
     internal: "KMSInternalException",
+    message_member: "message",
 };
 
 operations! {
@@ -190,8 +192,13 @@ impl HostedService for Kms {
 
     fn resources(&self) -> Vec<(&'static str, String)> {
         let state = self.records.read();
-        let mut all: Vec<_> = state.aliases.keys().map(|alias| ("KMS alias", alias.name.clone())).collect();
-        for (place, key) in state.keys.iter().filter(|(_, key)| key.record.deletion.is_none()) {
+        // No program can delete AWS's keys and aliases, so none has leaked them.
+        let aliases = state.aliases.keys().filter(|alias| !alias.name.starts_with(AWS_PREFIX));
+        let mut all: Vec<_> = aliases.map(|alias| ("KMS alias", alias.name.clone())).collect();
+        for (place, key) in &state.keys {
+            if key.record.deletion.is_some() || is_aws_managed(&state, place) {
+                continue;
+            }
             all.push(("KMS key", key.record.description.clone()));
             let grants = state.grants.get(place).into_iter().flat_map(|grants| grants.values());
             all.extend(grants.map(|grant| ("KMS grant", grant.name.clone().unwrap_or_default())));

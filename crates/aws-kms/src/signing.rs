@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::Exception;
+use strongroom_aws::{Exception, Region};
 use strongroom_crypto::x509::{ecdsa_der, ecdsa_numbers};
 use strongroom_model::{Blob, Error, ObjectClass, ReturnCode, UnusualAnswer};
 use strongroom_wire::{Operation, Request};
@@ -22,8 +22,6 @@ pub(crate) struct SignInput {
     key_id: String,
     message: Bytes,
     message_type: Option<String>,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
     signing_algorithm: String,
     /// Only in requests to verify.
     #[serde(default)]
@@ -36,8 +34,6 @@ pub(crate) struct MacInput {
     key_id: String,
     message: Bytes,
     mac_algorithm: String,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
     /// Only in requests to verify.
     #[serde(default)]
     mac: Bytes,
@@ -79,13 +75,13 @@ impl Kms {
     fn signer(&self, call: &ApiCall<'_>, input: &SignInput) -> Result<(Found, Signing), Exception> {
         let (algorithm, message_type) =
             (input.signing_algorithm.as_str(), input.message_type.as_deref().unwrap_or("RAW"));
-        let facts = Facts::default().tokens(&input.grant_tokens);
+        let facts = Facts::default();
         let rule = StateRule::Cryptographic;
         let found = self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, rule, &facts)?;
-        check_use(&found, KeyUsage::SignVerify, algorithm)?;
+        check_use(call, &found, KeyUsage::SignVerify, algorithm)?;
         let signing = signing(algorithm, message_type)
             .ok_or_else(|| errors::unsupported(format!("{algorithm} isn't supported.")))?;
-        check_message(algorithm, message_type, &signing, input.message.0.len())?;
+        check_message(&call.caller.region, algorithm, message_type, &signing, input.message.0.len())?;
         Ok((found, signing))
     }
 
@@ -104,10 +100,10 @@ impl Kms {
 
     fn mac_key(&self, call: &ApiCall<'_>, input: &MacInput) -> Result<(Found, Signing), Exception> {
         let algorithm = input.mac_algorithm.as_str();
-        let facts = Facts::default().tokens(&input.grant_tokens);
+        let facts = Facts::default();
         let rule = StateRule::Cryptographic;
         let found = self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, rule, &facts)?;
-        check_use(&found, KeyUsage::GenerateVerifyMac, algorithm)?;
+        check_use(call, &found, KeyUsage::GenerateVerifyMac, algorithm)?;
         let signing = signing(algorithm, "RAW")
             .ok_or_else(|| errors::unsupported(format!("{algorithm} isn't supported.")))?;
         Ok((found, signing))
@@ -151,15 +147,17 @@ impl Kms {
     }
 }
 
-/// Returns whether the message takes the place of the digest that the algorithm computes. Ed25519ph hashes it
-/// nevertheless: what the caller has hashed once is hashed again (AWS KMS API Reference, "Sign",
+/// Returns whether the message takes the place of the digest that the algorithm computes. Ed25519ph hashes a
+/// `DIGEST` again, but not a `PRE_HASH` (AWS KMS API Reference, "Sign",
 /// `MessageType`: <https://docs.aws.amazon.com/kms/latest/APIReference/API_Sign.html>).
 fn is_digested(input: &SignInput) -> bool {
-    input.message_type.as_deref() == Some("DIGEST") && input.signing_algorithm != "ED25519_PH_SHA_512"
+    let digested = if input.signing_algorithm == "ED25519_PH_SHA_512" { "PRE_HASH" } else { "DIGEST" };
+    input.message_type.as_deref() == Some(digested)
 }
 
 /// Checks whether an algorithm accepts the type and the length of a message.
 fn check_message(
+    region: &Region,
     algorithm: &str,
     message_type: &str,
     signing: &Signing,
@@ -167,18 +165,19 @@ fn check_message(
 ) -> Result<(), Exception> {
     let types: &[&str] = match algorithm {
         "ED25519_SHA_512" => &["RAW"],
-        "ED25519_PH_SHA_512" => &["DIGEST"],
+        "ED25519_PH_SHA_512" if region.partition() == "aws-cn" => &["DIGEST"],
+        "ED25519_PH_SHA_512" => &["RAW", "PRE_HASH", "DIGEST"],
         "ML_DSA_SHAKE_256" => &["RAW", "EXTERNAL_MU"],
         _ => &["RAW", "DIGEST"],
     };
     if !types.contains(&message_type) {
         return Err(errors::validation(format!(
-            "{algorithm} doesn't accept MessageType {message_type}: use {}.",
+            "Message type {message_type} is incompatible with algorithm {algorithm}. Use {}.",
             types.join(" or ")
         )));
     }
     let wanted = match (message_type, signing.hash) {
-        ("DIGEST", Some(hash)) => hash.len(),
+        ("DIGEST" | "PRE_HASH", Some(hash)) => hash.len(),
         ("EXTERNAL_MU", _) => 64,
         _ => return Ok(()),
     };
@@ -186,6 +185,6 @@ fn check_message(
         return Ok(());
     }
     Err(errors::validation(format!(
-        "Digest is invalid length for algorithm {algorithm}: it must have {wanted} bytes, and has {len}."
+        "Digest is invalid length for algorithm {algorithm}. It must have {wanted} bytes, and has {len}."
     )))
 }

@@ -248,7 +248,7 @@ pub(crate) struct Signing {
     pub(crate) hash: Option<Hash>,
 }
 
-/// Returns the mechanism of a signature or MAC algorithm. `message_type` is `RAW`, `DIGEST` or `EXTERNAL_MU`.
+/// Returns the mechanism of a signature or MAC algorithm.
 pub(crate) fn signing(algorithm: &str, message_type: &str) -> Option<Signing> {
     let hash = match algorithm.rsplit_once('_')?.1 {
         "224" => Hash::Sha224,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::Exception;
-use strongroom_aws::tags::{MAX_TAGS, TagError, merge};
+use strongroom_aws::tags::{MAX_TAGS, TAG_PATTERN, TagError, merge};
+use strongroom_aws::{Exception, Text, shown, texts};
 
 use crate::call::ApiCall;
 use crate::key_state::StateRule;
@@ -13,6 +13,11 @@ use crate::keys::record_of;
 use crate::state::Entry;
 use crate::values::Paging;
 use crate::{Kms, errors};
+
+texts! {
+    /// AWS demands this of keys and values, although its model for KMS doesn't.
+    TAG_TEXT = Text::like(TAG_PATTERN, "letters, digits, spaces and the characters _ . : / = + - @ only");
+}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -88,6 +93,17 @@ pub(crate) fn read_tags(
     known: &BTreeMap<String, String>,
     new: &[TagInput],
 ) -> Result<BTreeMap<String, String>, Exception> {
+    for tag in new {
+        if let Some(violation) =
+            TAG_TEXT.violation(&tag.tag_key).or_else(|| TAG_TEXT.violation(&tag.tag_value))
+        {
+            return Err(errors::tag(format!(
+                "Invalid tag {}: its key and its value {violation}.",
+                shown(&tag.tag_key)
+            )));
+        }
+    }
+
     merge(known, new.iter().map(|tag| (tag.tag_key.clone(), tag.tag_value.clone()))).map_err(|error| {
         errors::tag(match error {
             TagError::Reserved(_) => "Tags beginning with aws: are reserved",

@@ -5,7 +5,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use strongroom_aws::paging::{List, take_page};
-use strongroom_aws::{Exception, Timestamp};
+use strongroom_aws::{Exception, Timestamp, echoed};
 use strongroom_model::{Blob, hex};
 use zeroize::Zeroize;
 
@@ -72,9 +72,10 @@ impl Paging {
     ) -> Result<Value, Exception> {
         let list = List(list.to_owned());
         let after = self.marker.as_deref().map(|marker| list.key(marker)).transpose().map_err(|_| {
-            errors::invalid_marker(
-                "The Marker belongs to another request: use NextMarker of the previous page.",
-            )
+            errors::invalid_marker(format!(
+                "Invalid NextMarker: {}. The Marker belongs to another request: use NextMarker of the previous page.",
+                echoed(self.marker.as_deref().unwrap_or_default())
+            ))
         })?;
         let (page, last) = take_page(items(after.as_deref()), self.limit.unwrap_or(default));
         let mut answer = serde_json::Map::new();

@@ -167,7 +167,7 @@ impl Kms {
             let Some(rotation) = core.rotation.as_mut().filter(|rotation| is_too_late(rotation, now)) else {
                 return Ok((Vec::new(), ()));
             };
-            rotation.next = now.plus_seconds(i64::from(rotation.days) * DAY);
+            *rotation = Rotation::every(rotation.days, now);
             Ok((vec![Entry::Core(core)], ()))
         })
     }

@@ -31,6 +31,7 @@ static API: Api = Api {
     invalid: "ValidationException",
     denied: "AccessDeniedException",
     internal: "InternalException",
+    message_member: "message",
 };
 
 /// The proxy, for [`strongroom_http::Server`].

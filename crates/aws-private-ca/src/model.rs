@@ -2,6 +2,7 @@
 //! (<https://github.com/boto/botocore>, botocore/data/acm-pca/2017-08-22/service-2.json).
 
 use strongroom_aws::tags::MAX_TAGS;
+use strongroom_aws::tags::TAG_PATTERN;
 use strongroom_aws::{Member, Shape, Text, optional, required, texts};
 use strongroom_aws_pki::model::{API_PASSTHROUGH, CONFIGURATION, VALIDITY};
 use strongroom_aws_pki::{AuthorityType, RevocationReason, SigningAlgorithm};
@@ -31,7 +32,6 @@ texts! {
     TOKEN = Text::new(1, 36, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]*"), "Latin-1 characters only");
 }
 
-const TAG_PATTERN: &str = "[\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]*";
 const TAG_CHARACTERS: &str = "letters, digits, spaces and the characters _ . : / = + - @ only";
 
 /// The greatest length of a CSR and of an imported certificate, in bytes.

@@ -29,6 +29,7 @@ pub static API: Api = Api {
     invalid: "ValidationException",
     denied: "AccessDeniedException",
     internal: "InternalFailure",
+    message_member: "message",
 };
 
 /// The encoded response to a call, and the same for the trail if the operation changes something.

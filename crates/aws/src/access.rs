@@ -3,7 +3,7 @@
 
 use hyper::HeaderMap;
 use strongroom_http::HttpRequest;
-use strongroom_model::DateTime;
+use strongroom_model::{AwsService, DateTime};
 use subtle::ConstantTimeEq;
 
 use crate::caller::Origin;
@@ -55,7 +55,8 @@ impl Access {
             let account = access_key.and_then(|key| key.parse().ok());
             (account.unwrap_or_else(|| self.account.clone()), None)
         } else {
-            self.verify(request, api, authorization.as_ref(), Timestamp::now())?
+            self.verify(request, api, authorization.as_ref(), Timestamp::now())
+                .map_err(|error| as_answered_by(api, error))?
         };
         let origin = Origin {
             address: Some(request.peer),
@@ -141,8 +142,20 @@ impl Access {
             let account = credential.account.clone().unwrap_or_else(|| self.account.clone());
             return Ok((account, credential.identity.clone()));
         }
-        Err(invalid("The signature doesn't match the request. Check the client's secret key."))
+        Err(invalid(
+            "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and \
+             signing method. Consult the service documentation for details.",
+        ))
     }
+}
+
+/// Adapts an error about credentials. The API references have status 403, but KMS was measured with 400.
+fn as_answered_by(api: &Api, error: Exception) -> Exception {
+    if api.scope != AwsService::KMS.prefix {
+        return error;
+    }
+    let error = if error.name == "RequestExpired" { invalid(error.message) } else { error };
+    Exception { status: 400, ..error }
 }
 
 /// Checks the service, the headers and the time of a signature. Returns the time as it was signed.
@@ -179,7 +192,7 @@ fn scope<'a>(
             400,
             "RequestExpired",
             format!(
-                "The signature is dated {instant}, and valid for {limit} seconds. Synchronize the clocks."
+                "Signature expired: it's dated {instant}, and valid for {limit} seconds. Synchronize the clocks."
             ),
         ));
     }
@@ -223,7 +236,8 @@ fn invalid(message: impl Into<String>) -> Exception {
     Exception::new(403, "InvalidSignatureException", message)
 }
 
-fn unrecognized(message: impl Into<String>) -> Exception {
+fn unrecognized(cause: &str) -> Exception {
+    let message = format!("The security token included in the request is invalid. {cause}");
     Exception::new(403, "UnrecognizedClientException", message)
 }
 

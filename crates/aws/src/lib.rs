@@ -46,6 +46,7 @@ mod text;
 mod timestamp;
 pub mod trail;
 mod unserved;
+mod violations;
 mod worker;
 mod xml;
 
@@ -59,7 +60,7 @@ pub use front::{request_id, uuid};
 pub use hosted::{HostedService, KeyMaterial, KeyStoreLogin, MaterialVersion};
 pub use interceptor::{ApiCall, CallResult, Delivery, Interception, Interceptor};
 pub use parameters::{percent_decoded, percent_encoded};
-pub use protocol::{Protocol, shown};
+pub use protocol::{Protocol, echoed, shown};
 pub use region::Region;
 pub use server::{ApiServer, Limits, MAX_BODY, StartError};
 pub use service::{Api, Operation, Service};

@@ -3,17 +3,23 @@
 
 mod condition;
 mod global;
+mod layout;
 mod pattern;
 mod principal;
 
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{Caller, Region};
+use crate::{Caller, Region, shown};
 use condition::Condition;
 pub use global::GlobalFacts;
+pub use layout::formatted;
 pub use pattern::matches;
 pub use principal::Principal;
+
+/// What is wrong with a policy, in AWS's words and then in ours.
+const NO_PRINCIPAL: &str =
+    "contains a statement with no principal. It must have a Principal in each Statement";
 
 /// A policy.
 #[derive(Debug)]
@@ -177,6 +183,20 @@ impl Policy {
         principals.find_map(|principal| principal.violation(region))
     }
 
+    /// Refuses an empty list of principals, as AWS does in a new policy. A stored one can have it.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::read`].
+    pub fn require_principals(&self) -> Result<(), String> {
+        match self.statements.iter().find(|statement| statement.principals.all().is_empty()) {
+            Some(statement) => {
+                Err(format!("{NO_PRINCIPAL}, and the list in {} is empty", shown(&statement.name)))
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Returns the names of the statements that have no effect, because they lack an action, a resource or a
     /// principal.
     pub fn without_effect(&self) -> impl Iterator<Item = &str> {
@@ -240,7 +260,10 @@ impl Statement {
             (Some(principal), None) => Selection::These(principal::read_all(&principal, region)?),
             (None, Some(principal)) if !allows => Selection::AllBut(principal::read_all(&principal, region)?),
             (None, Some(_)) => return Err("has NotPrincipal with Effect Allow: use Principal".to_owned()),
-            _ => return Err("must have a Principal in each Statement".to_owned()),
+            (None, None) => return Err(NO_PRINCIPAL.to_owned()),
+            (Some(_), Some(_)) => {
+                return Err("has Principal and NotPrincipal in a Statement: use one of them".to_owned());
+            }
         };
         let actions = Selection::read("Action", raw.action, raw.not_action)?;
         let resources = Selection::read("Resource", raw.resource, raw.not_resource)?;

@@ -101,7 +101,9 @@ impl Protocol {
         };
         match document {
             Value::Object(_) => Ok(document),
-            _ => Err(Exception::unreadable("The body must be one object with the operation's members.")),
+            _ => Err(Exception::unreadable(
+                "Unexpected value type in payload. The body must be one object with the operation's members.",
+            )),
         }
     }
 
@@ -122,7 +124,7 @@ impl Protocol {
         .map_err(|error| format!("The response can't be encoded: {error}."))
     }
 
-    /// Encodes an exception. It has the message twice, because clients read either spelling.
+    /// Encodes an exception.
     pub(crate) fn error(self, api: &Api, exception: &Exception, request_id: &str) -> Vec<u8> {
         if self == Self::Query {
             return xml::error(exception, request_id);
@@ -132,8 +134,11 @@ impl Protocol {
             (Self::Cbor, Some(namespace)) => format!("{namespace}#{name}"),
             _ => (*name).to_owned(),
         };
-        let document =
-            Value::from_iter([("__type", kind), ("Message", message.clone()), ("message", message.clone())]);
+
+        // No model has these two, whose member AWS spells with a capital.
+        let is_common = ["AccessDeniedException", "SerializationException"].contains(name);
+        let member = if is_common { "Message" } else { api.message_member };
+        let document = Value::from_iter([("__type", kind), (member, message.clone())]);
         self.write(&document).unwrap_or_default()
     }
 }
@@ -262,6 +267,17 @@ pub fn shown(text: &str) -> String {
         None => format!("{text:?}"),
         Some((end, _)) => format!("{:?}...", &text[..end]),
     }
+}
+
+/// Returns a caller's text as AWS's messages have it, without quotes. A text that is longer than any name
+/// is shortened.
+pub fn echoed(text: &str) -> String {
+    const LONGEST: usize = 260;
+    const KEPT: usize = 32;
+    if text.chars().nth(LONGEST).is_none() {
+        return text.escape_debug().to_string();
+    }
+    format!("{}...", text.chars().take(KEPT).collect::<String>().escape_debug())
 }
 
 #[cfg(test)]

@@ -17,6 +17,7 @@ pub static API: Api = Api {
     invalid: "InvalidRequest",
     denied: "AccessDenied",
     internal: "InternalError",
+    message_member: "Message",
 };
 
 /// The name in the scope of signatures.

@@ -24,6 +24,8 @@ pub struct Api {
     pub denied: &'static str,
     /// The exception for a failure of Strongroom.
     pub internal: &'static str,
+    /// The member with the text of its exceptions, as its model spells it.
+    pub message_member: &'static str,
 }
 
 impl Api {
@@ -80,7 +82,7 @@ impl Operation {
     pub fn check(&self, api: &Api, mut request: Value) -> Result<Value, Exception> {
         match check::check(self.input, &mut request) {
             Ok(()) => Ok(request),
-            Err(violations) => Err(api.invalid(format!("{}: {violations}", self.name))),
+            Err(violations) => Err(violations.into_exception(api, self.name)),
         }
     }
 }

@@ -12,6 +12,7 @@ pub(crate) static API: Api = Api {
     invalid: "ValidationError",
     denied: "AccessDenied",
     internal: "InternalFailure",
+    message_member: "Message",
 };
 
 /// The name in the scope of signatures.

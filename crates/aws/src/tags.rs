@@ -5,6 +5,8 @@ use std::fmt::Display;
 
 /// The greatest number of tags of a resource.
 pub const MAX_TAGS: usize = 50;
+/// The pattern of a tag's key and value.
+pub const TAG_PATTERN: &str = "([\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]*)";
 
 /// Why tags can't be added.
 #[derive(Debug, PartialEq, Eq)]

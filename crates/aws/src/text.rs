@@ -5,6 +5,8 @@ use std::sync::OnceLock;
 
 use regex::Regex;
 
+use crate::violations::exceeded;
+
 /// A constraint on a text: its length and its pattern.
 pub struct Text {
     /// The least length, in characters.
@@ -68,6 +70,13 @@ impl Text {
             return Some(format!("must have at most {} characters, but has {length}", self.max));
         }
         (!self.compiled()?.is_match(text)).then(|| format!("must be {}", self.like))
+    }
+
+    /// Returns the constraint that a text with a [`Self::violation`] fails, in AWS's words.
+    pub(crate) fn failed_constraint(&self, text: &str) -> String {
+        exceeded("length", text.chars().count(), self.min, self.max).unwrap_or_else(|| {
+            format!("satisfy regular expression pattern: {}", self.pattern.unwrap_or_default())
+        })
     }
 
     /// Returns the compiled pattern, if there is one.

@@ -94,7 +94,8 @@ pub(crate) static EXCEPTIONS: &[AwsException] = exceptions! {
         InvalidSignatureException InvalidStateException InvalidTagException KMSInvalidMacException
         KMSInvalidSignatureException KMSInvalidStateException LimitExceededException
         LockoutPreventedException MalformedCSRException MalformedCertificateException
-        MalformedPolicyDocumentException NotFoundException PermissionAlreadyExistsException
+        MalformedPolicyDocumentException NotAuthorizedException NotFoundException
+        PermissionAlreadyExistsException
         RequestAlreadyProcessedException RequestFailedException RequestInProgressException
         ResourceInUseException ResourceNotFoundException TagException ThrottlingException TooManyTagsException
         UnrecognizedClientException UnsupportedOperationException ValidationException

@@ -177,7 +177,7 @@ def policies():
     name = active(mine)["ClusterId"]
     backup = ready_backup(mine, name)
     arn = backup["BackupArn"]
-    assert "Policy" not in mine.get_resource_policy(ResourceArn=arn)
+    assert mine.get_resource_policy(ResourceArn=arn)["Policy"] == "{}"
     assert theirs.describe_backups(Shared=True)["Backups"] == []
     policy = (
         '{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Principal": {"AWS": "444455556666"},'
@@ -234,7 +234,6 @@ def refusals():
         ({"HsmType": "nonsense"}, "HsmType"),
         ({"HsmType": "hsm1.medium", "Mode": "NON_FIPS"}, "hsm1.medium"),
         ({"SubnetIds": ["x"]}, "SubnetIds[0]"),
-        ({"SubnetIds": ["subnet-01234567"] * 2}, "subnet"),
         ({"SubnetIds": [f"subnet-0123456{number:02}" for number in range(11)]}, "SubnetIds"),
         ({"Mode": "fips"}, "Mode"),
         ({"NetworkType": "IPV5"}, "NetworkType"),

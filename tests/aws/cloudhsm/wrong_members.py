@@ -8,6 +8,7 @@ import urllib.error
 import urllib.request
 
 ENDPOINT = os.environ["AWS_ENDPOINT_URL_CLOUDHSM_V2"]
+NO_BASE64 = ["*", "AA"]
 WRONG = ["", " ", "x", "nonsense", "\u00e9", "0", "a b", "../../etc", "x" * 300, "cluster-", "\0"]
 
 
@@ -22,6 +23,13 @@ def call(target, operation, request):
             return answer.status, json.load(answer)
     except urllib.error.HTTPError as error:
         return error.code, json.load(error)
+
+
+def error_for(shape, value):
+    """Returns the exception for a wrong value, and the member with its message."""
+    if shape.type_name == "blob" and value in NO_BASE64:
+        return "SerializationException", "Message"
+    return "ValidationException", "message"
 
 
 def of_other_types(shape):
@@ -50,7 +58,7 @@ def out_of_bounds(shape, good, in_words):
     if shape.type_name == "list":
         return ([[]] if least else []) + ([(good or ["x"])[:1] * (most + 1)] if most else [])
     if shape.type_name == "blob":
-        bad = ["*", "AA"] + ([""] if least else [])
+        bad = NO_BASE64 + ([""] if least else [])
         return bad + ([base64.b64encode(bytes(most + 1)).decode()] if most else [])
     if shape.type_name == "map":
         return [{"nonsense": ["x"]}] + ([{f"n{number}": ["x"] for number in range(most + 1)}] if most else [])

@@ -4,7 +4,7 @@ each with a message that names the member, and nothing has changed."""
 import json
 
 from common import client
-from wrong_members import call, of_other_types, out_of_bounds, places, put
+from wrong_members import call, error_for, of_other_types, out_of_bounds, places, put
 
 # Valid texts for patterns.
 SAMPLES = {
@@ -40,13 +40,13 @@ def everything():
             kms.describe_key(KeyId=key)["KeyMetadata"], kms.get_key_policy(KeyId=key)["Policy"]]
 
 
-def refused(operation, request, name):
+def refused(operation, request, name, exception="ValidationException", text="message"):
     global count
     count += 1
     status, answer = call("TrentService", operation, request)
     context = f"{operation} {json.dumps(request)[:300]}: {status} {json.dumps(answer)[:500]}"
-    assert status == 400 and answer["__type"] == "ValidationException", context
-    assert name in answer["Message"] and len(answer["Message"]) > 20, context
+    assert status == 400 and answer["__type"] == exception, context
+    assert name in answer[text] and len(answer[text]) > 20, context
 
 
 before = everything()
@@ -61,7 +61,7 @@ for operation in operations:
             refused(operation, put(request, path, None, remove=True), name)
             refused(operation, put(request, path, None), name)
         for value in of_other_types(member) + out_of_bounds(member, good, {}):
-            refused(operation, put(request, path, value), name)
+            refused(operation, put(request, path, value), name, *error_for(member, value))
 assert everything() == before
 assert count > 2000, count
 print(count, "requests were refused")

@@ -111,6 +111,9 @@ assert kms.verify(**request, Signature=signature)["SignatureValid"]
 of_abc = bytes.fromhex("98a70222f0b8121aa9d30f813d683f809e462b469c7ff87639499bb94e6dae41"
                        "31f85042463c2a355a2003d062adf5aaa10b8c61e636062aaad11c2a26083406")
 always_refused("KMSInvalidSignatureException", "signature", kms.verify, **request, Signature=of_abc)
+for standard in request | {"MessageType": "PRE_HASH"}, request | {"MessageType": "RAW", "Message": b"abc"}:
+    assert kms.sign(**standard)["Signature"] == of_abc
+    assert kms.verify(**standard, Signature=of_abc)["SignatureValid"]
 
 for spec in ["ML_DSA_44", "ML_DSA_65", "ML_DSA_87"]:
     made = key(spec, "SIGN_VERIFY")

@@ -24,4 +24,4 @@ assert "role/service/app" in message, message
 assert ann.decrypt(CiphertextBlob=blob)["Plaintext"] == b"x"
 ann.create_grant(KeyId=key, GranteePrincipal="arn:aws:sts::111111111111:assumed-role/app/session", Operations=["Decrypt"])
 assert app.decrypt(CiphertextBlob=blob)["Plaintext"] == b"x"
-refused("InvalidSignatureException", "secret", client("ANN", "another").list_keys)
+refused("InvalidSignatureException", "Secret Access Key", client("ANN", "another").list_keys)

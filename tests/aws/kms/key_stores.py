@@ -92,7 +92,7 @@ assert kms.decrypt(CiphertextBlob=data_key["CiphertextBlob"])["Plaintext"] == da
 assert len(kms.generate_random(NumberOfBytes=10, CustomKeyStoreId=store)["Plaintext"]) == 10
 for request in [{"KeySpec": "RSA_2048", "KeyUsage": "SIGN_VERIFY"}, {"MultiRegion": True}]:
     refused("UnsupportedOperationException", "symmetric", kms.create_key, Origin="AWS_CLOUDHSM", CustomKeyStoreId=store, **request)
-refused("UnsupportedOperationException", "rotated", kms.enable_key_rotation, KeyId=key["KeyId"])
+refused("UnsupportedOperationException", "origin is AWS_CLOUDHSM", kms.enable_key_rotation, KeyId=key["KeyId"])
 
 # The HSMs fail, and with them KMS.
 nodes = ["0", "1"]

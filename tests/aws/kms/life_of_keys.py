@@ -1,10 +1,10 @@
-"""Symmetric keys: contexts, names, states, rotation, policies, grants, regions, tags and lists."""
+"""Symmetric keys: contexts, names, aws_aliases, states, rotation, policies, grants, regions, tags and lists."""
 
 import base64
 import json
 import sys
 
-from common import HOME, client, refused
+from common import HOME, client, refused, together
 
 kms = client()
 key = kms.create_key(Description="orders", Tags=[{"TagKey": "team", "TagValue": "north"}])["KeyMetadata"]
@@ -17,7 +17,7 @@ def contexts():
     blob = first["CiphertextBlob"]
     opened = kms.decrypt(CiphertextBlob=blob, EncryptionContext={"a": "bc"})
     assert opened["Plaintext"] == b"text" and opened["KeyId"] == ARN and len(opened["KeyMaterialId"]) == 64
-    for wrong in [{}, {"ab": "c"}, {"A": "bc"}, {"a": "bc", "d": ""}]:
+    for wrong in [{}, {"ab": "c"}, {"A": "bc"}, {"a": "bc", "d": "e"}]:
         refused("InvalidCiphertextException", "context", kms.decrypt, CiphertextBlob=blob, EncryptionContext=wrong)
     for changed in [blob[:-1], blob[:20], b"x", blob[:-1] + bytes([blob[-1] ^ 1])]:
         refused("InvalidCiphertextException", "", kms.decrypt, CiphertextBlob=changed, EncryptionContext={"a": "bc"})
@@ -45,7 +45,7 @@ def names():
     for name in [KEY, ARN, "alias/orders", alias_arn]:
         assert kms.decrypt(KeyId=name, CiphertextBlob=blob)["KeyId"] == ARN
         assert kms.describe_key(KeyId=name)["KeyMetadata"]["Arn"] == ARN
-    refused("NotFoundException", "Invalid keyId", kms.disable_key, KeyId="alias/orders")
+    refused("InvalidArnException", "Aliases are not supported", kms.disable_key, KeyId="alias/orders")
     other = kms.create_key()["KeyMetadata"]["KeyId"]
     kms.update_alias(AliasName="alias/orders", TargetKeyId=other)
     assert kms.describe_key(KeyId="alias/orders")["KeyMetadata"]["KeyId"] == other
@@ -54,7 +54,24 @@ def names():
     assert [one["AliasName"] for one in kms.list_aliases(KeyId=other)["Aliases"]] == ["alias/orders"]
     kms.delete_alias(AliasName="alias/orders")
     refused("NotFoundException", "alias/orders", kms.encrypt, KeyId="alias/orders", Plaintext=b"x")
-    refused("InvalidAliasNameException", "aws", kms.create_alias, AliasName="alias/aws/s3", TargetKeyId=KEY)
+    refused("NotAuthorizedException", "aws", kms.create_alias, AliasName="alias/aws/s3", TargetKeyId=KEY)
+
+
+def aws_aliases():
+    there = client("ca-central-1")
+    assert together(*[lambda: there.describe_key(KeyId="alias/aws/s3")] * 4) == [None] * 4
+    [managed] = there.list_keys()["Keys"]
+    assert kms.describe_key(KeyId="alias/aws/s3")["KeyMetadata"]["KeyId"] != managed["KeyId"]
+    refused("NotFoundException", "alias/aws/none", there.describe_key, KeyId="alias/aws/none")
+
+    own = there.create_key()["KeyMetadata"]["KeyId"]
+    for name in "alias/a", "alias/z":
+        there.create_alias(AliasName=name, TargetKeyId=own)
+    listed = there.list_aliases()["Aliases"]
+    pages = there.get_paginator("list_aliases").paginate(PaginationConfig={"PageSize": 1})
+    assert [alias for page in pages for alias in page["Aliases"]] == listed
+    assert [alias["TargetKeyId"] for alias in listed if "TargetKeyId" in alias] == [own, managed["KeyId"], own]
+    assert there.describe_key(KeyId=own)["KeyMetadata"]["KeyManager"] == "CUSTOMER"
 
 
 def states():
@@ -122,7 +139,7 @@ def grants():
     made = backup.encrypt(KeyId=ARN, Plaintext=b"x", EncryptionContext={"job": "1", "more": "2"}, GrantTokens=[grant["GrantToken"]])
     refused("AccessDeniedException", "Encrypt", backup.encrypt, KeyId=ARN, Plaintext=b"x", EncryptionContext={"job": "2"})
     refused("AccessDeniedException", "GenerateDataKey", backup.generate_data_key, KeyId=ARN, KeySpec="AES_256")
-    refused("InvalidGrantTokenException", "CreateGrant", kms.encrypt, KeyId=KEY, Plaintext=b"x", GrantTokens=["x"])
+    refused("InvalidGrantTokenException", "CreateGrant", kms.retire_grant, GrantToken="x")
     [listed] = kms.list_grants(KeyId=KEY)["Grants"]
     assert listed["GranteePrincipal"] == arn and listed["Constraints"] == request["Constraints"]
     assert len(backup.list_retirable_grants(RetiringPrincipal=arn)["Grants"]) == 1

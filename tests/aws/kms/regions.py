@@ -23,7 +23,7 @@ for member in ["KeySpec", "CustomerMasterKeySpec"]:
 primary = kms.create_key(MultiRegion=True)["KeyMetadata"]
 key = {"KeyId": primary["KeyId"]}
 refused("ValidationException", "partition", kms.replicate_key, **key, ReplicaRegion="cn-north-1")
-refused("NotFoundException", 'Invalid arn "aws-cn"', kms.describe_key, KeyId=primary["Arn"].replace("arn:aws:", "arn:aws-cn:"))
+refused("NotFoundException", 'Invalid arn aws-cn', kms.describe_key, KeyId=primary["Arn"].replace("arn:aws:", "arn:aws-cn:"))
 
 # A new replica has no key material yet, and an answer has only the tags that the request had.
 made = kms.replicate_key(**key, ReplicaRegion="eu-west-1", Policy=json.dumps({"Version": "2012-10-17", "Statement": [OWNER, DENIAL]}))

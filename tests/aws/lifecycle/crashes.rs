@@ -109,10 +109,7 @@ fn operations_resume_after_daemon_is_killed() {
         done(&daemon, HERE, "DeleteCluster", json!({"ClusterId": id}))["Cluster"]["State"],
         "DELETE_IN_PROGRESS"
     );
-    kill_in(&mut daemon, "DELETE_IN_PROGRESS", "", |daemon| {
-        let state = cluster(daemon, HERE, &id)["State"].take();
-        if state.is_null() { json!("") } else { state }
-    });
+    kill_in(&mut daemon, "DELETE_IN_PROGRESS", "DELETED", state_in(HERE, &id));
     assert!(!daemon.home().join("clusters").join(&id).exists());
 
     // What is left is whole.

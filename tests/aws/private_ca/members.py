@@ -53,11 +53,13 @@ class Members(Case):
         os.environ["AWS_ENDPOINT_URL_CLOUDHSM_V2"] = self.service.endpoint
         import wrong_members as wrong
 
-        def is_refused(operation, request, name):
+        def is_refused(operation, request, name, exception, text):
             status, answer = wrong.call("ACMPrivateCA", operation, request)
             self.assertLess(status, 500, answer)
-            self.assertNotIn(answer.get("__type"), ["UnknownOperationException", "SerializationException"])
-            return answer.get("__type") == "ValidationException" and name in answer["message"], answer
+            self.assertNotIn(
+                answer.get("__type"), {"UnknownOperationException", "SerializationException"} - {exception}
+            )
+            return answer.get("__type") == exception and name in answer[text], answer
 
         def wrong_values(member, good):
             if member.type_name == "long":
@@ -78,11 +80,12 @@ class Members(Case):
                     continue
                 seen.add(place)
                 name = next(step for step in reversed(path) if isinstance(step, str))
-                trials = [(wrong.put(request, path, value), True) for value in wrong_values(member, good)]
-                trials += [(wrong.put(request, path, value), False) for value in at_the_bounds(member, good)]
-                trials += [(wrong.put(request, path, None, remove=True), is_required)] if path[-1] != 0 else []
-                for trial, expected in trials:
-                    found, answer = is_refused(operation, trial, name)
+                trials = [(value, True) for value in wrong_values(member, good)]
+                trials += [(value, False) for value in at_the_bounds(member, good)]
+                trials += [(None, is_required)] if path[-1] != 0 else []
+                for value, expected in trials:
+                    trial = wrong.put(request, path, value, remove=value is None)
+                    found, answer = is_refused(operation, trial, name, *wrong.error_for(member, value))
                     count += 1
                     with self.subTest(operation, path=path):
                         self.assertEqual(found, expected, f"{answer} for {json.dumps(trial)[:300]}")

@@ -4,6 +4,7 @@ use strongroom_aws::{Caller, Exception};
 use strongroom_model::BackupReason;
 
 use super::config::MAX_HSMS_OF_CLUSTER;
+use super::reconcile::is_recently_deleted;
 use super::records::{ClusterRecord, Owner};
 use super::stored::{Resources, save_cluster};
 use super::{ResourceManager, pages};
@@ -22,7 +23,10 @@ impl Resources {
             .get(id.as_str())
             .filter(|record| record.owner == Owner::of(caller) && record.state != ClusterState::Deleted);
         own.ok_or_else(|| {
-            errors::not_found(format!("there is no cluster {id} in region {} of your account", caller.region))
+            errors::not_found(format!(
+                "The resource '{id}' was not found. In region {} of your account, there is no cluster {id}",
+                caller.region
+            ))
         })
     }
 }
@@ -38,14 +42,18 @@ impl ResourceManager {
         caller: &Caller,
         input: DescribeClustersInput,
     ) -> Result<Page<Cluster>, Exception> {
-        self.with(caller, |resources, _| {
+        self.with(caller, |resources, now| {
             let owner = Owner::of(caller);
             let ClusterFilters { cluster_ids, vpc_ids, states } = &input.filters;
-            // Deleted clusters are listed only on request.
+            // Deleted clusters are listed only on request: by their state, or for a while by their ID.
             let wants_deleted = states.as_ref().is_some_and(|states| states.contains(&ClusterState::Deleted));
-            let own = resources.clusters.values().filter(|record| {
-                record.owner == owner && (record.state != ClusterState::Deleted || wants_deleted)
-            });
+            let is_listed = |record: &ClusterRecord| {
+                record.state != ClusterState::Deleted
+                    || wants_deleted
+                    || (cluster_ids.is_some() && is_recently_deleted(record, now))
+            };
+
+            let own = resources.clusters.values().filter(|record| record.owner == owner && is_listed(record));
             let one_of = |wanted: &Option<Vec<String>>, value: &str| {
                 wanted.as_ref().is_none_or(|wanted| wanted.iter().any(|one| one == value))
             };
@@ -162,10 +170,13 @@ impl ResourceManager {
                 "there is nothing to modify: give HsmType, BackupRetentionPolicy or both",
             ));
         }
-        if record.state != ClusterState::Active {
+
+        let target = input.hsm_type.filter(|target| *target != record.kind.hsm);
+        let is_new = matches!(record.state, ClusterState::Uninitialized | ClusterState::Initialized);
+        let only_sets_first_retention = is_new && input.hsm_type.is_none();
+        if record.state != ClusterState::Active && !only_sets_first_retention {
             return Err(wrong_state(&record, "be modified", "ACTIVE"));
         }
-        let target = input.hsm_type.filter(|target| *target != record.kind.hsm);
         target.iter().try_for_each(|target| check_type_change(&record, *target))?;
         Ok((record, target))
     }

@@ -24,14 +24,11 @@ pub(super) fn zones(
     subnets: &[SubnetId],
 ) -> Result<BTreeMap<AvailabilityZone, SubnetId>, Exception> {
     let mut zones = BTreeMap::new();
-    for (at, subnet) in subnets.iter().enumerate() {
-        if subnets[..at].contains(subnet) {
-            return Err(errors::invalid(format!(
-                "{subnet} is given twice: give one subnet for each availability zone"
-            )));
-        }
+    for subnet in subnets {
         let Some(zone) = known_zone(resources, owner, subnet) else { continue };
-        if let Some(other) = zones.insert(zone.clone(), subnet.clone()) {
+        if let Some(other) = zones.insert(zone.clone(), subnet.clone())
+            && other != *subnet
+        {
             return Err(errors::invalid(format!(
                 "{other} and {subnet} are both in {zone}: give one subnet for each availability zone"
             )));

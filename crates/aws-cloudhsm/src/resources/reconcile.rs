@@ -125,7 +125,7 @@ impl ResourceManager {
         for record in resources.clusters.values() {
             let is_deleted = record.state == ClusterState::Deleted;
             let is_needed = images.iter().any(|image| image.cluster == record.id.as_str());
-            if is_deleted && !is_needed && record.until.is_none_or(|until| !lasts(MEMORY, until, now)) {
+            if is_deleted && !is_needed && !is_recently_deleted(record, now) {
                 forgotten.push(Entry::NoCluster(record.id.as_str().to_owned()));
             }
         }
@@ -206,4 +206,9 @@ impl ResourceManager {
 /// Returns whether a backup can be restored, and stays.
 fn is_good(image: &BackupInfo) -> bool {
     image.delete_at.is_none() && image.state != strongroom_model::BackupState::Damaged
+}
+
+/// Returns whether a deleted cluster must still be listed.
+pub(super) fn is_recently_deleted(record: &ClusterRecord, now: Timestamp) -> bool {
+    record.until.is_some_and(|until| lasts(MEMORY, until, now))
 }

@@ -139,7 +139,7 @@ impl Reply {
         let name = document["__type"].as_str().unwrap();
         let name = name.rsplit('#').next().unwrap();
         assert_eq!(self.header("x-amzn-errortype"), Some(name));
-        assert_eq!(document["Message"], document["message"]);
+        assert_eq!(document.get("message"), None);
         (name.to_owned(), document["Message"].as_str().unwrap().to_owned())
     }
 }

@@ -51,7 +51,8 @@ pub(crate) fn expected(operation: &str) -> Value {
         "ListTags" => {
             json!({"TagList": (1..=7).map(|key: u32| json!({"Key": key.to_string(), "Value": ""})).collect::<Vec<_>>()})
         }
-        "TagResource" | "UntagResource" | "GetResourcePolicy" => json!({}),
+        "TagResource" | "UntagResource" => json!({}),
+        "GetResourcePolicy" => json!({"Policy": "{}"}),
         "PutResourcePolicy" | "DeleteResourcePolicy" => json!({"ResourceArn": arn, "Policy": "{}"}),
         other => panic!("{other}"),
     }

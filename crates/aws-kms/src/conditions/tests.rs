@@ -118,7 +118,7 @@ impl Asked {
             place: &place,
             core: &self.core,
             tags: &BTreeMap::from([("Team".to_owned(), "blue".to_owned())]),
-            facts: &Facts { context: self.context.as_ref(), alias: Some("alias/a"), ..Facts::default() },
+            facts: &Facts { context: self.context.as_ref(), alias: Some("alias/a") },
             idle_since: &|| now.plus_seconds(-3 * DAY + 1),
         };
         about.values(&name.to_ascii_lowercase()).unwrap_or_default()

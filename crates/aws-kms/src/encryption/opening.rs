@@ -3,10 +3,10 @@
 use strongroom_aws::Exception;
 use strongroom_model::{Blob, Error, ObjectClass, ReturnCode};
 
-use super::{SYMMETRIC, check_use, current, facts};
+use super::{SYMMETRIC, check_context, check_use, current, facts};
 use crate::access::{Context, Facts, Found, alias_in};
 use crate::call::ApiCall;
-use crate::ciphertext::{self, Ciphertext};
+use crate::ciphertext::{Ciphertext, Format};
 use crate::identifiers::{Names, key_of, resolve};
 use crate::key_state::StateRule;
 use crate::proxy::WRONG_PLAINTEXT;
@@ -25,7 +25,6 @@ pub(super) struct Source<'a> {
     pub(super) context: &'a Context,
     pub(super) key: Option<&'a str>,
     pub(super) algorithm: Option<&'a str>,
-    pub(super) grant_tokens: &'a [String],
 }
 
 /// A key that can decrypt, and the material that did encrypt.
@@ -40,8 +39,7 @@ impl Kms {
     /// Finds the key that can decrypt a ciphertext, and checks that the caller may use it.
     pub(super) fn opener(&self, call: &ApiCall<'_>, source: &Source<'_>) -> Result<Opener, Exception> {
         let algorithm = source.algorithm.unwrap_or(SYMMETRIC);
-        let facts =
-            Facts { alias: source.key.and_then(alias_in), ..facts(source.context, source.grant_tokens) };
+        let facts = Facts { alias: source.key.and_then(alias_in), ..facts(source.context) };
         if algorithm != SYMMETRIC || source.ignores_ciphertext {
             let key = source.key.ok_or_else(|| {
                 errors::validation("KeyId is missing: only ciphertexts of symmetric keys name their key.")
@@ -52,7 +50,7 @@ impl Kms {
         let state = self.records.read();
         let (place, material) = self.encrypted_by(call, &state, source, &facts)?;
         let found = self.admit(call, &state, &place, source.action, StateRule::Cryptographic, &facts)?;
-        check_use(&found, KeyUsage::EncryptDecrypt, algorithm)?;
+        check_use(call, &found, KeyUsage::EncryptDecrypt, algorithm)?;
         let material = found.core.materials.iter().find(|known| known.id == material).cloned();
         Ok(Opener { found, algorithm: algorithm.to_owned(), material })
     }
@@ -69,7 +67,13 @@ impl Kms {
         let parsed = Ciphertext::read(&source.ciphertext.ok_or_else(no_ciphertext)?.0);
         let place = parsed.as_ref().and_then(|parsed| key_of(state, call.caller, parsed));
         if let Some(name) = source.key {
-            let named = resolve(state, call.caller, name, Names::KeysAndAliases)?;
+            let named = match resolve(state, call.caller, name, Names::KeysAndAliases) {
+                // AWS answers so for a key of another region, too.
+                Err(_) if name.contains(":key/") && parsed.is_some() && place.is_none() => {
+                    return Err(unknown_key());
+                }
+                named => named?,
+            };
             // The id alone can be that of another account's key.
             let is_same =
                 |place: &KeyPlace| *place == named || place.id == named.id && !name.starts_with("arn:");
@@ -79,13 +83,13 @@ impl Kms {
                 return Err(if place.is_some() { incorrect_key() } else { not_ours() });
             }
         }
+
         let parsed = parsed.ok_or_else(not_ours)?;
-        place.map(|place| (place, parsed.material)).ok_or_else(|| {
-            errors::access_denied(
-                "The ciphertext refers to a customer master key that does not exist, does not exist in this region, or you are \
-                 not allowed to access.",
-            )
-        })
+        match place {
+            Some(place) => Ok((place, parsed.material)),
+            None if parsed.may_be_damaged_cms() => Err(not_ours()),
+            None => Err(unknown_key()),
+        }
     }
 
     /// Decrypts a ciphertext.
@@ -111,19 +115,31 @@ impl Kms {
             return hsm.decrypt(&key, &oaep(&opener.algorithm), blob).map_err(failed);
         };
         let parsed = Ciphertext::read(blob).ok_or_else(not_ours)?;
-        let aad = ciphertext::additional_data(&material.id, &found.core.id, source.context);
+        // A compact ciphertext can have a context that AWS refuses, and must stay readable.
+        if parsed.format != Format::Compact {
+            check_context(SYMMETRIC, Some(source.context))?;
+        }
+
+        let aad = parsed.format.additional_data(&material.id, &found.core.id, source.context);
         let key = self.key_name(found, material);
         match &found.core.external_id {
             Some(_) => {
-                let sealed = self.open_by_proxy(call, found, &aad, parsed.sealed)?;
+                let sealed = self.open_by_proxy(call, found, &aad, &parsed.sealed)?;
                 hsm.open(&key, &aad, &sealed).map_err(|error| match error.code {
                     ReturnCode::ENCRYPTED_DATA_INVALID => errors::invalid_state(WRONG_PLAINTEXT),
                     _ => failed(error),
                 })
             }
-            None => hsm.open(&key, &aad, parsed.sealed).map_err(failed),
+            None => hsm.open(&key, &aad, &parsed.sealed).map_err(failed),
         }
     }
+}
+
+fn unknown_key() -> Exception {
+    errors::access_denied(
+        "The ciphertext refers to a customer master key that does not exist, does not exist in this region, or you are \
+         not allowed to access.",
+    )
 }
 
 fn incorrect_key() -> Exception {

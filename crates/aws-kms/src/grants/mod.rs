@@ -37,8 +37,6 @@ pub(crate) struct CreateGrantInput {
     operations: Vec<String>,
     #[serde(default)]
     constraints: GrantConstraints,
-    #[serde(default)]
-    grant_tokens: Vec<String>,
     name: Option<String>,
     #[serde(default)]
     dry_run: bool,
@@ -82,7 +80,7 @@ impl Kms {
         call: &ApiCall<'_>,
         input: CreateGrantInput,
     ) -> Result<Value, Exception> {
-        let facts = Facts::default().tokens(&input.grant_tokens);
+        let facts = Facts::default();
         let found = self.find(call, &input.key_id, Names::Keys, call.operation, StateRule::Grant, &facts)?;
         check(&input, &found.place().region, &found.core)?;
         let mut operations = input.operations;
@@ -137,7 +135,7 @@ impl Kms {
     }
 
     /// Returns the key and the id of the grant of a token. The grant may have ended.
-    pub(crate) fn open_grant_token(&self, token: &str) -> Result<(KeyPlace, String), Exception> {
+    fn open_grant_token(&self, token: &str) -> Result<(KeyPlace, String), Exception> {
         let sealed = Base64UrlUnpadded::decode_vec(token).ok();
         let content = sealed.and_then(|sealed| self.sealer.open(TOKEN, &sealed).ok());
         content.and_then(|content| serde_json::from_slice(&content).ok()).ok_or_else(|| {

@@ -114,7 +114,7 @@ fn check_constraints(constraints: &GrantConstraints, core: &Core) -> Result<(), 
 fn check_operations(operations: &[String], core: &Core) -> Result<(), Exception> {
     if operations.iter().all(|operation| operation == "CreateGrant") {
         return Err(errors::validation(
-            "Grants must not contain only the CreateGrant operation: add what its grants may allow.",
+            "Grants must not contain only the CreateGrant operation. Add what its grants may allow.",
         ));
     }
     match operations.iter().find(|operation| !supports(core, operation)) {

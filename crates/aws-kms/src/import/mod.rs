@@ -201,14 +201,8 @@ impl Kms {
 
     fn importing(&self, call: &ApiCall<'_>, key: &str, rule: StateRule) -> Result<Found, Exception> {
         let found = self.managed(call, key, rule)?;
-        if found.core.origin == KeyOrigin::External {
-            return Ok(found);
-        }
-        Err(errors::unsupported(format!(
-            "{} origin is {} which is not valid for this operation.",
-            found.arn(),
-            found.core.origin
-        )))
+        found.check_origin(KeyOrigin::External)?;
+        Ok(found)
     }
 
     fn wrapping_of(&self, token: &Blob, found: &Found, now: Timestamp) -> Result<WrappingKey, Exception> {

@@ -110,14 +110,20 @@ pub(super) fn with_import(
             "The key never had key material: leave out ImportType EXISTING_KEY_MATERIAL.",
         ));
     }
-    if has_others && !is_new(input) {
-        return Err(errors::incorrect_key_material(
-            "The key had other key material, and only the same can be imported again.",
-        ));
+    if let Some(current) = core.current()
+        && !is_new(input)
+    {
+        return Err(errors::incorrect_key_material(format!(
+            "Imported key material does not have the expected identifier ({}). The key had other key material, and only the \
+             same can be imported again.",
+            current.id
+        )));
     }
-    if core.pending().is_some() {
+    if let Some(pending) = core.pending() {
         return Err(errors::invalid_state(format!(
-            "{arn} has key material pending rotation: call RotateKeyOnDemand first."
+            "New key material (id: {id}) cannot be imported into KMS key {arn}, because another key material (id: {}) is \
+             pending rotation. Call RotateKeyOnDemand first.",
+            pending.id
         )));
     }
     core.materials.push(Material {

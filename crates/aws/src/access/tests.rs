@@ -15,6 +15,7 @@ static API: Api = Api {
     invalid: "ValidationException",
     denied: "AccessDeniedException",
     internal: "KMSInternalException",
+    message_member: "message",
 };
 
 const INSTANT: &str = "20261122T034059Z";

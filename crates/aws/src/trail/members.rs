@@ -65,7 +65,7 @@ fn date(seconds: &Value) -> Value {
     format!("{month} {day}, {year}, {hour}:{minute:02}:{second:02} {half}").into()
 }
 
-fn small_initial(name: &str) -> String {
+pub(crate) fn small_initial(name: &str) -> String {
     let mut name = name.to_owned();
     if let Some(initial) = name.get_mut(..1) {
         initial.make_ascii_lowercase();

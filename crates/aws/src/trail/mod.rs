@@ -24,6 +24,7 @@ use crate::{Clock, Timestamp};
 
 pub use call::CompletedCall;
 pub use members::parameters;
+pub(crate) use members::small_initial;
 pub use retention::Retention;
 
 /// How often old records are looked for.

@@ -101,7 +101,8 @@ fn states_take_the_time_that_is_configured() {
     assert_eq!(going.state_message.as_deref(), Some("The cluster is being deleted."));
     refused(world.delete(&ann(), &id), INVALID, "DELETE_IN_PROGRESS");
     world.clock.pass(10);
-    assert!(world.find(&ann(), &id).is_none());
+    assert_eq!(world.cluster(&ann(), &id).state, ClusterState::Deleted);
+    assert!(world.resources().describe_clusters(&ann(), Default::default()).unwrap().items.is_empty());
     refused(world.delete(&ann(), &id), NOT_FOUND, id.as_str());
     // A filter shows the deleted cluster, and its backups stay.
     let filters = ClusterFilters { states: Some(vec![ClusterState::Deleted]), ..Default::default() };
@@ -290,7 +291,8 @@ fn each_subnet_has_a_zone_of_its_own_and_keeps_it() {
         INVALID,
         "both in us-east-1b",
     );
-    refused(world.resources().create_cluster(&ann(), subnets(&["dddddddd", "dddddddd"])), INVALID, "twice");
+    let repeated = world.resources().create_cluster(&ann(), subnets(&["dddddddd", "dddddddd"])).unwrap();
+    assert_eq!(repeated.subnet_mapping.len(), 1);
 }
 
 #[test]

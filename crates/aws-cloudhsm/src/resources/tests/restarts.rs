@@ -58,7 +58,7 @@ fn transitional_states_end_after_restart() {
     assert_eq!(world.cluster(&me, &id).state, ClusterState::DeleteInProgress);
     world.clock.pass(10);
     world.restart();
-    assert!(world.find(&me, &id).is_none());
+    assert_eq!(world.cluster(&me, &id).state, ClusterState::Deleted);
 }
 
 #[test]

@@ -52,7 +52,7 @@ fn each_operation_reaches_its_method_and_answers_with_its_members() {
     call("PutResourcePolicy", json!({"ResourceArn": arn, "Policy": policy}), &["Policy", "ResourceArn"]);
     call("GetResourcePolicy", json!({"ResourceArn": arn}), &["Policy"]);
     call("DeleteResourcePolicy", json!({"ResourceArn": arn}), &["Policy", "ResourceArn"]);
-    call("GetResourcePolicy", json!({"ResourceArn": arn}), &[]);
+    call("GetResourcePolicy", json!({"ResourceArn": arn}), &["Policy"]);
     call("DeleteBackup", json!({"BackupId": backup}), &["Backup"]);
     call("RestoreBackup", json!({"BackupId": backup}), &["Backup"]);
 

@@ -96,6 +96,9 @@ fn an_operation_in_a_wrong_state_is_refused_and_changes_nothing() {
             check("InitializeCluster", &[], world.initialize(&me, id).map(drop));
         }
         if *state != Active {
+            check("ModifyCluster of the type", &[], modify(&world, &me, id, HsmType::Hsm2mMedium).map(drop));
+        }
+        if !matches!(state, Active | Uninitialized | Initialized) {
             let modify = ModifyClusterInput {
                 hsm_type: None,
                 backup_retention_policy: before.backup_retention_policy,

@@ -232,7 +232,8 @@ fn retire_grant_accepts_token_or_ids() {
         let request = json!({
             "KeyId": key, "GranteePrincipal": role(OTHER), "Operations": ["Decrypt"], "GrantTokens": [token],
         });
-        assert_eq!(ask(&kms, OWNER, "CreateGrant", request), Err("InvalidGrantTokenException"));
+        assert_eq!(ask(&kms, OTHER, "CreateGrant", request.clone()), Err("AccessDeniedException"));
+        assert!(ask(&kms, OWNER, "CreateGrant", request).is_ok());
     }
 }
 

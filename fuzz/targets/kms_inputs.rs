@@ -78,6 +78,7 @@ impl Keys {
         let home = Home::new(folder);
         let cluster = Arc::new(OwnCluster(ClusterManager::start(&home).expect("a daemon"), home));
         let config = KmsConfig {
+            is_for_tests: true,
             regions: Vec::new(),
             transition_delay_seconds: 0,
             proxies: Vec::new(),

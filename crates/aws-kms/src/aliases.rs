@@ -17,7 +17,7 @@ use crate::values::{Paging, time};
 use crate::{Kms, errors};
 
 /// The greatest number of a key's aliases.
-const MAX_ALIASES: usize = 50;
+pub(crate) const MAX_ALIASES: usize = 50;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

@@ -63,11 +63,11 @@ impl Kms {
             policy: policy(&place, service).to_string(),
             ..KeyRecord::new(place.clone(), call.now)
         };
-        let core = Core {
+        let mut core = Core {
             rotation: Some(Rotation::every(ROTATION_DAYS, call.now)),
             ..Core::new(&place, KeySpec::SymmetricDefault, KeyUsage::EncryptDecrypt)
         };
-        let core = self.with_material(call, &place, core)?;
+        self.add_material(call, &place, &mut core, &[])?;
 
         let is_stored = self.change(|state| {
             // Another call may have been faster.

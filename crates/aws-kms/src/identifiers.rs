@@ -8,7 +8,7 @@ use strongroom_aws::{AccountId, Caller, Exception, Region, echoed};
 
 use crate::ciphertext::Ciphertext;
 use crate::errors;
-use crate::records::{AliasPlace, KeyPlace};
+use crate::records::{AliasPlace, KeyPlace, MULTI_REGION_PREFIX};
 use crate::state::State;
 use crate::values::Bytes;
 
@@ -53,7 +53,8 @@ pub(crate) fn resolve(
         Some(_) => resource.strip_prefix("key/").ok_or_else(invalid)?,
         None => resource.strip_prefix("key/").unwrap_or(&resource),
     };
-    if !is_key_id(id) {
+    // A declared key can have an ID of any form.
+    if !is_key_id(id) && !state.cores.contains_key(id) {
         return Err(invalid());
     }
     Ok(KeyPlace::new(&account, &region, id))
@@ -110,7 +111,7 @@ fn parse(caller: &Caller, arn: &str) -> Result<(AccountId, Region, String), Exce
 /// Returns whether a text has the form of a key's id: a UUID, or `mrk-` and 32 hexadecimal digits.
 fn is_key_id(id: &str) -> bool {
     let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    match id.strip_prefix("mrk-") {
+    match id.strip_prefix(MULTI_REGION_PREFIX) {
         Some(digits) => digits.len() == 32 && is_hex(digits),
         None => {
             let parts: Vec<_> = id.split('-').collect();

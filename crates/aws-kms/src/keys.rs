@@ -8,9 +8,10 @@ use strongroom_aws::{DAY, Exception, Timestamp};
 
 use crate::access::Found;
 use crate::call::ApiCall;
+use crate::declared::PlainMaterial;
 use crate::identifiers::Names;
 use crate::key_state::{KeyState, StateRule};
-use crate::records::{Core, Deletion, KeyPlace, KeyRecord, Material};
+use crate::records::{Core, Deletion, KeyPlace, KeyRecord, MULTI_REGION_PREFIX, Material};
 use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
 use crate::state::{Entry, State};
 use crate::tags::{TagInput, read_tags};
@@ -89,7 +90,11 @@ impl KeyRecord {
 }
 
 impl Kms {
-    pub(crate) fn create_key(&self, call: &ApiCall<'_>, input: CreateKeyInput) -> Result<Value, Exception> {
+    pub(crate) fn create_key(
+        &self,
+        call: &ApiCall<'_>,
+        mut input: CreateKeyInput,
+    ) -> Result<Value, Exception> {
         let spec = match (input.key_spec, input.customer_master_key_spec) {
             (Some(_), Some(_)) => {
                 return Err(errors::validation(
@@ -115,47 +120,40 @@ impl Kms {
                 "KeyUsage {usage} is not compatible with KeySpec {spec}"
             )));
         }
-        let origin = input.origin.unwrap_or(KeyOrigin::AwsKms);
-        let region = &call.caller.region;
-        let id = new_id(input.multi_region);
-        let core = Core {
-            id: id.clone(),
-            account: call.caller.account.clone(),
-            spec,
-            usage,
-            origin,
+
+        let custom = self.take_custom_tags(&mut input.tags, spec, input.multi_region)?;
+        let place = KeyPlace::of(call.caller, &custom.id.unwrap_or_else(|| new_id(input.multi_region)));
+        let mut core = Core {
+            origin: input.origin.unwrap_or(KeyOrigin::AwsKms),
             store: input.custom_key_store_id,
             external_id: input.xks_key_id,
-            primary: input.multi_region.then(|| region.clone()),
-            materials: Vec::new(),
-            rotation: None,
-            on_demand: 0,
+            primary: input.multi_region.then(|| place.region.clone()),
+            ..Core::new(&place, spec, usage)
         };
-        let place = KeyPlace::of(call.caller, &id);
+
         let policy = input.policy.unwrap_or_else(|| default_policy(&place));
         let is_bypassed = input.bypass_policy_lockout_safety_check;
         self.check_policy_of(call.caller, &place, &core, &policy, is_bypassed)?;
         let record = KeyRecord {
-            place,
-            created: call.now,
             description: input.description,
-            is_enabled: true,
             policy,
             tags: read_tags(&BTreeMap::new(), &input.tags)?,
-            deletion: None,
-            passing: None,
+            ..KeyRecord::new(place, call.now)
         };
-        check_room(&self.records.read(), call)?;
-        let core = self.with_material(call, &record.place, core)?;
+
+        let _imports = custom.material.is_some().then(|| self.imports.lock());
+        check_new(&self.records.read(), &record.place)?;
+        self.add_material(call, &record.place, &mut core, custom.material.as_slice())?;
         let made = self.change(|state| {
-            check_room(state, call)?;
+            check_new(state, &record.place)?;
             self.check_store_of(state, &core)?;
             Ok((vec![Entry::Core(core.clone()), Entry::Key(Box::new(record.clone()))], ()))
         });
         if let Err(error) = made {
-            self.forget_material(&record.place, &core);
+            self.forget_unrecorded(&record.place, core);
             return Err(error);
         }
+
         call.note_key(&record.place);
         let state = self.records.read();
         let found = crate::access::lookup(&state, &record.place)
@@ -163,13 +161,14 @@ impl Kms {
         Ok(json!({"KeyMetadata": self.metadata(&state, &found, call.now)}))
     }
 
-    /// Returns a new key with its first key material, if its origin isn't `EXTERNAL`.
-    pub(crate) fn with_material(
+    /// Gives a new key the supplied material. Without any it generates some, unless the origin is `EXTERNAL`.
+    pub(crate) fn add_material(
         &self,
         call: &ApiCall<'_>,
         place: &KeyPlace,
-        mut core: Core,
-    ) -> Result<Core, Exception> {
+        core: &mut Core,
+        supplied: &[PlainMaterial],
+    ) -> Result<(), Exception> {
         match core.origin {
             KeyOrigin::AwsKms | KeyOrigin::External => {
                 if core.store.is_some() || core.external_id.is_some() {
@@ -179,7 +178,18 @@ impl Kms {
                     )));
                 }
             }
-            KeyOrigin::AwsCloudHsm | KeyOrigin::ExternalKeyStore => self.check_custom(call, &core)?,
+            _ if !supplied.is_empty() => {
+                return Err(errors::unsupported(
+                    "A custom key store generates its key material: supply none.",
+                ));
+            }
+            KeyOrigin::AwsCloudHsm | KeyOrigin::ExternalKeyStore => self.check_custom(call, core)?,
+        }
+
+        if !supplied.is_empty() {
+            return supplied
+                .iter()
+                .try_for_each(|material| self.add_plain_material(core, material, call.now));
         }
         if core.origin == KeyOrigin::External {
             if matches!(core.usage, KeyUsage::EncapsulateDecapsulate) {
@@ -187,7 +197,7 @@ impl Kms {
                     "Keys for ML-KEM can't be imported: use the origin AWS_KMS.",
                 ));
             }
-            return Ok(core);
+            return Ok(());
         }
         core.materials.push(Material {
             id: random_hex(64),
@@ -195,8 +205,14 @@ impl Kms {
             rotated_by: None,
             import: None,
         });
-        self.generate(place, &core)?;
-        Ok(core)
+        self.generate(place, core)
+    }
+
+    /// Deletes the material of a key that wasn't created. Another machine may have created the same declared
+    /// key, which keeps its material.
+    pub(crate) fn forget_unrecorded(&self, place: &KeyPlace, mut core: Core) {
+        core.materials.retain(|material| !self.records.read().materials.contains_key(&material.id));
+        self.forget_material(place, &core);
     }
 
     pub(crate) fn describe_key(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
@@ -352,8 +368,14 @@ pub(crate) fn default_policy(place: &KeyPlace) -> String {
     policy.to_string()
 }
 
-fn check_room(state: &State, call: &ApiCall<'_>) -> Result<(), Exception> {
-    let (account, region) = (&call.caller.account, &call.caller.region);
+/// Checks that a new key's ID is free, and that its account has room.
+pub(crate) fn check_new(state: &State, KeyPlace { account, region, id }: &KeyPlace) -> Result<(), Exception> {
+    if state.cores.contains_key(id) {
+        return Err(errors::already_exists(format!(
+            "A key with the ID {id} already exists. IDs are unique across accounts and regions: choose another."
+        )));
+    }
+
     let own = state.keys.range(KeyPlace::new(account, region, "")..);
     let own = own.take_while(|(place, _)| place.account == *account && place.region == *region);
     if state.keys.len() < MAX_KEYS || own.count() < MAX_KEYS {
@@ -364,5 +386,9 @@ fn check_room(state: &State, call: &ApiCall<'_>) -> Result<(), Exception> {
 
 /// Returns a new key id.
 fn new_id(is_multi_region: bool) -> String {
-    if is_multi_region { format!("mrk-{}", random_hex(32)) } else { strongroom_aws::request_id() }
+    if is_multi_region {
+        format!("{MULTI_REGION_PREFIX}{}", random_hex(32))
+    } else {
+        strongroom_aws::request_id()
+    }
 }

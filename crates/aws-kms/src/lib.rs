@@ -17,6 +17,7 @@ mod clusters;
 mod conditions;
 mod connections;
 mod data_keys;
+mod declared;
 mod encryption;
 mod errors;
 mod external;
@@ -65,6 +66,7 @@ use state::State;
 use worker::NextCheck;
 
 pub use clusters::{Clusters, CustomerCluster, KMS_USER};
+pub use declared::{Seed, SeedError};
 pub use proxy::ProxyAddress;
 pub use service::{API, OPERATIONS, unserved};
 pub use state::RECORD_KINDS;
@@ -81,6 +83,8 @@ pub struct KmsConfig {
     pub proxies: Vec<ProxyAddress>,
     /// The file for the records of calls.
     pub trail: PathBuf,
+    /// Whether callers may choose the IDs and the material of keys.
+    pub is_for_tests: bool,
 }
 
 /// The keys, aliases, grants and key stores of all accounts and regions.
@@ -98,7 +102,7 @@ pub struct Kms {
     proxies: Proxies,
     trail: Arc<Trail>,
     last_uses: Mutex<HashMap<KeyPlace, LastUse>>,
-    /// Held while imported key material is stored or deleted, so that its record and its cluster agree.
+    /// Held while supplied key material is stored or deleted, so that its record and its cluster agree.
     imports: Mutex<()>,
     started: Timestamp,
     next_check: Mutex<NextCheck>,

@@ -8,6 +8,9 @@ use strongroom_aws::{AccountId, Caller, Region, Timestamp, choices};
 
 use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
 
+/// The start of the ID of a multi-region key.
+pub(crate) const MULTI_REGION_PREFIX: &str = "mrk-";
+
 /// The place of a key: keys of the same id in several regions share their material.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct KeyPlace {

@@ -51,14 +51,11 @@ impl Kms {
         let caller = Caller { region: place.region.clone(), ..call.caller.clone() };
         self.check_policy(&caller, &place, &policy, input.bypass_policy_lockout_safety_check)?;
         let record = KeyRecord {
-            place: place.clone(),
-            created: call.now,
             description: input.description,
-            is_enabled: true,
             policy,
             tags: read_tags(&BTreeMap::new(), &input.tags)?,
-            deletion: None,
             passing: Some((PassingState::Creating, self.end_of(call.now))),
+            ..KeyRecord::new(place.clone(), call.now)
         };
         self.change(|state| {
             if state.keys.contains_key(&place) {

@@ -15,6 +15,7 @@ use strongroom_store::{Export, RecordsError, Store};
 
 use crate::aws_managed::{AWS_PREFIX, is_aws_managed};
 use crate::call::ApiCall;
+use crate::declared::without_material;
 use crate::trail::Finished;
 use crate::values::wipe;
 use crate::worker::{NextCheck, POLL_INTERVAL};
@@ -124,7 +125,7 @@ impl Service for Kms {
     ) -> Result<Vec<u8>, Exception> {
         let now = self.clock.now();
         let call = ApiCall::new(caller, operation.name, &input, now);
-        let request = parameters(operation.input, &input);
+        let request = without_material(parameters(operation.input, &input));
         let checked = self.check_current().and_then(|()| self.check_region(&caller.region));
         let mut outcome = checked.and_then(|()| dispatch(self, operation.name, &call));
         if input["DryRun"] == true {

@@ -9,7 +9,9 @@ use strongroom_aws::policy::Policy;
 use strongroom_aws::stored::{RecordKinds, decode, encode};
 use strongroom_store::{Exportable, RecordSet, RecordsError, Write};
 
-use crate::records::{Alias, AliasPlace, Core, Grant, KeyPlace, KeyRecord, KeyStore, WrappingKey};
+use crate::records::{
+    Alias, AliasPlace, Core, Grant, KeyPlace, KeyRecord, KeyStore, MULTI_REGION_PREFIX, WrappingKey,
+};
 use crate::{Kms, errors};
 
 /// The records in memory.
@@ -127,7 +129,7 @@ impl RecordSet for State {
             Entry::Key(record) => {
                 let policy = Policy::read(&record.policy, &record.place.region)
                     .map_err(|_| RecordsError::Unreadable(format!("k{}", name_of_key(&record.place))))?;
-                if record.place.id.starts_with("mrk-") {
+                if record.place.id.starts_with(MULTI_REGION_PREFIX) {
                     let places = self.multi_region.entry(record.place.id.clone()).or_default();
                     places.insert(record.place.clone());
                 }

@@ -22,8 +22,8 @@ texts! {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct TagInput {
-    tag_key: String,
-    tag_value: String,
+    pub(crate) tag_key: String,
+    pub(crate) tag_value: String,
 }
 
 #[derive(Deserialize)]

@@ -9,8 +9,8 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_model::Blob;
 use strongroom_store::MemoryStore;
 
-use crate::records::Core;
-use crate::specs::{KeyOrigin, KeySpec, KeyUsage};
+use crate::records::{Core, KeyPlace};
+use crate::specs::{KeySpec, KeyUsage};
 use crate::{Clusters, CustomerCluster, Kms, KmsConfig};
 
 /// The account that owns the keys.
@@ -33,6 +33,7 @@ impl Clusters for NoClusters {
 /// Returns a KMS without keys and without clusters.
 pub(crate) fn empty_kms() -> Kms {
     let config = KmsConfig {
+        is_for_tests: true,
         regions: Vec::new(),
         transition_delay_seconds: 0,
         proxies: Vec::new(),
@@ -45,17 +46,6 @@ pub(crate) fn empty_kms() -> Kms {
 
 /// Returns a key of the owner, without key material.
 pub(crate) fn core(spec: KeySpec, usage: KeyUsage) -> Core {
-    Core {
-        id: "1234abcd-12ab-34cd-56ef-1234567890ab".to_owned(),
-        account: OWNER.parse().unwrap(),
-        spec,
-        usage,
-        origin: KeyOrigin::AwsKms,
-        store: None,
-        external_id: None,
-        primary: None,
-        materials: Vec::new(),
-        rotation: None,
-        on_demand: 0,
-    }
+    let id = "1234abcd-12ab-34cd-56ef-1234567890ab";
+    Core::new(&KeyPlace::new(&OWNER.parse().unwrap(), &"us-east-1".parse().unwrap(), id), spec, usage)
 }

@@ -52,7 +52,8 @@ impl ApiConfig {
         if !self.listen.ip().is_loopback() && self.credentials.is_empty() {
             return Some(format!(
                 "the AWS API can delete keys, so it listens on {} only with credentials: add \
-                 [[aws.credentials]] with access_key and secret_key, or listen on 127.0.0.1",
+                 [[aws.credentials]] with access_key and secret_key, or listen on 127.0.0.1. In a container \
+                 for tests, use --aws-env-credentials",
                 self.listen
             ));
         }

@@ -101,6 +101,7 @@ pub fn call<T: FromResponse>(home: &Home, request: ControlRequest) -> Result<T, 
         | ControlRequest::RotateRootKeys { .. }
         | ControlRequest::RotateMaskingKey { .. }
         | ControlRequest::AcceptStore(_)
+        | ControlRequest::SeedKms(_)
         | ControlRequest::MoveStore { .. }
         | ControlRequest::DeleteCluster { .. }
         | ControlRequest::DeleteUnserved { .. } => LONG_TIMEOUT,

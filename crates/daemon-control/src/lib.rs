@@ -13,6 +13,7 @@ mod message;
 mod remote;
 mod response;
 mod restore;
+mod seed;
 mod server;
 mod status;
 mod trouble;
@@ -34,6 +35,7 @@ pub use message::{
 pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;
 pub use restore::{ClusterSelection, PlanSummary, PlannedCluster, RestoreRequest, Restored, Selection};
+pub use seed::{SeedKms, SeededKms};
 pub use server::{ControlServer, Handler};
 pub use status::{ClusterStatus, NodeState, NodeStatus, Status, ambiguous_label};
 pub use trouble::{About, ClusterTroubles, Severity, Trouble};

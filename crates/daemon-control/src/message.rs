@@ -13,6 +13,7 @@ use super::fault_plan::{
 };
 use super::machines::{Invited, StoreSettings};
 use super::restore::Restored;
+use super::seed::{SeedKms, SeededKms};
 use super::status::{ClusterStatus, Status};
 use super::trouble::ClusterTroubles;
 use super::trouble::Trouble;
@@ -235,6 +236,8 @@ pub enum ControlRequest {
     IsUsed,
     /// Returns the faults of ended plans that never fired: [`ControlResponse::UnfiredFaults`].
     UnfiredFaults,
+    /// Creates the KMS keys of a seed file, if the daemon allows fault plans: [`ControlResponse::SeededKms`].
+    SeedKms(SeedKms),
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -390,6 +393,8 @@ pub enum ControlResponse {
     IsUsed(bool),
     /// Faults that never fired.
     UnfiredFaults(UnfiredFaults),
+    /// Where the keys of a seed file are.
+    SeededKms(SeededKms),
 }
 
 /// The end of an audit log that a daemon writes.

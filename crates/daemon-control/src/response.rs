@@ -6,8 +6,8 @@ use strongroom_model::{Blob, NodeId};
 
 use super::{
     AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse, FailedCall,
-    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, RotatedKeys, Status,
-    Trouble, UnfiredFaults, VerifiedBackup,
+    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, RotatedKeys, SeededKms,
+    Status, Trouble, UnfiredFaults, VerifiedBackup,
 };
 
 /// The content of one kind of [`ControlResponse`].
@@ -50,6 +50,7 @@ from_response! {
     Option<u16>: FaultPort(port) => port,
     u32: Ending { pid } => pid,
     Vec<(String, String)>: AwsResources(resources) => resources,
+    SeededKms: SeededKms(seeded) => seeded,
     Vec<ObjectSummary>: Objects(objects) => objects,
     Vec<ClusterTroubles>: Troubles(troubles) => troubles,
     bool: FastPasswordHashes(answer) | HasPasswordReset(answer) | ServesHttps(answer) | IsUsed(answer) => answer,

@@ -50,6 +50,7 @@ impl AuditedRequest {
             R::UseEtcd(_) => Self::new(None, "put new clusters into etcd"),
             R::MoveStore { cluster, to_etcd: true } => Self::new(Some(cluster), "move the cluster to etcd"),
             R::MoveStore { cluster, .. } => Self::new(Some(cluster), "move the cluster into the home directory"),
+            R::SeedKms(_) => Self::new(None, "create the KMS keys of a seed file"),
             R::Invite => Self::new(None, "invite a machine"),
             R::DeleteUnserved { cluster } => Self::new(None, format!("delete the unserved cluster {cluster}")),
             // A new cluster's log begins with its creation. Faults also come from the console and from remote

@@ -1,6 +1,5 @@
 //! Passes each request of the control socket to the part that carries it out.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
@@ -10,7 +9,9 @@ use strongroom_daemon_control::{
 };
 
 use crate::audited_requests::AuditedRequest;
+use crate::aws::{Aws, SeedingError};
 use crate::manager::ClusterManager;
+use crate::manager::apis::ApiHost;
 use crate::manager::fault_plans::Reach;
 use crate::monitoring::Monitors;
 use crate::recovery::{Recovery, backup_command, retry_unserved};
@@ -18,9 +19,9 @@ use crate::recovery::{Recovery, backup_command, retry_unserved};
 /// Carries out the requests of the control socket.
 pub(crate) struct RequestHandler {
     pub(crate) manager: Arc<ClusterManager>,
-    /// The address of the AWS API.
-    pub(crate) aws: Option<SocketAddr>,
-    /// Whether that address also speaks TLS.
+    /// `None` in the daemon of a token.
+    pub(crate) aws: Option<Arc<Aws>>,
+    /// Whether the AWS APIs also speak TLS.
     pub(crate) serves_https: bool,
     pub(crate) monitors: Arc<Monitors>,
     pub(crate) end: Sender<()>,
@@ -48,7 +49,8 @@ impl RequestHandler {
     fn carry_out(&self, request: ControlRequest) -> Result<ControlResponse, RequestError> {
         let response = match request {
             ControlRequest::Status => {
-                Ok(ControlResponse::Status(Status { aws: self.aws, ..self.manager.status() }))
+                let aws = self.aws.as_ref().and_then(|aws| aws.address());
+                Ok(ControlResponse::Status(Status { aws, ..self.manager.status() }))
             }
             ControlRequest::AuditHeads => Ok(ControlResponse::AuditHeads(self.manager.audit_heads())),
             ControlRequest::CreateCluster(wanted) => {
@@ -150,6 +152,13 @@ impl RequestHandler {
                 return self.handle(ControlRequest::Status);
             }
             ControlRequest::AwsResources => self.manager.aws_resources().map(ControlResponse::AwsResources),
+            ControlRequest::SeedKms(request) => {
+                let seeded =
+                    self.aws.as_ref().ok_or(SeedingError::NotServed).and_then(|aws| aws.seed_kms(&request));
+                return seeded
+                    .map(ControlResponse::SeededKms)
+                    .map_err(|error| RequestError::Failed(error.to_string()));
+            }
             ControlRequest::ServesHttps => Ok(ControlResponse::ServesHttps(self.serves_https)),
             ControlRequest::UnfiredFaults => {
                 Ok(ControlResponse::UnfiredFaults(self.manager.unfired.lock().clone()))

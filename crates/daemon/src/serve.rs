@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
+use strongroom_aws::Credential;
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::ControlServer;
@@ -17,7 +18,6 @@ use crate::audited_requests::ACCEPT_STORE;
 use crate::aws::{Aws, XksConfig};
 use crate::config::{Config, ConfigError};
 use crate::logging::LogFile;
-use crate::manager::apis::ApiHost;
 use crate::manager::{ClusterManager, Configured, Followed};
 use crate::monitoring::{Monitors, keep_timelines};
 use crate::recovery::{keep_backups, keep_images, retry_unserved};
@@ -53,6 +53,8 @@ pub struct ServeOptions {
     /// Whether to serve the AWS APIs even if the configuration doesn't say so, and the address if it isn't
     /// the configured one.
     pub aws: Option<Option<SocketAddr>>,
+    /// Credentials that the AWS APIs accept, beside those of the configuration.
+    pub aws_credential: Option<Credential>,
     /// Whether to stop and to delete the home directory when standard input ends. A line in it is the id of a
     /// process to kill then.
     pub is_temporary: bool,
@@ -117,6 +119,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
     if let Some(address) = options.aws {
         let api = &mut aws.get_or_insert_default().api;
         api.listen = address.unwrap_or(api.listen);
+        api.credentials.extend(options.aws_credential.clone());
     }
     if let Some(aws) = &mut aws {
         aws.resources.allow_hsm1 |= std::env::var_os(ALLOW_HSM1).is_some_and(|value| value == "1");
@@ -132,7 +135,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         .map_err(|error| ServeError::Config { file: config_file, problem: ConfigError::Metrics(error) })?;
     let handler = RequestHandler {
         manager: Arc::clone(&manager),
-        aws: aws.address(),
+        aws: Some(Arc::clone(&aws)),
         serves_https,
         monitors: Arc::clone(&monitors),
         end: end.clone(),

@@ -24,7 +24,8 @@ use crate::state::Entry;
 use crate::values::{Bytes, base64, random_hex, time};
 use crate::{Kms, errors};
 use rules::{check_members, check_wrapping, has_material, validity, with_import};
-use unwrapping::{generate_wrapping, unwrap, wrapping_name};
+pub(crate) use unwrapping::{fingerprint, store, template};
+use unwrapping::{generate_wrapping, material_name, unwrap, wrapping_name};
 
 /// How long an import token is valid, in seconds.
 const TOKEN_SECONDS: i64 = 24 * 3600;
@@ -121,8 +122,7 @@ impl Kms {
         let wrapping = self.wrapping_of(&input.import_token.0, &found, call.now)?;
         let hsm = self.own_hsm()?;
         let _imports = self.imports.lock();
-        let label = format!("key/{}", found.core.id);
-        let id = unwrap(&hsm, &wrapping, &found, &label, &input.encrypted_key_material.0).map_err(|error| match error.code {
+        let id = unwrap(&hsm, &wrapping, &found.core, &input.encrypted_key_material.0).map_err(|error| match error.code {
             ReturnCode::WRAPPED_KEY_INVALID
             | ReturnCode::WRAPPED_KEY_LEN_RANGE
             | ReturnCode::ENCRYPTED_DATA_INVALID
@@ -146,7 +146,7 @@ impl Kms {
         if let Err(error) = result {
             let is_kept = |core: &Arc<Core>| has_material(core, &id, self.clock.confirmed());
             if !self.records.read().cores.get(&found.core.id).is_some_and(is_kept) {
-                let _ = hsm.delete(&KeyName { class: ObjectClass::SecretKey, label, id });
+                let _ = hsm.delete(&material_name(&found.core, id));
             }
             return Err(error);
         }
@@ -192,8 +192,7 @@ impl Kms {
             Ok((vec![Entry::Core(core)], true))
         })?;
         if is_deleted {
-            let label = format!("key/{}", core.id);
-            let name = KeyName { class: ObjectClass::SecretKey, label, id: id.to_owned() };
+            let name = material_name(core, id.to_owned());
             self.own_hsm()?.delete(&name).map_err(|error| self.own_failed(error))?;
         }
         Ok(is_deleted)

@@ -4,13 +4,12 @@ use sha2::{Digest, Sha256};
 use strongroom_aws::hsm::{Hsm, KeyName};
 use strongroom_client::Route;
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, Error, Handle, Hash, Mechanism, MechanismType, ObjectClass, Params,
-    Result as HsmResult, ReturnCode, hex,
+    AttributeType as A, Attributes, Blob, Error, Handle, Hash, Mechanism, MechanismType, ObjectClass,
+    ObjectInfo, Params, Result as HsmResult, ReturnCode, hex,
 };
 use strongroom_wire::{Operation, Request};
 
-use crate::access::Found;
-use crate::records::WrappingKey;
+use crate::records::{Core, WrappingKey};
 use crate::specs::{Family, KeySpec, oaep};
 use crate::values::random_hex;
 
@@ -33,30 +32,7 @@ pub(crate) fn generate_wrapping(hsm: &Hsm, wrapping: &WrappingKey, spec: KeySpec
 
 /// Decrypts key material in the cluster, and stores it there. Returns its id, which is the same for the same
 /// material.
-pub(crate) fn unwrap(
-    hsm: &Hsm,
-    wrapping: &WrappingKey,
-    found: &Found,
-    label: &str,
-    wrapped: &Blob,
-) -> HsmResult<String> {
-    let spec = found.core.spec;
-    let class = if spec.is_asymmetric() { ObjectClass::PrivateKey } else { ObjectClass::SecretKey };
-    let (own, other) = spec.usage_attributes(found.core.usage);
-    let usages = if spec.is_asymmetric() { other } else { own };
-    let template = |id: &str| {
-        let name = KeyName { class, label: label.to_owned(), id: id.to_owned() };
-        let template = name
-            .attributes()
-            .with(A::KEY_TYPE, spec.key_type().to_ck())
-            .with(A::TOKEN, true)
-            .with(A::PRIVATE, true)
-            .with(A::SENSITIVE, true)
-            .with(A::EXTRACTABLE, false);
-        // The public half is derived from the private one.
-        let template = template.with(A::DERIVE, spec.is_asymmetric());
-        usages.iter().fold(template, |template, usage| template.with(*usage, true))
-    };
+pub(crate) fn unwrap(hsm: &Hsm, wrapping: &WrappingKey, core: &Core, wrapped: &Blob) -> HsmResult<String> {
     let mechanism = match wrapping.algorithm.as_str() {
         // New tokens don't have it, but those of an earlier version are valid for a day.
         "RSAES_PKCS1_V1_5" => Mechanism::plain(MechanismType::RSA_PKCS),
@@ -67,15 +43,45 @@ pub(crate) fn unwrap(
         }
         other => oaep(other),
     };
-    // The id depends on the material, so the key gets it afterwards.
-    let pending = random_hex(64);
-    let make = |unwrapping| Request::Unwrap {
-        mechanism: mechanism.clone(),
-        unwrapping,
-        wrapped: wrapped.clone(),
-        template: template(&pending),
-    };
-    let object = hsm.with_key(&wrapping_name(wrapping), make)?.into_object()?;
+    store(hsm, core, |template| {
+        let make = |unwrapping| Request::Unwrap {
+            mechanism: mechanism.clone(),
+            unwrapping,
+            wrapped: wrapped.clone(),
+            template: template.clone(),
+        };
+        Ok(hsm.with_key(&wrapping_name(wrapping), make)?.into_object()?)
+    })
+}
+
+/// Returns the template for a key's material. Its ID is random, because the real one depends on the material.
+pub(crate) fn template(core: &Core) -> Attributes {
+    let spec = core.spec;
+    let (own, other) = spec.usage_attributes(core.usage);
+    let name = material_name(core, random_hex(64));
+    name.template(name.class, if spec.is_asymmetric() { other } else { own })
+        .with(A::KEY_TYPE, spec.key_type().to_ck())
+        .with(A::PRIVATE, true)
+        .with(A::SENSITIVE, true)
+        .with(A::EXTRACTABLE, false)
+        // The public half is derived from the private one.
+        .with(A::DERIVE, spec.is_asymmetric())
+}
+
+/// Returns the name of imported material in the cluster.
+pub(super) fn material_name(core: &Core, id: String) -> KeyName {
+    let class = if core.spec.is_asymmetric() { ObjectClass::PrivateKey } else { ObjectClass::SecretKey };
+    KeyName { class, label: format!("key/{}", core.id), id }
+}
+
+/// Stores the material that `create` makes from a template, unless the cluster has it. Returns its ID.
+pub(crate) fn store(
+    hsm: &Hsm,
+    core: &Core,
+    create: impl FnOnce(Attributes) -> HsmResult<ObjectInfo>,
+) -> HsmResult<String> {
+    let spec = core.spec;
+    let object = create(template(core))?;
     let handle = object.handle;
     let finish = || -> HsmResult<String> {
         let fits = match spec.family() {
@@ -86,14 +92,14 @@ pub(crate) fn unwrap(
         if !fits {
             return Err(Error::new(ReturnCode::KEY_SIZE_RANGE, format!("it has the size {}.", object.size)));
         }
-        let id = fingerprint(hsm, found, handle)?;
-        let name = KeyName { class, label: label.to_owned(), id: id.clone() };
+        let id = fingerprint(hsm, core, handle)?;
+        let name = material_name(core, id.clone());
         if hsm.find(&name).is_ok() {
             hsm.send(Route::Of(handle), &Request::Destroy { handle })?;
             return Ok(id);
         }
         if spec.is_asymmetric() {
-            add_public(hsm, found, &name, handle)?;
+            add_public(hsm, core, &name, handle)?;
         }
         let template = Attributes::new().with(A::ID, id.as_bytes());
         hsm.send(Route::Of(handle), &Request::SetAttributes { handle, template })?;
@@ -103,8 +109,8 @@ pub(crate) fn unwrap(
 }
 
 /// Creates the public half of an imported private key.
-fn add_public(hsm: &Hsm, found: &Found, name: &KeyName, private: Handle) -> HsmResult<()> {
-    let (usages, _) = found.core.spec.usage_attributes(found.core.usage);
+fn add_public(hsm: &Hsm, core: &Core, name: &KeyName, private: Handle) -> HsmResult<()> {
+    let (usages, _) = core.spec.usage_attributes(core.usage);
     let name = name.as_class(ObjectClass::PublicKey);
     let template = usages
         .iter()
@@ -114,9 +120,9 @@ fn add_public(hsm: &Hsm, found: &Found, name: &KeyName, private: Handle) -> HsmR
 }
 
 /// Returns the id of key material: a digest that only the cluster can compute, because it needs the key.
-fn fingerprint(hsm: &Hsm, found: &Found, key: Handle) -> HsmResult<String> {
-    let data = Blob::from(found.core.id.as_bytes());
-    let value = match found.core.spec.family() {
+pub(crate) fn fingerprint(hsm: &Hsm, core: &Core, key: Handle) -> HsmResult<String> {
+    let data = Blob::from(core.id.as_bytes());
+    let value = match core.spec.family() {
         Family::Aes => {
             let block = Sha256::digest(data.as_slice());
             let mechanism = Mechanism::plain(MechanismType::AES_ECB);
@@ -130,5 +136,5 @@ fn fingerprint(hsm: &Hsm, found: &Found, key: Handle) -> HsmResult<String> {
         }
         _ => hsm.attribute(key, A::PUBLIC_HALF)?,
     };
-    Ok(hex(&Sha256::new().chain_update(found.core.id.as_bytes()).chain_update(&value[..]).finalize()))
+    Ok(hex(&Sha256::new().chain_update(core.id.as_bytes()).chain_update(&value[..]).finalize()))
 }

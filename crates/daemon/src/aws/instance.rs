@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use strongroom_aws::{ApiServer, HostedService, Limits, Service};
 use strongroom_aws_cloudhsm::resources::ResourceManager;
+use strongroom_aws_kms::Kms;
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::AwsApi;
 use strongroom_model::{CA_CLUSTER, KMS_CLUSTER};
@@ -30,6 +31,7 @@ const WORKER_STOP_GRACE: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct Running {
     pub(super) services: Vec<(AwsApi, Arc<dyn HostedService>)>,
+    pub(super) kms: Option<Arc<Kms>>,
     pub(super) problems: Vec<(AwsApi, Arc<Unserved>)>,
     /// What the server answers with: for each API its service, or a stand-in that names its problem.
     front: Vec<Arc<dyn Service>>,
@@ -77,7 +79,7 @@ impl Running {
         })?;
         if let Some(config) = config {
             let clock = |cluster| ServiceClock::new(manager, Some(cluster));
-            aws.add(manager, AwsApi::Kms, |store| {
+            aws.kms = aws.add(manager, AwsApi::Kms, |store| {
                 open_kms(store, manager, resources.as_ref(), config, clock(KMS_CLUSTER))
             })?;
             let private_ca = aws.add(manager, AwsApi::PrivateCa, |store| {

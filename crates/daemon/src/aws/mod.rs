@@ -9,6 +9,7 @@ mod instance;
 mod interceptor;
 mod kms;
 mod records;
+mod seed;
 mod service_clusters;
 mod services;
 mod xks;
@@ -27,6 +28,7 @@ use strongroom_store::Export;
 
 pub(crate) use self::config::AwsConfig;
 pub use self::error::AwsError;
+pub(crate) use self::seed::SeedingError;
 pub(crate) use self::xks::{XksConfig, XksError};
 
 use self::instance::Running;

@@ -29,6 +29,7 @@ pub(super) fn open_kms(
         transition_delay_seconds: config.resources.transition_delay_seconds,
         proxies: config.xks_proxies.iter().map(XksProxy::read).collect::<Result<_, _>>()?,
         trail: manager.home().trail(),
+        is_for_tests: manager.check_allows_plans().is_ok(),
     };
     let clusters = Arc::new(KmsClusters::new(manager, resources));
     Ok(Kms::open(store, clusters, clock, manager.kms_key(), config)?)

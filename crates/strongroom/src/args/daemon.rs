@@ -26,6 +26,9 @@ pub(crate) struct Serve {
     /// Serve the AWS APIs, by default at the configured address
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
     pub(crate) aws: Option<Option<SocketAddr>>,
+    /// Require AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of AWS clients
+    #[arg(long, requires = "aws")]
+    pub(crate) aws_env_credentials: bool,
     /// Hash passwords at the lowest cost; only for tests
     #[arg(long)]
     pub(crate) insecure_fast_password_hashes: bool,

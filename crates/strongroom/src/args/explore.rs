@@ -116,6 +116,9 @@ pub(crate) struct Explore {
     /// Also serve AWS CloudHSM, KMS and Private CA, and fail their calls
     #[arg(long)]
     pub(crate) aws: bool,
+    /// Create the KMS keys of a local-kms seed file; implies --aws
+    #[arg(long, value_name = "FILE")]
+    pub(crate) kms_seed: Option<PathBuf>,
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
     #[arg(long)]
     pub(crate) openssl: bool,

@@ -2,7 +2,9 @@
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
+use clap::builder::ArgPredicate;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
@@ -53,10 +55,14 @@ pub(crate) struct Run {
     /// Also serve AWS CloudHSM, KMS and Private CA, at a free port by default
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     #[arg(default_value_if("aws_https", "true", "127.0.0.1:0"))]
+    #[arg(default_value_if("kms_seed", ArgPredicate::IsPresent, "127.0.0.1:0"))]
     pub(crate) aws: Option<SocketAddr>,
     /// Serve the AWS APIs over HTTPS, and set AWS_CA_BUNDLE; implies --aws
     #[arg(long)]
     pub(crate) aws_https: bool,
+    /// Create the KMS keys of a local-kms seed file; implies --aws
+    #[arg(long, value_name = "FILE")]
+    pub(crate) kms_seed: Option<PathBuf>,
     /// Let OpenSSL find the engine and provider cloudhsm, and their PIN
     #[arg(long)]
     pub(crate) openssl: bool,

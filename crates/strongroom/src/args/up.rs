@@ -1,6 +1,7 @@
 //! `strongroom up`.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use clap::Args;
 
@@ -48,6 +49,12 @@ pub(crate) struct Up {
     /// Also serve the AWS APIs; the daemon must not be running
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
     pub(crate) aws: Option<Option<SocketAddr>>,
+    /// Require AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of AWS clients
+    #[arg(long, requires = "aws", requires = "foreground")]
+    pub(crate) aws_env_credentials: bool,
+    /// Create the KMS keys of a local-kms seed file; implies --aws
+    #[arg(long, value_name = "FILE")]
+    pub(crate) kms_seed: Option<PathBuf>,
     /// Also start the console, and print its address for a browser
     #[arg(long)]
     pub(crate) console: bool,

@@ -2,6 +2,7 @@
 
 mod aws_client;
 pub(super) mod aws_settings;
+pub(super) mod kms_seed;
 pub(super) mod openssl;
 pub(super) mod search_path;
 mod summary;
@@ -34,6 +35,7 @@ use crate::output::{Output, Printer};
 use crate::secrets::Secrets;
 use crate::{args, client_config, daemon, module_path};
 use aws_client::AwsClient;
+use kms_seed::SeedFile;
 
 /// The exit codes of commands that run another, as of `env` (POSIX.1-2024, "env", EXIT STATUS).
 const NO_CLUSTER: u8 = 125;
@@ -82,6 +84,8 @@ struct TemporaryCluster {
 impl TemporaryCluster {
     fn start(arguments: &args::Run) -> Result<Self, CliError> {
         let module = module_path::find()?;
+        let seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
+
         let folder = folder();
         let failed = |error| {
             let message = format!(
@@ -97,7 +101,7 @@ impl TemporaryCluster {
             daemon::configure_fast_password_hashes(&home)?;
         }
         if arguments.aws.is_some() {
-            aws_settings::configure(&home, arguments.aws_https, &arguments.new.quirks)?;
+            aws_settings::configure(&home, arguments.aws_https, &arguments.new.quirks, seed.as_ref())?;
         }
         let plan = arguments.new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
         let for_tokens = Options {
@@ -111,6 +115,10 @@ impl TemporaryCluster {
         let (daemon, status) = daemon::launch(&home, options, true)?;
         let mut cluster =
             Self { daemon, directory, tokens, described: Value::Null, environment: BTreeMap::new() };
+        if let Some(seed) = seed {
+            seed.load(&home)?;
+        }
+
         cluster.described = up::bring_up_with(plan, &home, &module, &arguments.new, status)
             .map_err(|failure| daemon::explained(&home, failure))?;
         configure(&home, &arguments.new.cluster, &arguments.client)?;

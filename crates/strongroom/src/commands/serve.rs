@@ -3,6 +3,7 @@
 use std::env;
 use std::io::{self, Write};
 
+use strongroom_aws::Credential;
 use strongroom_daemon::{AwsError, ServeError, ServeOptions, StartError};
 use strongroom_daemon_home::{Home, KeyRing, KeySource};
 
@@ -29,11 +30,31 @@ pub(crate) fn run(arguments: Serve) -> Result<Output, CliError> {
         config: arguments.config,
         log_to_file: arguments.background,
         aws: arguments.aws,
+        aws_credential: arguments.aws_env_credentials.then(credential_from_environment).transpose()?,
         is_temporary: arguments.temporary,
         insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
     strongroom_daemon::serve(&options).map_err(start_failure)?;
     Ok(Output::Nothing)
+}
+
+/// Returns the credentials that an AWS client takes from the same environment.
+fn credential_from_environment() -> Result<Credential, CliError> {
+    let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+    let (Some(access_key), Some(secret_key)) =
+        (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"))
+    else {
+        let message = "--aws-env-credentials needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both as for the clients";
+        return Err(CliError::new(ErrorCode::Aws, message));
+    };
+
+    Ok(Credential {
+        account: access_key.parse().ok(),
+        access_key,
+        secret_key: secret_key.into(),
+        session_token: variable("AWS_SESSION_TOKEN").map(Into::into),
+        identity: None,
+    })
 }
 
 /// Returns where the daemon of a home directory gets its root keys.

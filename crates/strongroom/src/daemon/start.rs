@@ -33,6 +33,7 @@ const JOURNAL: &str = "`journalctl --unit strongroom`";
 pub(crate) struct StartOptions {
     /// Whether the daemon serves the AWS APIs, and where, if not at the configured address.
     pub(crate) aws: Option<Option<SocketAddr>>,
+    pub(crate) aws_env_credentials: bool,
     pub(crate) insecure_fast_password_hashes: bool,
 }
 
@@ -42,6 +43,9 @@ impl StartOptions {
         let mut arguments = vec!["--background".to_owned()];
         arguments.extend(self.aws.map(|_| "--aws".to_owned()));
         arguments.extend(self.aws.flatten().map(|address| address.to_string()));
+        if self.aws_env_credentials {
+            arguments.push("--aws-env-credentials".to_owned());
+        }
         if self.insecure_fast_password_hashes {
             arguments.push("--insecure-fast-password-hashes".to_owned());
         }

@@ -12,6 +12,7 @@ use strongroom_softhsm_files::TokenDirectory;
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
 use crate::args::NewCluster;
+use crate::commands::run::kms_seed::SeedFile;
 use crate::commands::softhsm::homes;
 use crate::commands::softhsm::run_folder::{Options, Report, RunFolder, ignored_options};
 use crate::commands::{run, trace, up};
@@ -27,6 +28,7 @@ pub(super) struct Clusters {
     pub(super) openssl: bool,
     pub(super) jce: bool,
     pub(super) aws: bool,
+    pub(super) seed: Option<SeedFile>,
 }
 
 /// Supervises the runs of a job.
@@ -67,12 +69,15 @@ impl Host for Clusters {
     fn prepare_home(&self, home: &Home) -> Result<(), RunnerError> {
         daemon::configure_fast_password_hashes(home)?;
         if self.aws {
-            run::aws_settings::configure(home, false, &self.new.quirks)?;
+            run::aws_settings::configure(home, false, &self.new.quirks, self.seed.as_ref())?;
         }
         Ok(())
     }
 
     fn create_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError> {
+        if let Some(seed) = &self.seed {
+            seed.load(home)?;
+        }
         let described = up::bring_up(home, &self.module, &self.new, status)?;
         run::configure(home, &self.new.cluster, &self.client)?;
         self.environment(home, folder, &described)
@@ -88,7 +93,8 @@ impl Host for Clusters {
     }
 
     fn fingerprint(&self) -> String {
-        format!("{:?}", (&self.new, &self.client, self.openssl, self.jce))
+        let seed = self.seed.as_ref().map(SeedFile::fingerprint).unwrap_or_default();
+        format!("{:?}{seed}", (&self.new, &self.client, self.openssl, self.jce))
     }
 
     fn token_daemons(&self, environment: &Environment) -> Vec<TokenDaemon> {

@@ -19,6 +19,7 @@ use self::host::Clusters;
 pub(super) use self::host::supervise;
 use super::fault::FaultPlanFile;
 use crate::args::{self, Explore, ProfileArg};
+use crate::commands::run::kms_seed::SeedFile;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, visible};
 use crate::{files, module_path};
@@ -81,6 +82,9 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
     if let Some(ProfileArg::Twin(file)) = &mut new.profile {
         *file = directory.join(&file);
     }
+    let seed = arguments.kms_seed.map(|file| SeedFile::read(&directory.join(file))).transpose()?;
+    let aws = arguments.aws || seed.is_some();
+
     let options = Options {
         selection: Selection { has_server: arguments.server.is_some(), ..arguments.choice.selection() },
         command: arguments.command,
@@ -107,7 +111,7 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
         html: arguments.html,
         junit: arguments.junit,
         cluster: new.cluster.clone(),
-        aws: arguments.aws,
+        aws,
         jce,
         faults: faults.map(|faults| faults.text() + "\n").unwrap_or_default(),
         known: read_known(arguments.known.as_deref())?,
@@ -119,7 +123,7 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
         debugger: arguments.under.map(Debugger::Under).or(arguments.shell.then(shell)),
         layout: text::progress,
     };
-    Ok((options, Clusters { module: module_path::find()?, new, client, openssl, jce, aws: arguments.aws }))
+    Ok((options, Clusters { module: module_path::find()?, new, client, openssl, jce, aws, seed }))
 }
 
 fn shell() -> Debugger {

@@ -17,6 +17,9 @@ const MISLEADING: [(&str, &str); 7] = [
     ("AWS_USE_FIPS_ENDPOINT", "false"),
 ];
 
+/// The variables for the region. Newer SDKs read the first.
+const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
+
 /// The name of the only profile in the clients' configuration.
 const PROFILE: &str = "default";
 /// The secret key. The daemon checks no signatures.
@@ -35,11 +38,9 @@ impl AwsClient {
     pub(super) fn new(endpoint: &str, file: &Path, present: impl Fn(&str) -> Option<String>) -> Self {
         let present = |name: &str| present(name).filter(|value| !value.is_empty());
         let usual = ApiConfig::default();
-        let account = present("AWS_ACCESS_KEY_ID").filter(|key| key.parse::<AccountId>().is_ok());
-        let account = account.unwrap_or_else(|| usual.account.to_string());
-        let regions = [present("AWS_REGION"), present("AWS_DEFAULT_REGION")];
-        let region = regions.iter().flatten().next().cloned().unwrap_or_else(|| usual.region.to_string());
-        let [newer, older] = regions.map(|set| set.unwrap_or_else(|| region.clone()));
+        let account = chosen_account(present).unwrap_or_else(|| usual.account.to_string());
+        let region = chosen_region(present).unwrap_or_else(|| usual.region.to_string());
+        let [newer, older] = REGIONS.map(|name| present(name).unwrap_or_else(|| region.clone()));
         let profile = format!(
             "[{PROFILE}]\nregion = {region}\naws_access_key_id = {account}\naws_secret_access_key = {SECRET}\n"
         );
@@ -62,6 +63,16 @@ impl AwsClient {
         variables.extend(misleading.map(|(name, neutral)| (*name, (*neutral).to_owned())));
         Self { variables, profile }
     }
+}
+
+/// Returns the account that the user's access key selects, if it does.
+pub(super) fn chosen_account(present: impl Fn(&str) -> Option<String>) -> Option<String> {
+    present("AWS_ACCESS_KEY_ID").filter(|key| key.parse::<AccountId>().is_ok())
+}
+
+/// Returns the user's region.
+pub(super) fn chosen_region(present: impl Fn(&str) -> Option<String>) -> Option<String> {
+    REGIONS.into_iter().filter_map(present).find(|region| !region.is_empty())
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use strongroom_daemon_home::Home;
 use strongroom_model::QuirkSwitch;
 use strongroom_os::files::{self, IfExists, PRIVATE};
 
+use super::kms_seed::SeedFile;
 use super::not_written;
 use crate::error::{CliError, ErrorCode};
 
@@ -15,13 +16,23 @@ use crate::error::{CliError, ErrorCode};
 const MAX_BUNDLE_MIB: u64 = 16;
 
 /// Configures the APIs of a new home directory. The settings are in a file, so that they outlast a restart.
-pub(crate) fn configure(home: &Home, https: bool, quirks: &[QuirkSwitch]) -> Result<(), CliError> {
-    if !https && quirks.is_empty() {
+pub(crate) fn configure(
+    home: &Home,
+    https: bool,
+    quirks: &[QuirkSwitch],
+    seed: Option<&SeedFile>,
+) -> Result<(), CliError> {
+    let account = seed.and_then(SeedFile::account);
+    if !https && quirks.is_empty() && account.is_none() {
         return Ok(());
     }
 
     let quirks = toml::Value::from(quirks.iter().map(ToString::to_string).collect::<Vec<_>>());
-    let section = format!("[aws]\nlisten = \"127.0.0.1:0\"\nhttps = {https}\nquirks = {quirks}\n");
+    let mut section = format!("[aws]\nlisten = \"127.0.0.1:0\"\nhttps = {https}\nquirks = {quirks}\n");
+    // A client with an access key of its own, as under moto's decorator, must find the seed's keys too.
+    if let Some(account) = account {
+        section += &format!("account = \"{account}\"\n");
+    }
 
     home.prepare().map_err(CliError::from)?;
     let path = home.config();

@@ -22,6 +22,7 @@ use self::create::create;
 pub(super) use self::create::request_cluster;
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
+use super::run::kms_seed::SeedFile;
 use crate::args::{self, NewCluster};
 use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
@@ -37,8 +38,9 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
 pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliError> {
     let module = module_path::find()?;
+    let seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
     let home = super::home(&arguments.home)?;
-    let mut described = without_unseen_pins(&home, start(arguments, &home, &module)?)?;
+    let mut described = without_unseen_pins(&home, start(arguments, seed.as_ref(), &home, &module)?)?;
     if arguments.console || arguments.metrics.is_some() {
         let console = arguments.console.then_some(SocketAddr::from(([127, 0, 0, 1], 0)));
         let status = super::console::start(&home, console, arguments.metrics)?;
@@ -71,21 +73,37 @@ pub(super) fn without_unseen_pins(home: &Home, mut described: Value) -> Result<V
 }
 
 /// Starts the daemon and creates a cluster, unless they're there, and describes how to use it.
-fn start(arguments: &args::Up, home: &Home, module: &Path) -> Result<Value, CliError> {
+fn start(
+    arguments: &args::Up,
+    seed: Option<&SeedFile>,
+    home: &Home,
+    module: &Path,
+) -> Result<Value, CliError> {
     home.prepare().map_err(CliError::from)?;
     // Two commands at once would both generate passwords, and one would save the wrong ones.
     let _alone = secrets::lock(home)?;
     let options = StartOptions {
-        aws: arguments.aws,
+        aws: arguments.aws.or(seed.map(|_| None)),
+        aws_env_credentials: arguments.aws_env_credentials,
         insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
+    let fill = |status| {
+        // The keys come first, so that a health check for the cluster also waits for them.
+        let seeded = seed.map(|seed| seed.load(home)).transpose()?;
+        let mut described = bring_up(home, module, &arguments.new, status)?;
+        if let Some(seeded) = seeded {
+            described["kms_seed"] = json!(seeded);
+        }
+        Ok(described)
+    };
+
     if let Some(status) = daemon::status(home)? {
         check_options(options, &status, home)?;
         use_store(arguments, home)?;
         // The user may just have freed some space.
         let status =
             if status.unserved.is_empty() { status } else { call(home, ControlRequest::RetryUnserved)? };
-        return bring_up(home, module, &arguments.new, status);
+        return fill(status);
     }
     if let Some(address) = &arguments.store {
         use_etcd(home, &super::serve::key_source(home)?, &arguments.certificates.settings(address))
@@ -94,9 +112,9 @@ fn start(arguments: &args::Up, home: &Home, module: &Path) -> Result<Value, CliE
     let work = |status| {
         // The service may have been starting already, or its unit may lack the options.
         if Service::is_installed_for(home) {
-            check_options(options, &status, home)?;
+            check_options(StartOptions { aws_env_credentials: false, ..options }, &status, home)?;
         }
-        bring_up(home, module, &arguments.new, status)
+        fill(status)
     };
     // With --foreground, the caller manages the daemon.
     if arguments.foreground {
@@ -249,6 +267,8 @@ fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<
             .map_or_else(|| "without the AWS API".to_owned(), |has| format!("with the AWS API at {has}"))
     } else if options.insecure_fast_password_hashes && !daemon::has_fast_password_hashes(home) {
         "with secure password hashes".to_owned()
+    } else if options.aws_env_credentials {
+        "and reads credentials only when it starts".to_owned()
     } else {
         return Ok(());
     };

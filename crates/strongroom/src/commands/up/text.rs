@@ -25,6 +25,10 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     let officer = cluster["officer"]["password_file"]
         .as_str()
         .map(|file| format!("admin. All passwords are saved in {file}"));
+    let seed = &cluster["kms_seed"];
+    let seeded = seed["account"].as_str().zip(seed["region"].as_str());
+    let seeded = seeded.map(|(account, region)| format!("in account {account} and region {region}"));
+
     let mut fields =
         vec![("module", member("module")), ("token label", member("token_label")), ("slot", &slot)];
     fields.extend(pins.iter().map(|pin| ("PIN", pin.as_str())));
@@ -35,6 +39,7 @@ pub(crate) fn describe(cluster: &Value) -> Text {
         ("faults", remote_faults.as_deref().unwrap_or_default()),
         ("AWS API", member("aws_endpoint")),
         ("CA for AWS", member("aws_ca_bundle")),
+        ("KMS keys", seeded.as_deref().unwrap_or_default()),
         ("console", member("console")),
         ("metrics", member("metrics")),
     ]);
@@ -51,6 +56,10 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     }
     for warning in list("warnings").iter().filter_map(Value::as_str) {
         text = text.warn(format!("{warning}."));
+    }
+    for alias in seed["moved_aliases"].as_array().into_iter().flatten().filter_map(Value::as_str) {
+        text =
+            text.warn(format!("{alias} keeps another target than the seed file's. UpdateAlias changes it."));
     }
     text.gap()
         .fields(fields)

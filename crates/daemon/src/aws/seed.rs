@@ -1,0 +1,43 @@
+//! Passes a seed file to KMS.
+
+use strongroom_aws::Caller;
+use strongroom_aws_kms::{Seed, SeedError};
+use strongroom_daemon_control::{SeedKms, SeededKms};
+
+use super::Aws;
+
+/// Why the keys of a seed file weren't created. The message follows the file's name.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SeedingError {
+    #[error(
+        "seed files are for tests: write `fault_plans = true` to the daemon's configuration, and restart it"
+    )]
+    NotForTests,
+    #[error("the daemon doesn't serve KMS: `strongroom status` says why")]
+    NotServed,
+    #[error("{0}: correct AWS_REGION or AWS_DEFAULT_REGION")]
+    Region(String),
+    #[error("{0}: correct AWS_ACCESS_KEY_ID")]
+    Account(String),
+    #[error(transparent)]
+    Seed(#[from] SeedError),
+}
+
+impl Aws {
+    pub(crate) fn seed_kms(&self, request: &SeedKms) -> Result<SeededKms, SeedingError> {
+        self.manager.check_allows_plans().map_err(|_| SeedingError::NotForTests)?;
+        let kms = self.running.lock().kms.clone();
+        let (kms, config) = kms.zip(self.config.as_ref()).ok_or(SeedingError::NotServed)?;
+
+        let account = request.account.clone().unwrap_or_else(|| config.api.account.to_string());
+        let region = request.region.clone().unwrap_or_else(|| config.api.region.to_string());
+        let owner = Caller::new(
+            account.parse().map_err(SeedingError::Account)?,
+            region.parse().map_err(SeedingError::Region)?,
+            "",
+        );
+
+        let moved_aliases = kms.seed(&owner, &Seed::parse(&request.file)?)?;
+        Ok(SeededKms { account, region, moved_aliases })
+    }
+}

@@ -52,7 +52,8 @@ impl Access {
             authorization.as_ref().and_then(|read| read.as_ref().ok()).map(|read| read.access_key);
         let (account, identity) = if self.credentials.is_empty() {
             self.check_host(request.headers, api)?;
-            let account = access_key.and_then(|key| key.parse().ok());
+            let account =
+                access_key.and_then(|key| key.parse().ok().or_else(|| account_of_moto(key, request.headers)));
             (account.unwrap_or_else(|| self.account.clone()), None)
         } else {
             self.verify(request, api, authorization.as_ref(), Timestamp::now())
@@ -147,6 +148,21 @@ impl Access {
              signing method. Consult the service documentation for details.",
         ))
     }
+}
+
+/// Returns the account of credentials from moto's `AssumeRole`. Their access key has it in Base32, as AWS's
+/// have. The session token tells them from a developer's real ones, which act as the default account.
+fn account_of_moto(access_key: &str, headers: &HeaderMap) -> Option<AccountId> {
+    const TOKEN_PREFIX: &[u8] = b"FQoGZXIvYXdzEBYaD";
+    const BASE32: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
+    if !headers.get("x-amz-security-token")?.as_bytes().starts_with(TOKEN_PREFIX) {
+        return None;
+    }
+
+    // These 45 bits are a 1, the account, and four random ones.
+    let mut digits = access_key.strip_prefix("ASIA")?.get(..9)?.chars();
+    let bits = digits.try_fold(0_u64, |bits, digit| Some(bits << 5 | BASE32.find(digit)? as u64))?;
+    format!("{:012}", (bits >> 4).checked_sub(1 << 40)?).parse().ok()
 }
 
 /// Adapts an error about credentials. The API references have status 403, but KMS was measured with 400.

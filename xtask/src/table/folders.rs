@@ -38,6 +38,7 @@ pub(crate) const FOLDERS: &[Row] = &[
             "crates/aws/", "crates/aws-cloudhsm/", "crates/aws-kms/", "crates/aws-pki/",
             "crates/aws-private-ca/", "crates/daemon-backups/", "crates/daemon/src/",
             "crates/strongroom/src/commands/configure/", "crates/strongroom/src/commands/run",
+            "kits/python/src/strongroom/moto_hook.py",
         ],
     },
     Row {
@@ -110,7 +111,8 @@ pub(crate) const FOLDERS: &[Row] = &[
         needs: &[BASICS, Python, Wheels],
         paths: &[
             ".gitattributes", ".github/", "crates/strongroom/src/daemon", "docs/guides/ci.md",
-            "docs/guides/containers.md", "kits/python/build_hook.py", "packaging/", "pyproject.toml",
+            "docs/guides/containers.md", "docs/guides/kms.md", "kits/python/build_hook.py",
+            "packaging/", "pyproject.toml",
             "xtask/release/", "xtask/src/dist/",
         ],
     },

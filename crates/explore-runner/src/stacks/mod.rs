@@ -5,10 +5,10 @@ mod symbols;
 use std::collections::HashMap;
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::{env, io};
 
 use parking_lot::Mutex;
 use strongroom_explore::{Crash, Frame, Recording, Stack};
@@ -44,19 +44,7 @@ pub(crate) fn prepare(context: &Context, job: &Job) -> Result<Vec<(OsString, OsS
         fs::set_permissions(&folder, Permissions::from_mode(0o1733))
     };
     create().map_err(file_failure("made", &folder))?;
-    let mut variables = vec![(VARIABLE.into(), folder.into())];
-    if context.options.aws {
-        let hook = job.folder.join("python");
-        fs::create_dir_all(&hook)
-            .and_then(|()| fs::write(hook.join("sitecustomize.py"), include_str!("sitecustomize.py")))
-            .map_err(file_failure("made", &hook))?;
-        let mut path = OsString::from(hook);
-        if let Some(others) = env::var_os("PYTHONPATH").filter(|others| !others.is_empty()) {
-            path.extend([":".into(), others]);
-        }
-        variables.push(("PYTHONPATH".into(), path));
-    }
-    Ok(variables)
+    Ok(vec![(VARIABLE.into(), folder.into())])
 }
 
 /// Makes the run's processes stop their debugger at the fault in this line of the plan.

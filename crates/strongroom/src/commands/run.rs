@@ -4,6 +4,7 @@ mod aws_client;
 pub(super) mod aws_settings;
 pub(super) mod kms_seed;
 pub(super) mod openssl;
+pub(super) mod python_path;
 pub(super) mod search_path;
 mod summary;
 
@@ -128,6 +129,10 @@ impl TemporaryCluster {
         cluster.environment = environment(&home, &cluster.described)?;
         if strongroom_os::IS_LINUX && !arguments.command.is_empty() {
             cluster.environment.insert(RUN_VARIABLE, cluster.tokens.0.to_string_lossy().into_owned());
+        }
+        if arguments.aws.is_some() && !arguments.command.is_empty() {
+            let (name, path) = python_path::variable(home.path())?;
+            cluster.environment.insert(name, path.to_string_lossy().into_owned());
         }
         if (arguments.openssl || arguments.jce) && cluster.described.get("twin").is_some() {
             // Standard error may be closed.
@@ -346,9 +351,12 @@ pub(super) fn environment(
         let client = AwsClient::new(endpoint, &file, |name| env::var(name).ok());
         fs::write(&file, client.profile).map_err(|error| not_written(&file, &error))?;
         if endpoint.starts_with("https:") {
-            let bundle = aws_settings::ca_bundle(home, client.variables["AWS_ENDPOINT_URL"] != endpoint)?;
+            let bundle = aws_settings::ca_bundle(home, client.has_other_endpoint)?;
             variables.insert("AWS_CA_BUNDLE", bundle.to_string_lossy().into_owned());
         }
+        let inherited =
+            env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        variables.extend(aws_client::endpoints_at_aws(inherited).map(|name| (name, endpoint.to_owned())));
         variables.extend(client.variables);
     }
     Ok(variables)

@@ -11,7 +11,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Protocol
 
-from strongroom import command
+from strongroom import command, moto_hook
 from strongroom.command import StrongroomError
 from strongroom.fault_plan import Fault, plan_text, without_numbers
 from strongroom.loaded_module import initialised_again
@@ -165,6 +165,8 @@ class Cluster:
         before = {name: os.environ.get(name) for name in variables}
         with initialised_again(module):
             _set_variables(variables)
+        if "AWS_ENDPOINT_URL_KMS" in self.environment:
+            moto_hook.install()
         _active.append(self)
         try:
             yield self

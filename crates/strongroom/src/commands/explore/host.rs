@@ -57,7 +57,8 @@ impl Clusters {
         let tokens = RunFolder::create(home, &options)?;
         let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
         let path = run::search_path::variable_with_siblings(folder);
-        Ok(variables.chain([(RUN_VARIABLE, tokens.0.into()), path]).collect())
+        let python_path = self.aws.then(|| run::python_path::variable(folder)).transpose()?;
+        Ok(variables.chain([(RUN_VARIABLE, tokens.0.into()), path]).chain(python_path).collect())
     }
 }
 

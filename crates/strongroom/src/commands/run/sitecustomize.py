@@ -1,7 +1,7 @@
-"""Saves the stacks of AWS calls for `strongroom explore`, which puts this file first in PYTHONPATH.
+"""Adapts the AWS clients of a Python program. With `--aws`, `run` and `explore` put this file first in PYTHONPATH.
 
-No library of Strongroom runs in an AWS client. The daemon records each call with the SDK's invocation ID, so that is the
-name of the stack's file.
+It installs the hook for moto, and for `explore` saves the stacks of AWS calls. No library of Strongroom runs in an AWS
+client. The daemon records each call with the SDK's invocation ID, so that is the name of the stack's file.
 """
 
 import faulthandler
@@ -37,7 +37,11 @@ def import_shadowed() -> None:
         sys.modules[__name__] = own
 
 
+# The scripts of a system may run with a Python before 3.8, which can use neither.
+if hasattr(sys, "addaudithook"):
+    __import__("strongroom_moto_hook").install()
+    if FOLDER:
+        sys.addaudithook(save_stack)
+        # Its message is the only sign that a worker has crashed.
+        faulthandler.enable(2)
 import_shadowed()
-sys.addaudithook(save_stack)
-# Its message is the only sign that a worker has crashed.
-faulthandler.enable(2)

@@ -9,7 +9,10 @@ class Kms(Reader):
     def follow(self):
         self.provide_pytest()
         self.save("test_kms.py", "\n\n".join(self.blocks("python")))
-        self.type("pytest -q", "5 passed")
+        # The fixture would take the endpoint that guards this shell for another emulator.
+        self.type("AWS_ENDPOINT_URL= pytest -q", "6 passed")
+        self.save("seed.yaml", self.blocks("yaml")[0])
+        self.through("--kms-seed", "us-east-1:123456789012:key/00000000-0000-4000-8000-000000000001")
         self.through("kms()")
         self.type("echo 'fault = [{ stop = \"all\" }]' | strongroom fault load - --cluster aws-kms")
         self.type("AWS_MAX_ATTEMPTS=1 kms create-key", "DependencyTimeoutException", ok=False)

@@ -5,6 +5,7 @@ import shlex
 import shutil
 import ssl
 import subprocess
+import sys
 import time
 
 import yaml
@@ -20,6 +21,7 @@ from sandbox import (
     Guide,
     main,
     package,
+    pages,
     run,
     save_script,
     unpack,
@@ -44,6 +46,24 @@ class Containers(Guide):
         self.assertEqual(app["depends_on"]["hsm"]["condition"], "service_healthy")
         self.start(hsm, service["command"], service["healthcheck"]["test"][1:])
         self.assertIn("Verified OK", run(application.command(["/run-tests"])))
+
+    def test_compose_application_finds_its_kms_key(self):
+        seed, compose = (block for language, block in pages.blocks("docs/guides/kms.md") if language == "yaml")
+        services = json.loads(self.lint(COMPOSE, compose, "healthcheck:", "health:"))["services"]
+        service, environment = services["kms"], services["app"]["environment"]
+        kms = self.image(service["image"])
+        kms.environment |= service["environment"]
+        kms.mounts = [(m["source"], m["target"], m["read_only"]) for m in service["volumes"]]
+        (self.folder / "init").mkdir()
+        (self.folder / "init/seed.yaml").write_text(seed)
+        daemon = self.start(kms, service["command"], service["healthcheck"]["test"][1:])
+
+        # The application is in the container's network namespace, which has no DNS.
+        environment["AWS_ENDPOINT_URL"] = environment["AWS_ENDPOINT_URL"].replace("kms", "127.0.0.1")
+        program = 'import boto3; print(boto3.client("kms").encrypt(KeyId="alias/orders", Plaintext=b"x"))'
+        line = ["nsenter", f"--net=/proc/{daemon.pid}/ns/net", sys.executable, "-c", program]
+        said = run(line, environment=environment | {"AWS_EC2_METADATA_DISABLED": "true"})
+        self.assertIn("arn:aws:kms:eu-west-2:111122223333:key/00000000-0000-4000-8000-000000000001", said)
 
     def test_pod_application_signs(self):
         manifest = self.block("kind: Pod")

@@ -154,13 +154,14 @@ fn can_replace(old: &Core, new: &Core) -> bool {
 }
 
 fn cannot_replace(alias: &str, old: &Core, new: &Core) -> Exception {
-    const ADVICE: &str = "The new key must have the same type and key usage as the current one: delete the alias, and create it for the new key.";
+    const ADVICE: &str = "The new key must have the same type and key usage as the current one: delete the \
+                          alias, and create it for the new key.";
     if old.usage == new.usage {
         return errors::validation(ADVICE);
     }
     errors::validation(format!(
-        "Alias {alias} cannot be changed from a CMK with key usage {} to a CMK with key usage {}. The key usage of the \
-         current CMK and the new CMK must be the same. {ADVICE}",
+        "Alias {alias} cannot be changed from a CMK with key usage {} to a CMK with key usage {}. The key \
+         usage of the current CMK and the new CMK must be the same. {ADVICE}",
         old.usage, new.usage
     ))
 }
@@ -184,7 +185,8 @@ fn alias_place(call: &ApiCall<'_>, name: &str) -> Result<AliasPlace, Exception> 
     }
     if name.starts_with(AWS_PREFIX) {
         return Err(errors::not_authorized(
-            "The alias name for a customer managed CMK cannot begin with alias/aws/. These names belong to AWS.",
+            "The alias name for a customer managed CMK cannot begin with alias/aws/. These names belong to \
+             AWS.",
         ));
     }
     if rest.contains(':') {

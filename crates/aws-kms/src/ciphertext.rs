@@ -1,8 +1,8 @@
 //! The formats of ciphertexts of symmetric keys.
 //!
-//! Both have the ID of the key material, and the output of the cluster's AES-256-GCM: IV (12 bytes), encrypted
-//! data, and tag (16 bytes). The additional data is authenticated, and isn't in the ciphertext: the format,
-//! the material's ID, the key's ID, and the encryption context.
+//! Both have the ID of the key material, and the output of the cluster's AES-256-GCM: IV (12 bytes),
+//! encrypted data, and tag (16 bytes). The additional data is authenticated, and isn't in the ciphertext: the
+//! format, the material's ID, the key's ID, and the encryption context.
 //!
 //! [`Format::Cms`] has the length and the outline of AWS's ciphertexts, on which programs rely:
 //!
@@ -12,7 +12,7 @@
 //! | 32 | the material's ID |
 //! | 17 | `01`, and filler |
 //! | 4 | the length of the rest |
-//! | | EncryptedData (RFC 5652 section 8) with the IV. Its content is 11 bytes of filler, the data and the tag |
+//! | | EncryptedData (RFC 5652 section 8) with the IV, 11 bytes of filler, the data and the tag |
 //!
 //! The filler is a digest of the IV. The reader accepts only the bytes that [`write()`] gives, so a change of
 //! any bit is noticed.
@@ -103,8 +103,8 @@ impl Ciphertext {
 }
 
 impl Format {
-    /// Returns the additional data for the cluster. Each text follows its length, so that no two contexts have
-    /// the same bytes.
+    /// Returns the additional data for the cluster. Each text follows its length, so that no two contexts
+    /// have the same bytes.
     pub(crate) fn additional_data(self, material: &str, key_id: &str, context: &Context) -> Vec<u8> {
         let mut data = match self {
             Self::Compact => vec![1],

@@ -232,7 +232,8 @@ fn check_context(algorithm: &str, context: Option<&Context>) -> Result<(), Excep
     let Some(context) = context else { return Ok(()) };
     if algorithm != SYMMETRIC && !context.is_empty() {
         return Err(errors::validation(
-            "EncryptionContext is not supported when encrypting/decrypting with asymmetric CMKs. Leave it out.",
+            "EncryptionContext is not supported when encrypting/decrypting with asymmetric CMKs. Leave it \
+             out.",
         ));
     }
 
@@ -246,7 +247,8 @@ fn check_context(algorithm: &str, context: Option<&Context>) -> Result<(), Excep
     let len: usize = context.iter().map(|(key, value)| key.len() + value.len()).sum();
     if len > MAX_CONTEXT {
         return Err(errors::validation(format!(
-            "Invalid EncryptionContext: its keys and values have {len} bytes, and at most {MAX_CONTEXT} are allowed."
+            "Invalid EncryptionContext: its keys and values have {len} bytes, and at most {MAX_CONTEXT} are \
+             allowed."
         )));
     }
     Ok(())
@@ -266,7 +268,8 @@ fn check_len(found: &Found, algorithm: &str, len: usize) -> Result<(), Exception
         return Ok(());
     }
     Err(errors::validation(format!(
-        "Algorithm {algorithm} and key spec {} cannot encrypt data larger than {most} bytes. Plaintext has {len}.",
+        "Algorithm {algorithm} and key spec {} cannot encrypt data larger than {most} bytes. Plaintext has \
+         {len}.",
         found.core.spec
     )))
 }

@@ -36,7 +36,8 @@ pub(crate) fn resolve(
     if let Some(alias) = resource.strip_prefix("alias/") {
         if names == Names::Keys {
             return Err(errors::invalid_arn(
-                "Key Aliases are not supported for this operation. Use the KeyId that DescribeKey returns for the alias.",
+                "Key Aliases are not supported for this operation. Use the KeyId that DescribeKey returns \
+                 for the alias.",
             ));
         }
         if alias.is_empty() {

@@ -372,7 +372,8 @@ pub(crate) fn default_policy(place: &KeyPlace) -> String {
 pub(crate) fn check_new(state: &State, KeyPlace { account, region, id }: &KeyPlace) -> Result<(), Exception> {
     if state.cores.contains_key(id) {
         return Err(errors::already_exists(format!(
-            "A key with the ID {id} already exists. IDs are unique across accounts and regions: choose another."
+            "A key with the ID {id} already exists. IDs are unique across accounts and regions: choose \
+             another."
         )));
     }
 

@@ -118,8 +118,9 @@ impl Kms {
         check_primary(call, &found)?;
         if core.on_demand >= MAX_ON_DEMAND {
             return Err(errors::limit_exceeded(format!(
-                "The on-demand rotations limit has been reached for the given keyId. No more on-demand rotations can be \
-                 performed for this key: {}. It has been rotated on demand {MAX_ON_DEMAND} times.",
+                "The on-demand rotations limit has been reached for the given keyId. No more on-demand \
+                 rotations can be performed for this key: {}. It has been rotated on demand {MAX_ON_DEMAND} \
+                 times.",
                 found.arn()
             )));
         }
@@ -191,7 +192,8 @@ impl Kms {
 
 fn nothing_pending(found: &Found) -> Exception {
     errors::invalid_state(format!(
-        "No available key material pending rotation for the key: {}. Import some with ImportType NEW_KEY_MATERIAL.",
+        "No available key material pending rotation for the key: {}. Import some with ImportType \
+         NEW_KEY_MATERIAL.",
         found.arn()
     ))
 }
@@ -223,7 +225,8 @@ fn entry(found: &Found, material: &Material, current: Option<&str>, now: Timesta
 fn check_primary(call: &ApiCall<'_>, found: &Found) -> Result<(), Exception> {
     match &found.core.primary {
         Some(primary) if !is_primary(found) => Err(errors::unsupported(format!(
-            "{} is a multi-region replica key which is not valid for {}. Change the rotation of the primary key, in {primary}.",
+            "{} is a multi-region replica key which is not valid for {}. Change the rotation of the primary \
+             key, in {primary}.",
             found.arn(),
             call.operation
         ))),

@@ -73,7 +73,8 @@ impl Paging {
         let list = List(list.to_owned());
         let after = self.marker.as_deref().map(|marker| list.key(marker)).transpose().map_err(|_| {
             errors::invalid_marker(format!(
-                "Invalid NextMarker: {}. The Marker belongs to another request: use NextMarker of the previous page.",
+                "Invalid NextMarker: {}. The Marker belongs to another request: use NextMarker of the \
+                 previous page.",
                 echoed(self.marker.as_deref().unwrap_or_default())
             ))
         })?;

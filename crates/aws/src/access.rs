@@ -144,8 +144,8 @@ impl Access {
             return Ok((account, credential.identity.clone()));
         }
         Err(invalid(
-            "The request signature we calculated does not match the signature you provided. Check your AWS Secret Access Key and \
-             signing method. Consult the service documentation for details.",
+            "The request signature we calculated does not match the signature you provided. Check your AWS \
+             Secret Access Key and signing method. Consult the service documentation for details.",
         ))
     }
 }
@@ -208,7 +208,8 @@ fn scope<'a>(
             400,
             "RequestExpired",
             format!(
-                "Signature expired: it's dated {instant}, and valid for {limit} seconds. Synchronize the clocks."
+                "Signature expired: it's dated {instant}, and valid for {limit} seconds. Synchronize the \
+                 clocks."
             ),
         ));
     }

@@ -1,5 +1,5 @@
-//! Refuses calls for AWS services that the daemon lacks. Under `strongroom run` they arrive here, so that they
-//! don't reach AWS.
+//! Refuses calls for AWS services that the daemon lacks. Under `strongroom run` they arrive here, so that
+//! they don't reach AWS.
 
 use strongroom_http::{HeaderMap, HttpResponse};
 
@@ -49,8 +49,8 @@ pub(crate) fn refusal(
 /// Says how to get a call answered. `variable` names its endpoint.
 pub(crate) fn advice(variable: &str) -> String {
     format!(
-        "Set {variable} to the address of another emulator before you start the tests, or make the call within \
-         moto's mock_aws: see \"Other AWS services\" in docs/guides/kms.md."
+        "Set {variable} to the address of another emulator before you start the tests, or make the call \
+         within moto's mock_aws: see \"Other AWS services\" in docs/guides/kms.md."
     )
 }
 

@@ -131,8 +131,8 @@ pub fn refusal(exception: &Exception) -> HttpResponse {
 /// Returns the message for a call that needs a real S3.
 pub(crate) fn no_buckets() -> String {
     format!(
-        "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and CRLs \
-         of Private CA. {}",
+        "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and \
+         CRLs of Private CA. {}",
         foreign::advice("AWS_ENDPOINT_URL")
     )
 }

@@ -34,7 +34,8 @@ impl Service for Sts {
 
     fn unknown(&self, name: &str) -> Exception {
         Exception::unknown_operation(format!(
-            "There is no operation {}. The daemon has only {} of STS, and the APIs of KMS and CloudHSM, and that of Private CA. {}",
+            "There is no operation {}. The daemon has only {} of STS, and the APIs of KMS and CloudHSM, and \
+             that of Private CA. {}",
             shown(name),
             GET_CALLER_IDENTITY.name,
             foreign::advice("AWS_ENDPOINT_URL_STS")

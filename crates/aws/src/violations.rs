@@ -1,5 +1,5 @@
-//! The error for a request that the model doesn't allow: AWS's sentence, which programs and tests compare, and
-//! then what each wrong member must be.
+//! The error for a request that the model doesn't allow: AWS's sentence, which programs and tests compare,
+//! and then what each wrong member must be.
 
 use std::fmt::Display;
 

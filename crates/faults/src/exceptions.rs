@@ -38,7 +38,8 @@ impl FailedCall<'_> {
                 format!("The request to issue certificate {resource} is still in progress. Try again later.")
             }
             "InvalidStateException" => format!(
-                "The certificate authority {resource} is not in the correct state to have issued certificates."
+                "The certificate authority {resource} is not in the correct state to have issued \
+                 certificates."
             ),
             "ThrottlingException" if function.starts_with("kms:") => {
                 "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls."
@@ -49,8 +50,8 @@ impl FailedCall<'_> {
     }
 }
 
-/// The usual messages that say nothing about the call. Those of status 500 are from the APIs' models, because no
-/// recording of them is public.
+/// The usual messages that say nothing about the call. Those of status 500 are from the APIs' models, because
+/// no recording of them is public.
 const FIXED_MESSAGES: &[(&str, &str)] = &[
     (
         "CloudHsmInternalFailureException",

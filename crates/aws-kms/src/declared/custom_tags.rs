@@ -24,7 +24,8 @@ pub(crate) struct CustomTags {
 }
 
 impl Kms {
-    /// Reads the tags, and removes that with the material. Outside of tests they are ordinary tags, as on AWS.
+    /// Reads the tags, and removes that with the material. Outside of tests they are ordinary tags, as on
+    /// AWS.
     pub(crate) fn take_custom_tags(
         &self,
         tags: &mut Vec<TagInput>,

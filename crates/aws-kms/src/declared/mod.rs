@@ -1,4 +1,5 @@
-//! Keys whose IDs and material a test chooses, by a seed file or by tags. Once created, they are ordinary keys.
+//! Keys whose IDs and material a test chooses, by a seed file or by tags. Once created, they are ordinary
+//! keys.
 
 mod custom_tags;
 mod material;

@@ -137,8 +137,8 @@ impl Kms {
 
 fn unknown_key() -> Exception {
     errors::access_denied(
-        "The ciphertext refers to a customer master key that does not exist, does not exist in this region, or you are \
-         not allowed to access.",
+        "The ciphertext refers to a customer master key that does not exist, does not exist in this region, \
+         or you are not allowed to access.",
     )
 }
 

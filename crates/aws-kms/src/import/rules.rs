@@ -114,15 +114,15 @@ pub(super) fn with_import(
         && !is_new(input)
     {
         return Err(errors::incorrect_key_material(format!(
-            "Imported key material does not have the expected identifier ({}). The key had other key material, and only the \
-             same can be imported again.",
+            "Imported key material does not have the expected identifier ({}). The key had other key \
+             material, and only the same can be imported again.",
             current.id
         )));
     }
     if let Some(pending) = core.pending() {
         return Err(errors::invalid_state(format!(
-            "New key material (id: {id}) cannot be imported into KMS key {arn}, because another key material (id: {}) is \
-             pending rotation. Call RotateKeyOnDemand first.",
+            "New key material (id: {id}) cannot be imported into KMS key {arn}, because another key material \
+             (id: {}) is pending rotation. Call RotateKeyOnDemand first.",
             pending.id
         )));
     }

@@ -95,7 +95,8 @@ fn is_same(identity: &Identity, name: &str) -> bool {
 pub(super) fn read_all(principal: &Value, region: &Region) -> Result<Vec<Principal>, String> {
     let wrong = |what: &Value| {
         format!(
-            "contains a statement with one or more invalid principals. Instead of {what}, use \"*\", or {{\"AWS\": ...}} with account numbers or the ARNs of users and roles"
+            "contains a statement with one or more invalid principals. Instead of {what}, use \"*\", or \
+             {{\"AWS\": ...}} with account numbers or the ARNs of users and roles"
         )
     };
     let kinds = match principal {

@@ -44,7 +44,8 @@ fn credential_from_environment() -> Result<Credential, CliError> {
     let (Some(access_key), Some(secret_key)) =
         (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"))
     else {
-        let message = "--aws-env-credentials needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both as for the clients";
+        let message = "--aws-env-credentials needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: set both as \
+                       for the clients";
         return Err(CliError::new(ErrorCode::Aws, message));
     };
 

@@ -15,7 +15,7 @@ class ReleasedDaemon(AwsDaemon):
         super().__init__()
 
     def start(self):
-        self.run("tar", "--no-same-owner", "-xzf", HERE / "kms-compact/home.tar.gz")
+        self.run("tar", "--no-same-owner", "-xzf", HERE / "kms-compact/ciphertexts.tar.gz")
         super().start()
 
 

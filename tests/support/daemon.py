@@ -182,8 +182,7 @@ class AwsDaemon(Daemon):
 
         def listens():
             assert self.daemon.poll() is None, log.read_text()
-            with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", self.port)) == 0
+            return is_listening(self.port)
 
         wait_until(listens, log.read_text)
 
@@ -214,6 +213,11 @@ def end(process):
             process.wait(LIMIT)
         finally:
             process.kill()
+
+
+def is_listening(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def free_port():

@@ -1,6 +1,6 @@
 //! The constraints of the API's model on texts: lengths and patterns, in one table.
 
-use strongroom_aws::tags::TAG_PATTERN;
+use strongroom_aws::tags::{TAG_CHARACTERS, TAG_PATTERN};
 use strongroom_aws::{MAX_TEXT, Text, texts};
 
 texts! {
@@ -34,8 +34,8 @@ texts! {
         "[a-zA-Z0-9+-/=\\s]*",
         "a certificate in PEM, which has letters, digits, white space and the characters + , - . / and = only",
     );
-    TAG_KEY = Text::new(1, 128, Some(TAG_PATTERN), "letters, digits, spaces and the characters _ . : / = + - @ only");
-    TAG_VALUE = Text::new(0, 256, Some(TAG_PATTERN), "letters, digits, spaces and the characters _ . : / = + - @ only");
+    TAG_KEY = Text::new(1, 128, Some(TAG_PATTERN), TAG_CHARACTERS);
+    TAG_VALUE = Text::new(0, 256, Some(TAG_PATTERN), TAG_CHARACTERS);
     RESOURCE_POLICY = Text::new(1, MAX_TEXT, None, "a policy");
     /// The texts of a filter, which have no limit in the model.
     FILTER_VALUE = Text::new(0, MAX_TEXT, None, "a text");

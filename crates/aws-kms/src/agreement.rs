@@ -13,9 +13,10 @@ use strongroom_wire::Request;
 
 use crate::access::{Facts, Found};
 use crate::call::ApiCall;
-use crate::encryption::{check_use, current};
+use crate::encryption::current;
 use crate::identifiers::Names;
 use crate::key_state::StateRule;
+use crate::keys::OneKey;
 use crate::recipient::{Recipient, add_secret};
 use crate::specs::{KeySpec, KeyUsage};
 use crate::values::{Bytes, base64};
@@ -40,12 +41,6 @@ pub(crate) struct EncapsulationInput {
     shared_secret_ciphertext_blob: Bytes,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct PublicKeyInput {
-    key_id: String,
-}
-
 impl Kms {
     pub(crate) fn derive_shared_secret(
         &self,
@@ -53,8 +48,7 @@ impl Kms {
         input: DeriveInput,
     ) -> Result<Value, Exception> {
         let algorithm = &input.key_agreement_algorithm;
-        let facts = Facts::default();
-        let found = self.using(call, &input.key_id, KeyUsage::KeyAgreement, algorithm, &facts)?;
+        let found = self.using(call, &input.key_id, KeyUsage::KeyAgreement, algorithm)?;
         let public = point(&input.public_key.0, found.core.spec)?;
         let key = self.key_name(&found, current(&found)?);
         let params = Params::Ecdh { kdf: None, shared: Blob::new(), public };
@@ -136,30 +130,11 @@ impl Kms {
     }
 
     fn encapsulating(&self, call: &ApiCall<'_>, input: &EncapsulationInput) -> Result<Found, Exception> {
-        let facts = Facts::default();
         let usage = KeyUsage::EncapsulateDecapsulate;
-        self.using(call, &input.key_id, usage, &input.encapsulation_algorithm, &facts)
+        self.using(call, &input.key_id, usage, &input.encapsulation_algorithm)
     }
 
-    fn using(
-        &self,
-        call: &ApiCall<'_>,
-        key: &str,
-        usage: KeyUsage,
-        algorithm: &str,
-        facts: &Facts<'_>,
-    ) -> Result<Found, Exception> {
-        let rule = StateRule::Cryptographic;
-        let found = self.find(call, key, Names::KeysAndAliases, call.operation, rule, facts)?;
-        check_use(call, &found, usage, algorithm)?;
-        Ok(found)
-    }
-
-    pub(crate) fn get_public_key(
-        &self,
-        call: &ApiCall<'_>,
-        input: PublicKeyInput,
-    ) -> Result<Value, Exception> {
+    pub(crate) fn get_public_key(&self, call: &ApiCall<'_>, input: OneKey) -> Result<Value, Exception> {
         let facts = Facts::default();
         let rule = StateRule::PublicKey;
         let found = self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, rule, &facts)?;

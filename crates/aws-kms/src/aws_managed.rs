@@ -60,8 +60,7 @@ impl Kms {
         let place = KeyPlace::of(call.caller, &request_id());
         let record = KeyRecord {
             description: format!("Default key that protects my {data} when no other key is defined"),
-            policy: policy(&place, service).to_string(),
-            ..KeyRecord::new(place.clone(), call.now)
+            ..KeyRecord::new(place.clone(), policy(&place, service).to_string(), call.now)
         };
         let mut core = Core {
             rotation: Some(Rotation::every(ROTATION_DAYS, call.now)),

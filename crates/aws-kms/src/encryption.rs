@@ -12,6 +12,7 @@ use crate::access::{Context, Facts, Found};
 use crate::call::ApiCall;
 use crate::ciphertext::{Content, Format};
 use crate::identifiers::Names;
+use crate::import::name_at;
 use crate::key_state::StateRule;
 use crate::recipient::{Recipient, add_secret};
 use crate::records::Material;
@@ -136,6 +137,20 @@ impl Kms {
         Ok(answer)
     }
 
+    /// Finds a key with a usage and an algorithm, for a call without an encryption context.
+    pub(crate) fn using(
+        &self,
+        call: &ApiCall<'_>,
+        key: &str,
+        usage: KeyUsage,
+        algorithm: &str,
+    ) -> Result<Found, Exception> {
+        let rule = StateRule::Cryptographic;
+        let found = self.find(call, key, Names::KeysAndAliases, call.operation, rule, &Facts::default())?;
+        check_use(call, &found, usage, algorithm)?;
+        Ok(found)
+    }
+
     /// Finds a key that can encrypt with an algorithm.
     pub(crate) fn encrypting(
         &self,
@@ -182,12 +197,7 @@ impl Kms {
 
     /// Returns the name of key material in its cluster.
     pub(crate) fn key_name(&self, found: &Found, material: &Material) -> KeyName {
-        let core = &found.core;
-        let class = if core.spec.is_asymmetric() { ObjectClass::PrivateKey } else { ObjectClass::SecretKey };
-        // The customer sees the keys of a custom key store, which are in one region.
-        let is_customers = core.store.is_some() && core.external_id.is_none();
-        let label = if is_customers { found.arn() } else { format!("key/{}", core.id) };
-        KeyName { class, label, id: material.id.clone() }
+        name_at(found.place(), &found.core, material)
     }
 }
 
@@ -202,12 +212,7 @@ pub(crate) fn facts(context: &Context) -> Facts<'_> {
 }
 
 /// Checks that a key has a usage and supports an algorithm.
-pub(crate) fn check_use(
-    call: &ApiCall<'_>,
-    found: &Found,
-    usage: KeyUsage,
-    algorithm: &str,
-) -> Result<(), Exception> {
+fn check_use(call: &ApiCall<'_>, found: &Found, usage: KeyUsage, algorithm: &str) -> Result<(), Exception> {
     let core = &found.core;
     if core.usage != usage {
         return Err(errors::invalid_key_usage(format!(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::{DAY, Exception, Timestamp};
+use strongroom_aws::{DAY, Exception};
 
 use crate::access::Found;
 use crate::call::ApiCall;
@@ -73,22 +73,6 @@ pub(crate) struct ListKeysInput {
     resource_owners: Vec<String>,
 }
 
-impl KeyRecord {
-    /// Returns an enabled key with the default policy.
-    pub(crate) fn new(place: KeyPlace, created: Timestamp) -> Self {
-        Self {
-            policy: default_policy(&place),
-            place,
-            created,
-            description: String::new(),
-            is_enabled: true,
-            tags: BTreeMap::new(),
-            deletion: None,
-            passing: None,
-        }
-    }
-}
-
 impl Kms {
     pub(crate) fn create_key(
         &self,
@@ -136,9 +120,8 @@ impl Kms {
         self.check_policy_of(call.caller, &place, &core, &policy, is_bypassed)?;
         let record = KeyRecord {
             description: input.description,
-            policy,
             tags: read_tags(&BTreeMap::new(), &input.tags)?,
-            ..KeyRecord::new(place, call.now)
+            ..KeyRecord::new(place, policy, call.now)
         };
 
         let _imports = custom.material.is_some().then(|| self.imports.lock());

@@ -122,6 +122,22 @@ choices! {
     }
 }
 
+impl KeyRecord {
+    /// Returns an enabled key without a description or tags.
+    pub(crate) fn new(place: KeyPlace, policy: String, created: Timestamp) -> Self {
+        Self {
+            policy,
+            place,
+            created,
+            description: String::new(),
+            is_enabled: true,
+            tags: BTreeMap::new(),
+            deletion: None,
+            passing: None,
+        }
+    }
+}
+
 impl Core {
     /// Returns a key of one region in KMS's own cluster, without material.
     pub(crate) fn new(place: &KeyPlace, spec: KeySpec, usage: KeyUsage) -> Self {

@@ -52,10 +52,9 @@ impl Kms {
         self.check_policy(&caller, &place, &policy, input.bypass_policy_lockout_safety_check)?;
         let record = KeyRecord {
             description: input.description,
-            policy,
             tags: read_tags(&BTreeMap::new(), &input.tags)?,
             passing: Some((PassingState::Creating, self.end_of(call.now))),
-            ..KeyRecord::new(place.clone(), call.now)
+            ..KeyRecord::new(place.clone(), policy, call.now)
         };
         self.change(|state| {
             if state.keys.contains_key(&place) {

@@ -7,11 +7,9 @@ use strongroom_crypto::x509::{ecdsa_der, ecdsa_numbers};
 use strongroom_model::{Blob, Error, ObjectClass, ReturnCode, UnusualAnswer};
 use strongroom_wire::{Operation, Request};
 
-use crate::access::{Facts, Found};
+use crate::access::Found;
 use crate::call::ApiCall;
-use crate::encryption::{check_use, current};
-use crate::identifiers::Names;
-use crate::key_state::StateRule;
+use crate::encryption::current;
 use crate::specs::{Family, KeyUsage, Signing, signing};
 use crate::values::{Bytes, base64};
 use crate::{Kms, errors};
@@ -75,10 +73,7 @@ impl Kms {
     fn signer(&self, call: &ApiCall<'_>, input: &SignInput) -> Result<(Found, Signing), Exception> {
         let (algorithm, message_type) =
             (input.signing_algorithm.as_str(), input.message_type.as_deref().unwrap_or("RAW"));
-        let facts = Facts::default();
-        let rule = StateRule::Cryptographic;
-        let found = self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, rule, &facts)?;
-        check_use(call, &found, KeyUsage::SignVerify, algorithm)?;
+        let found = self.using(call, &input.key_id, KeyUsage::SignVerify, algorithm)?;
         let signing = signing(algorithm, message_type)
             .ok_or_else(|| errors::unsupported(format!("{algorithm} isn't supported.")))?;
         check_message(&call.caller.region, algorithm, message_type, &signing, input.message.0.len())?;
@@ -100,10 +95,7 @@ impl Kms {
 
     fn mac_key(&self, call: &ApiCall<'_>, input: &MacInput) -> Result<(Found, Signing), Exception> {
         let algorithm = input.mac_algorithm.as_str();
-        let facts = Facts::default();
-        let rule = StateRule::Cryptographic;
-        let found = self.find(call, &input.key_id, Names::KeysAndAliases, call.operation, rule, &facts)?;
-        check_use(call, &found, KeyUsage::GenerateVerifyMac, algorithm)?;
+        let found = self.using(call, &input.key_id, KeyUsage::GenerateVerifyMac, algorithm)?;
         let signing = signing(algorithm, "RAW")
             .ok_or_else(|| errors::unsupported(format!("{algorithm} isn't supported.")))?;
         Ok((found, signing))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_aws::tags::{MAX_TAGS, TAG_PATTERN, TagError, merge};
+use strongroom_aws::tags::{MAX_TAGS, TAG_CHARACTERS, TAG_PATTERN, TagError, merge};
 use strongroom_aws::{Exception, Text, shown, texts};
 
 use crate::call::ApiCall;
@@ -16,7 +16,7 @@ use crate::{Kms, errors};
 
 texts! {
     /// AWS demands this of keys and values, although its model for KMS doesn't.
-    TAG_TEXT = Text::like(TAG_PATTERN, "letters, digits, spaces and the characters _ . : / = + - @ only");
+    TAG_TEXT = Text::like(TAG_PATTERN, TAG_CHARACTERS);
 }
 
 #[derive(Deserialize)]

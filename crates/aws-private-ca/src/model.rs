@@ -1,8 +1,7 @@
 //! The inputs of all operations in the API's published model: members, types and limits, in one table
 //! (<https://github.com/boto/botocore>, botocore/data/acm-pca/2017-08-22/service-2.json).
 
-use strongroom_aws::tags::MAX_TAGS;
-use strongroom_aws::tags::TAG_PATTERN;
+use strongroom_aws::tags::{MAX_TAGS, TAG_CHARACTERS, TAG_PATTERN};
 use strongroom_aws::{Member, Shape, Text, optional, required, texts};
 use strongroom_aws_pki::model::{API_PASSTHROUGH, CONFIGURATION, VALIDITY};
 use strongroom_aws_pki::{AuthorityType, RevocationReason, SigningAlgorithm};
@@ -31,8 +30,6 @@ texts! {
     TAG_VALUE = Text::new(0, 256, Some(TAG_PATTERN), TAG_CHARACTERS);
     TOKEN = Text::new(1, 36, Some("[\\x09\\x0A\\x0D\\x20-\\u{FF}]*"), "Latin-1 characters only");
 }
-
-const TAG_CHARACTERS: &str = "letters, digits, spaces and the characters _ . : / = + - @ only";
 
 /// The greatest length of a CSR and of an imported certificate, in bytes.
 pub(crate) const MAX_PEM: usize = 32 * 1024;

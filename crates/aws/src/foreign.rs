@@ -29,7 +29,7 @@ pub(crate) fn refusal(
         _ => target?.to_owned(),
     };
     if service == s3::SCOPE {
-        return Some(s3::refusal(&Exception::new(501, "NotImplemented", s3::no_buckets())));
+        return Some(s3::refusal(&Exception::new(501, "NotImplemented", no_buckets())));
     }
 
     let exception = Exception::unknown_operation(format!(
@@ -51,6 +51,15 @@ pub(crate) fn advice(variable: &str) -> String {
     format!(
         "Set {variable} to the address of another emulator before you start the tests, or make the call \
          within moto's mock_aws: see \"Other AWS services\" in docs/guides/kms.md."
+    )
+}
+
+/// Returns the message for a call that needs a real S3.
+fn no_buckets() -> String {
+    format!(
+        "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and \
+         CRLs of Private CA. {}",
+        advice("AWS_ENDPOINT_URL")
     )
 }
 

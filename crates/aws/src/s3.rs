@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use strongroom_http::{HeaderMap, HttpRequest, HttpResponse};
 
 use crate::xml::{code, element};
-use crate::{Api, Exception, Timestamp, foreign};
+use crate::{Api, Exception, Timestamp};
 
 /// The names of the API.
 pub static API: Api = Api {
@@ -126,15 +126,6 @@ pub fn refusal(exception: &Exception) -> HttpResponse {
         headers: vec![("content-type", "application/xml".to_owned())],
         body: format!("<Error>{parts}</Error>").into_bytes(),
     }
-}
-
-/// Returns the message for a call that needs a real S3.
-pub(crate) fn no_buckets() -> String {
-    format!(
-        "The daemon has no buckets. Of S3 it only serves GetObject and HeadObject, for the audit reports and \
-         CRLs of Private CA. {}",
-        foreign::advice("AWS_ENDPOINT_URL")
-    )
 }
 
 /// Returns a time without the fraction of its second, which HTTP's dates lack.

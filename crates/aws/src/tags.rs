@@ -7,6 +7,8 @@ use std::fmt::Display;
 pub const MAX_TAGS: usize = 50;
 /// The pattern of a tag's key and value.
 pub const TAG_PATTERN: &str = "([\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]*)";
+/// That pattern in words, for messages.
+pub const TAG_CHARACTERS: &str = "letters, digits, spaces and the characters _ . : / = + - @ only";
 
 /// Why tags can't be added.
 #[derive(Debug, PartialEq, Eq)]

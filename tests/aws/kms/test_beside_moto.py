@@ -2,7 +2,6 @@
 
 import json
 import os
-import socket
 import subprocess
 import sys
 import tempfile
@@ -11,7 +10,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parents[1] / "support"))
-from daemon import BIN, LIMIT, end, free_port, main, wait_until
+from daemon import BIN, LIMIT, end, free_port, is_listening, main, wait_until
 
 SEED = "{Keys: [Metadata: {KeyId: one}], Aliases: [{AliasName: alias/orders, TargetKeyId: one}]}"
 THROTTLED_TWICE = 'fault = [{ function = "kms:GenerateDataKey", return = "ThrottlingException", attempts = 2 }]'
@@ -57,11 +56,7 @@ class Thorough(Project):
         line = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
         self.addCleanup(end, subprocess.Popen(line, env=self.env, stderr=subprocess.DEVNULL))
 
-        def listens():
-            with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", port)) == 0
-
-        wait_until(listens, lambda: "moto doesn't listen")
+        wait_until(lambda: is_listening(port), lambda: "moto doesn't listen")
         self.env |= dict.fromkeys(["AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_STS"], f"http://127.0.0.1:{port}")
         self.check_run("server")
         self.check_exploration("server")

@@ -11,7 +11,7 @@ use strongroom_aws::{Caller, Exception, Text, Timestamp, texts};
 use crate::Kms;
 use crate::access::lookup;
 use crate::call::ApiCall;
-use crate::keys::check_new;
+use crate::keys::{check_new, default_policy};
 use crate::records::{
     Alias, AliasPlace, Core, Import, KeyPlace, KeyRecord, MULTI_REGION_PREFIX, Material, Rotation,
     RotationType,
@@ -179,7 +179,7 @@ impl SeedKey {
         let record = KeyRecord {
             description: self.description.clone(),
             is_enabled: self.is_enabled,
-            ..KeyRecord::new(place, now)
+            ..KeyRecord::new(place.clone(), default_policy(&place), now)
         };
         (record, core)
     }

@@ -1,5 +1,6 @@
 //! Reads a seed file in the format of local-kms (<https://github.com/nsmithuk/local-kms>).
 
+use std::collections::{HashMap, HashSet};
 use std::str::FromStr;
 
 use strongroom_aws::{Text, Timestamp};
@@ -78,9 +79,7 @@ impl Seed {
                 seed.add_key(entry, family)?;
             }
         }
-        for entry in top.list("Aliases")? {
-            seed.add_alias(entry)?;
-        }
+        seed.aliases = read_aliases(top.list("Aliases")?, &seed.keys)?;
         Ok(seed)
     }
 
@@ -96,32 +95,37 @@ impl Seed {
         self.keys.push(key);
         Ok(())
     }
+}
 
-    fn add_alias(&mut self, entry: &Node) -> Result<(), SeedError> {
+fn read_aliases(entries: &[Node], keys: &[SeedKey]) -> Result<Vec<SeedAlias>, SeedError> {
+    let mut names = HashSet::new();
+    let mut counts: HashMap<_, _> = keys.iter().map(|key| (key.id.as_str(), 0)).collect();
+
+    let mut aliases = Vec::new();
+    for entry in entries {
         let alias = entry.members(&["AliasName", "TargetKeyId"])?;
         let name = alias.required("AliasName")?.value("AliasName", |name| {
             if name.strip_prefix("alias/").is_none_or(|rest| rest.is_empty() || rest.contains(':')) {
                 return Err("must be alias/ and a name without a colon".to_owned());
             }
-            if self.aliases.iter().any(|other| other.name == name) {
+            if !names.insert(name.to_owned()) {
                 return Err("is that of an earlier alias".to_owned());
             }
             checked(&ALIAS, name)
         })?;
 
         let target = alias.required("TargetKeyId")?.value("TargetKeyId", |id| {
-            if !self.keys.iter().any(|key| key.id == id) {
-                return Err("is not the KeyId of a key in this file".to_owned());
-            }
-            if self.aliases.iter().filter(|other| other.target == id).count() == MAX_ALIASES {
+            let count = counts.get_mut(id).ok_or("is not the KeyId of a key in this file")?;
+            if *count == MAX_ALIASES {
                 return Err(format!("has {MAX_ALIASES} aliases already, which is the maximum"));
             }
+            *count += 1;
             Ok(id.to_owned())
         })?;
 
-        self.aliases.push(SeedAlias { name, target });
-        Ok(())
+        aliases.push(SeedAlias { name, target });
     }
+    Ok(aliases)
 }
 
 /// Names a no-break space near a mistake. Text from a web page has them, and YAML takes them for letters.
@@ -307,6 +311,18 @@ Aliases:
             let seed = parse(text).unwrap();
             assert_eq!([&seed.keys[0].id, &seed.aliases[0].target], ["0001"; 2]);
             assert!(seed.keys[0].materials == material);
+        }
+    }
+
+    #[test]
+    fn repeated_and_surplus_aliases_are_refused() {
+        let alias = |name: &str| format!("  - {{AliasName: alias/{name}, TargetKeyId: *id}}\n");
+        let full = (1..MAX_ALIASES).fold(FILE.to_owned(), |file, number| file + &alias(&number.to_string()));
+        assert_eq!(parse(&full).unwrap().aliases.len(), MAX_ALIASES);
+
+        for (name, words) in [("orders", "an earlier alias"), ("more", "50 aliases already")] {
+            let error = parse(&(full.clone() + &alias(name))).err().unwrap();
+            assert!(error.to_string().contains(words), "{error}");
         }
     }
 

@@ -33,6 +33,8 @@ pub(super) struct Opener {
     pub(super) algorithm: String,
     /// `None` for RSA keys.
     pub(super) material: Option<Material>,
+    /// The parts of the ciphertext; `None` for RSA keys.
+    parsed: Option<Ciphertext>,
 }
 
 impl Kms {
@@ -45,17 +47,17 @@ impl Kms {
                 errors::validation("KeyId is missing: only ciphertexts of symmetric keys name their key.")
             })?;
             let found = self.encrypting(call, key, source.action, algorithm, &facts)?;
-            return Ok(Opener { found, algorithm: algorithm.to_owned(), material: None });
+            return Ok(Opener { found, algorithm: algorithm.to_owned(), material: None, parsed: None });
         }
         let state = self.records.read();
-        let (place, material) = self.encrypted_by(call, &state, source, &facts)?;
+        let (place, parsed) = self.encrypted_by(call, &state, source, &facts)?;
         let found = self.admit(call, &state, &place, source.action, StateRule::Cryptographic, &facts)?;
         check_use(call, &found, KeyUsage::EncryptDecrypt, algorithm)?;
-        let material = found.core.materials.iter().find(|known| known.id == material).cloned();
-        Ok(Opener { found, algorithm: algorithm.to_owned(), material })
+        let material = found.core.materials.iter().find(|known| known.id == parsed.material).cloned();
+        Ok(Opener { found, algorithm: algorithm.to_owned(), material, parsed: Some(parsed) })
     }
 
-    /// Returns the symmetric key that encrypted a ciphertext, and the id of the key material. If the request
+    /// Returns the symmetric key that encrypted a ciphertext, and the ciphertext's parts. If the request
     /// names a key, it must be that one.
     fn encrypted_by(
         &self,
@@ -63,7 +65,7 @@ impl Kms {
         state: &State,
         source: &Source<'_>,
         facts: &Facts<'_>,
-    ) -> Result<(KeyPlace, String), Exception> {
+    ) -> Result<(KeyPlace, Ciphertext), Exception> {
         let parsed = Ciphertext::read(&source.ciphertext.ok_or_else(no_ciphertext)?.0);
         let place = parsed.as_ref().and_then(|parsed| key_of(state, call.caller, parsed));
         if let Some(name) = source.key {
@@ -86,7 +88,7 @@ impl Kms {
 
         let parsed = parsed.ok_or_else(not_ours)?;
         match place {
-            Some(place) => Ok((place, parsed.material)),
+            Some(place) => Ok((place, parsed)),
             None if parsed.may_be_damaged_cms() => Err(not_ours()),
             None => Err(unknown_key()),
         }
@@ -110,11 +112,11 @@ impl Kms {
             }
             _ => self.failed(found, error),
         };
-        let Some(material) = &opener.material else {
+        let (Some(material), Some(parsed)) = (&opener.material, &opener.parsed) else {
             let key = self.key_name(found, current(found)?).as_class(ObjectClass::PrivateKey);
             return hsm.decrypt(&key, &oaep(&opener.algorithm), blob).map_err(failed);
         };
-        let parsed = Ciphertext::read(blob).ok_or_else(not_ours)?;
+
         // A compact ciphertext can have a context that AWS refuses, and must stay readable.
         if parsed.format != Format::Compact {
             check_context(SYMMETRIC, Some(source.context))?;

@@ -12,13 +12,13 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_aws::hsm::KeyName;
 use strongroom_aws::{Exception, Timestamp};
-use strongroom_model::{Blob, ObjectClass, ReturnCode};
+use strongroom_model::{Blob, ReturnCode};
 
 use crate::access::Found;
 use crate::call::ApiCall;
 use crate::key_state::StateRule;
 use crate::keys::core_of;
-use crate::records::{Core, KeyPlace, WrappingKey};
+use crate::records::{Core, KeyPlace, Material, WrappingKey};
 use crate::specs::KeyOrigin;
 use crate::state::Entry;
 use crate::values::{Bytes, base64, random_hex, time};
@@ -223,8 +223,13 @@ impl Kms {
 
 /// Returns the places where key material of a key is.
 pub(crate) fn names(place: &KeyPlace, core: &Core) -> impl Iterator<Item = KeyName> {
+    core.materials.iter().map(move |material| name_at(place, core, material))
+}
+
+/// Returns the name of key material in its cluster.
+pub(crate) fn name_at(place: &KeyPlace, core: &Core, material: &Material) -> KeyName {
+    let name = material_name(core, material.id.clone());
+    // The customer sees the keys of a custom key store, which are in one region.
     let is_customers = core.store.is_some() && core.external_id.is_none();
-    let label = if is_customers { place.arn() } else { format!("key/{}", core.id) };
-    let ids: Vec<_> = core.materials.iter().map(|material| material.id.clone()).collect();
-    ids.into_iter().map(move |id| KeyName { class: ObjectClass::SecretKey, label: label.clone(), id })
+    if is_customers { KeyName { label: place.arn(), ..name } } else { name }
 }

@@ -68,7 +68,7 @@ pub(crate) fn template(core: &Core) -> Attributes {
         .with(A::DERIVE, spec.is_asymmetric())
 }
 
-/// Returns the name of imported material in the cluster.
+/// Returns the name of key material in KMS's own cluster.
 pub(super) fn material_name(core: &Core, id: String) -> KeyName {
     let class = if core.spec.is_asymmetric() { ObjectClass::PrivateKey } else { ObjectClass::SecretKey };
     KeyName { class, label: format!("key/{}", core.id), id }

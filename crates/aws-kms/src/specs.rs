@@ -206,6 +206,18 @@ impl KeySpec {
         (Mechanism::plain(mechanism), attributes)
     }
 
+    /// Returns whether a key of this spec's type fits it. `size` is in the HSM's unit for that type.
+    pub(crate) fn fits(self, size: u32, curve: Option<&[u8]>) -> bool {
+        let attribute = match self.family() {
+            Family::Ec | Family::Edwards => return curve == Some(self.curve()),
+            Family::Aes | Family::Hmac => A::VALUE_LEN,
+            Family::Rsa => A::MODULUS_BITS,
+            Family::MlDsa | Family::MlKem => A::PARAMETER_SET,
+        };
+        let (_, needed) = self.generation();
+        needed.ulong(attribute) == Some(size.into())
+    }
+
     /// Returns the object identifier of the curve, in DER.
     pub(crate) fn curve(self) -> &'static [u8] {
         match self {
@@ -300,5 +312,23 @@ pub(crate) fn oaep(algorithm: &str) -> Mechanism {
     Mechanism {
         kind: MechanismType::RSA_PKCS_OAEP,
         params: Params::Oaep { hash, mgf: hash, label: Vec::new().into() },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_of_another_size_or_parameter_set_does_not_fit() {
+        for (spec, right, wrong) in [
+            (KeySpec::Hmac384, 48, 32),
+            (KeySpec::Rsa3072, 3072, 2048),
+            (KeySpec::MlDsa65, 2, 1),
+            (KeySpec::MlKem1024, 3, 2),
+        ] {
+            assert!(spec.fits(right, None), "{spec}");
+            assert!(!spec.fits(wrong, None), "{spec}");
+        }
     }
 }

@@ -8,7 +8,7 @@ import subprocess
 from common import client, refused
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes, keywrap, serialization
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, padding, rsa
 from cryptography.hazmat.primitives.asymmetric.utils import Prehashed
 
 kms = client()
@@ -256,3 +256,14 @@ for spec, usage, material, algorithms in IMPORTS:
     kms.cancel_key_deletion(**named)
     assert described(named)["KeyState"] == "PendingImport"
 print("all agree")
+
+# Imported material must be on the curve of the key's spec. secp256k1 has the size of P-256.
+for spec, right, wrong in [
+    ("ECC_NIST_P256", ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256K1())),
+    ("ECC_NIST_P384", ec.generate_private_key(ec.SECP384R1()), ec.generate_private_key(ec.SECP256R1())),
+    ("ECC_NIST_EDWARDS25519", ed25519.Ed25519PrivateKey.generate(), ed448.Ed448PrivateKey.generate()),
+]:
+    target = key(spec, "SIGN_VERIFY", Origin="EXTERNAL")["KeyId"]
+    refused("IncorrectKeyMaterialException", "curve", kms.import_key_material, **import_of(target, pkcs8(wrong)))
+    kms.import_key_material(**import_of(target, pkcs8(right)))
+    assert public_key(target) == right.public_key()

@@ -35,13 +35,8 @@ impl PlainMaterial {
         let size =
             Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes).map_err(damaged)?.size();
 
-        let described = attributes.clone().with(A::MODULUS_BITS, u64::from(size));
-        let fits = |spec: &KeySpec| {
-            let (_, needed) = spec.generation();
-            let mut defining = [A::MODULUS_BITS, A::EC_PARAMS, A::PARAMETER_SET].into_iter();
-            spec.key_type() == key_type
-                && defining.any(|name| needed.contains(name) && needed.get(name) == described.get(name))
-        };
+        let fits =
+            |spec: &KeySpec| spec.key_type() == key_type && spec.fits(size, attributes.bytes(A::EC_PARAMS));
         let spec = KeySpec::TEXTS.iter().filter_map(|name| name.parse().ok()).find(fits);
 
         match (spec, wanted) {

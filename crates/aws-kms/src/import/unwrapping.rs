@@ -84,14 +84,7 @@ pub(crate) fn store(
     let object = create(template(core))?;
     let handle = object.handle;
     let finish = || -> HsmResult<String> {
-        let fits = match spec.family() {
-            Family::Aes | Family::Hmac => u64::from(object.size) == spec.secret_len(),
-            Family::Rsa => spec.as_str() == format!("RSA_{}", object.size),
-            _ => true,
-        };
-        if !fits {
-            return Err(Error::new(ReturnCode::KEY_SIZE_RANGE, format!("it has the size {}.", object.size)));
-        }
+        check_spec(hsm, spec, &object)?;
         let id = fingerprint(hsm, core, handle)?;
         let name = material_name(core, id.clone());
         if hsm.find(&name).is_ok() {
@@ -106,6 +99,22 @@ pub(crate) fn store(
         Ok(id)
     };
     finish().inspect_err(|_| drop(hsm.send(Route::Of(handle), &Request::Destroy { handle })))
+}
+
+/// Checks the size or curve of new material. Its template has fixed only its type.
+fn check_spec(hsm: &Hsm, spec: KeySpec, object: &ObjectInfo) -> HsmResult<()> {
+    let has_curve = matches!(spec.family(), Family::Ec | Family::Edwards);
+    let curve = if has_curve { Some(hsm.attribute(object.handle, A::EC_PARAMS)?) } else { None };
+    if spec.fits(object.size, curve.as_ref().map(Blob::as_slice)) {
+        return Ok(());
+    }
+
+    let reason = match spec.family() {
+        Family::Ec | Family::Edwards => "it is on another curve.".to_owned(),
+        Family::MlDsa | Family::MlKem => "it has another parameter set.".to_owned(),
+        Family::Aes | Family::Hmac | Family::Rsa => format!("it has the size {}.", object.size),
+    };
+    Err(Error::new(ReturnCode::KEY_SIZE_RANGE, reason))
 }
 
 /// Creates the public half of an imported private key.

@@ -1,4 +1,4 @@
-"""Renders the generated part of docs/reference/fidelity.md."""
+"""Renders the generated parts of docs/reference/fidelity.md, and of observations.md beside this file."""
 
 import re
 
@@ -8,10 +8,20 @@ from observation import KINDS
 from outcome import REFUSED, WORKS
 
 ALL = list(OBSERVATIONS.values())
+# The paths by which the two pages link to each other.
+LIST = "../../tests/cloudhsm/observations.md"
+MANUAL = "../../docs/reference/fidelity.md"
 
 
-def render():
-    sections = [summary(), differences(), guesses(), conflicts(), attribute_cells(), observations(), credits_()]
+def render_manual():
+    return join(summary(), differences(), guesses(), conflicts(), attribute_cells(), credits_())
+
+
+def render_list():
+    return join(observations())
+
+
+def join(*sections):
     return "\n\n".join(block for section in sections for block in section) + "\n"
 
 
@@ -27,7 +37,7 @@ def summary():
         own = [row for row in ALL if row.area == name]
         counts = [sum(row.kind in kinds for row in own) for kinds in KINDS.values()]
         unknown = " ".join(f"{prose(text)}." for text in area["unknown"])
-        rows.append([f"[{area['title']}](#{anchor(area['title'])})", len(own), sum(map(agrees, own)), *counts, unknown])
+        rows.append([area_link(area["title"], area), len(own), sum(map(agrees, own)), *counts, unknown])
     yield table(["area", "observations", "agree", *(f"rest on {heading}" for heading in KINDS), "unknown"], rows)
 
 
@@ -83,14 +93,13 @@ def attribute_cells():
 
 
 def observations():
-    yield "## All observations"
     yield (
         "`works` means that the call succeeds, and `refused` that it fails in a way that the sources don't show. "
         "Messages are compared by their beginning: Strongroom may add a hint. The kind of evidence, the version of "
         "the Client SDK, the HSM type and the mode are those of the first source, as far as it states them."
     )
     for name, area in AREAS.items():
-        yield f"### {area['title']}"
+        yield f"## {area['title']}"
         rows = [
             [f"`{row.id}`", prose(row.call), answer(row.answer), evidence(row), verdict(row)]
             for row in ALL
@@ -114,11 +123,11 @@ def agrees(row):
 
 
 def verdict(row):
-    parts = ["[different](#observed-differences)"] if row.ours else []
+    parts = [f"[different]({MANUAL}#observed-differences)"] if row.ours else []
     parts += [f"not replayed. {prose(row.not_replayed)}"] if row.not_replayed else []
     parts = parts or ["agrees"]
-    parts += ["[guess](#guesses)"] if row.guess else []
-    parts += ["[conflict](#conflicting-sources)"] if row.conflict else []
+    parts += [f"[guess]({MANUAL}#guesses)"] if row.guess else []
+    parts += [f"[conflict]({MANUAL}#conflicting-sources)"] if row.conflict else []
     return "; ".join(parts)
 
 
@@ -144,7 +153,11 @@ def prose(text):
 
 
 def link(row):
-    return f"[`{row.id}`](#{anchor(AREAS[row.area]['title'])})"
+    return area_link(f"`{row.id}`", AREAS[row.area])
+
+
+def area_link(text, area):
+    return f"[{text}]({LIST}#{anchor(area['title'])})"
 
 
 def cite(names):

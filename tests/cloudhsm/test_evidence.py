@@ -9,7 +9,6 @@ import replay
 from evidence import EVIDENCE, HERE, MODES, OBSERVATIONS
 from outcome import Refusal, differences, unmet_guesses
 
-PAGE = HERE / "../../docs/reference/fidelity.md"
 BEGIN = "<!-- Generated. CONTRIBUTING.md says how to regenerate this. -->\n\n"
 END = "\n<!-- End of the generated part. -->\n"
 
@@ -45,13 +44,19 @@ class Observations(unittest.TestCase):
             self.assertLessEqual(observation.modes, set(MODES), name)
 
     def test_page_is_current(self):
-        found = PAGE.read_text()
+        self.assert_current(HERE / page.MANUAL, page.render_manual())
+
+    def test_list_of_observations_is_current(self):
+        self.assert_current(HERE / page.LIST, page.render_list())
+
+    def assert_current(self, path, generated):
+        found = path.read_text()
         before, rest = found.split(BEGIN)
-        wanted = before + BEGIN + page.render() + END + rest.split(END)[1]
+        wanted = before + BEGIN + generated + END + rest.split(END)[1]
         if "STRONGROOM_REGENERATE" in os.environ:
-            PAGE.write_text(wanted)
+            path.write_text(wanted)
             return
-        advice = "The page is out of date. Run `STRONGROOM_REGENERATE=1 cargo xtask test cloudhsm::evidence`."
+        advice = f"{path.name} is out of date. Run `STRONGROOM_REGENERATE=1 cargo xtask test cloudhsm::evidence`."
         self.assertTrue(found == wanted, advice)
 
     def test_comparison_accepts_only_what_an_answer_says(self):

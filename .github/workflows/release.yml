@@ -1,5 +1,5 @@
 # A pushed tag publishes a release. A run by hand is a rehearsal, and publishes nothing.
-# CONTRIBUTING.md has the owner's steps. This workflow has never run.
+# docs/internals/releases.md has the owner's steps. This workflow has never run.
 name: Release
 
 on:

@@ -40,6 +40,8 @@ EXEMPT = {
         "",
     ): "It needs Windows. tests/windows/ksp registers, stores credentials and imports under Wine.",
     ("docs/reference/performance.md", "cargo "): "It needs a release build, and an idle machine for minutes.",
+    ("docs/internals/testing.md", "cargo "): "It downloads cargo-fuzz, and builds with the nightly compiler.",
+    ("docs/internals/releases.md", "python3 xtask/release"): "It pushes a tag. tests/packages runs the script.",
     ("docs/guides/pytest.md", "python3 -m venv"): "It only prepares the download in the next line.",
     ("docs/guides/pytest.md", "pip install"): "It downloads packages. kits/python/check.sh installs the kit.",
 }

@@ -4,6 +4,7 @@ import json
 import sys
 
 import pages
+from linked_steps import sign_csr, start_api
 from reader import Reader, main
 
 
@@ -13,6 +14,8 @@ class Api(Reader):
     def follow(self):
         self.save("create.py", self.blocks("python")[0])
         self.placeholders["python3"] = sys.executable
+        # The reader may have a daemon from the README.
+        self.type("strongroom up")
 
 
 class Scripts(Reader):
@@ -23,6 +26,9 @@ class Scripts(Reader):
         self.type('sudo() { env -i PATH="$PATH" "$@"; }')
         self.provide_current_model()
 
+        start_api(self)
+        self.before("initialize-cluster")
+        sign_csr(self)
         self.through("set-enforcement")
         # The application must get along without the daemon's sockets.
         self.type("mv h/s h/elsewhere")

@@ -13,22 +13,6 @@ class SoftHsm(Reader):
     page = "docs/guides/softhsm.md"
 
     def follow(self):
-        self.type(f"MODULE={MODULE}; {UP} && strongroom key generate-symmetric aes --label web --key-length-bytes 32")
-        self.type("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
-        self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")
-        self.type("mkdir tokens && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
-        self.in_its_place()
-        self.import_token()
-        self.counterparts()
-        empty = self.type("strongroom up --cluster empty --uninitialized")
-        self.type("SLOT=" + copy(r"^ *slot +(\d+)", empty))
-        self.through("--init-pin")
-        self.type(f"{OBJECTS} --token-label mine --pin 1234-user")
-        self.type(f"{OBJECTS} --token-label old --pin former-pin", "label: +moved")
-        self.type(f"{OBJECTS} --token-label default --pin app:1234-secret", "label: +web")
-        self.old_script()
-
-    def in_its_place(self):
         library = self.folder / "libsofthsm2.so"
         on = f"strongroom softhsm on --force --path {library}"
         self.placeholders["sudo strongroom softhsm on"] = on
@@ -44,7 +28,25 @@ class SoftHsm(Reader):
         self.type(on)
         self.through("run --faults", "CKR_DEVICE_ERROR", ok=False)
         self.through("test down", "Stopped")
-        self.type("cd .. && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
+
+
+class SoftHsmImport(Reader):
+    page = "docs/guides/softhsm-import.md"
+
+    def follow(self):
+        self.type(f"MODULE={MODULE}; {UP} && strongroom key generate-symmetric aes --label web --key-length-bytes 32")
+        self.type("openssl genpkey -algorithm EC -pkeyopt group:P-256 -out key.pem")
+        self.save("softhsm2.conf", f"directories.tokendir = {self.folder}/tokens\n")
+        self.type("mkdir tokens && export SOFTHSM2_CONF=$PWD/softhsm2.conf")
+        self.import_token()
+        self.counterparts()
+        empty = self.type("strongroom up --cluster empty --uninitialized")
+        self.type("SLOT=" + copy(r"^ *slot +(\d+)", empty))
+        self.through("--init-pin")
+        self.type(f"{OBJECTS} --token-label mine --pin 1234-user")
+        self.type(f"{OBJECTS} --token-label old --pin former-pin", "label: +moved")
+        self.type(f"{OBJECTS} --token-label default --pin app:1234-secret", "label: +web")
+        self.old_script()
 
     def old_script(self):
         script = [self.left.pop(0).text for _ in pages.split(self.blocks("sh")[-2])]

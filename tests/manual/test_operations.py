@@ -2,8 +2,8 @@
 
 import re
 
+from linked_steps import PASSPHRASE
 from reader import AS_OFFICER, MODULE, OFFICER, UP, Reader, copy, main
-from terminal import Unseen
 
 NEW_KEY = "strongroom key generate-symmetric aes --label payments --key-length-bytes 32"
 BACKUP_ID = "backup-[a-z0-9]{8,}"
@@ -36,7 +36,6 @@ class Backups(Reader):
 
     def follow(self):
         example = copy(BACKUP_ID, "".join(self.blocks("sh")))
-        self.placeholders["/var/lib/strongroom"] = str(self.home)
         self.type(f"{UP} --officer-password {OFFICER}")
         empty = copy(BACKUP_ID, self.type("strongroom backup create"))
         self.type(f"strongroom backup restore --id {empty} --name clone && {NEW_KEY}")
@@ -50,6 +49,10 @@ class Backups(Reader):
         self.type("strongroom up")
         self.through("cluster delete")
         self.type("cmp h/client.toml before.toml && strongroom key list", "payments")
+
+        self.type(NEW_KEY.replace("payments", "later"))
+        self.through("--name default", "slot +0")
+        self.assertNotIn("later", self.type("cmp h/client.toml before.toml && strongroom key list", "payments"))
 
         self.type(f"{AS_OFFICER}; strongroom user create --username bob --role crypto-user --password bobs-secret")
         self.jump("user replicate")
@@ -84,20 +87,19 @@ class Certificates(Reader):
         self.through("list-trust-anchors", "0x01")
 
         self.before("--own-ca")
-        self.type("unset STRONGROOM_ROLE STRONGROOM_PIN; STRONGROOM_HOME=$PWD/other")
+        self.type("unset STRONGROOM_ROLE STRONGROOM_PIN")
         self.through("-CAfile aws_root", "hsm.crt: OK")
         self.through("-CAfile manufacturer_root", "hsm.crt: OK")
         self.type("openssl x509 -in hsm.crt -noout -issuer", "EMULATOR")
-        passphrase = ("pass phrase", Unseen("of-the-authority"))
-        self.through("-keyout customerCA.key", answers=[passphrase, passphrase])
-        self.through("-CAkey", answers=[passphrase])
+        self.through("-keyout customerCA.key", answers=[PASSPHRASE, PASSPHRASE])
+        self.through("-CAkey", answers=[PASSPHRASE])
         self.terminal.password = OFFICER
         self.through("cluster activate")
         anchor = copy(r"CA for TLS +(\S+)", self.type("strongroom up --listen"))
         self.type(f"openssl verify -CAfile {anchor} signed.crt", "OK")
 
         # The command for a renewal is for clusters of the daemon's own authority.
-        self.type("STRONGROOM_HOME=$PWD/h")
+        self.type("cd .. && STRONGROOM_HOME=$PWD/h")
         self.type("strongroom cluster certificates --save old")
         self.through("renew-certificate")
         self.type("strongroom cluster certificates --save new")

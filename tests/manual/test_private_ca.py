@@ -2,6 +2,7 @@
 
 import sys
 
+from linked_steps import start_api
 from reader import Reader, main
 
 
@@ -11,6 +12,8 @@ class PrivateCa(Reader):
     def follow(self):
         self.save("root.py", self.blocks("python")[0])
         self.placeholders["python3"] = sys.executable
+        self.through("root.py")
+        start_api(self)
         self.through("visit | grep", "Subject: CN=till.example")
         self.through("ocsp client.crt", "Response verify OK", "client.crt: good")
         self.through("ocsp client.crt", "Response verify OK", "client.crt: revoked")

@@ -12,7 +12,7 @@ def typed(home, heading):
     """Types the commands of a section of docs/guides/backups.md, which the README links to."""
     script = "".join(re.findall(r"```sh\n(.*?)```", section("docs/guides/backups.md", heading), re.DOTALL))
     script = script.replace("strongroom backup create", "id=$(strongroom backup create | jq -r .data.id)")
-    home.shell(script.replace("backup-ax3qyx2kzt7mfo4b", "$id").replace("/var/lib/strongroom", str(home.path)))
+    home.shell(script.replace("backup-ax3qyx2kzt7mfo4b", "$id"))
 
 
 def create_key_store(home):

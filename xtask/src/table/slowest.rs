@@ -174,7 +174,10 @@ pub(super) const ONLY_FULL: &[Row] = &[
     Row {
         tests: &["manual::cloudhsm", "manual::kms", "manual::private_ca"],
         needs: &[AwsCli],
-        paths: &["crates/aws", "docs/guides/cloudhsm-", "docs/guides/kms", "docs/guides/private-ca.md"],
+        paths: &[
+            "crates/aws", "docs/guides/cloudhsm-", "docs/guides/cluster-certificates.md", "docs/guides/kms",
+            "docs/guides/private-ca.md",
+        ],
     },
     Row {
         tests: &["manual::explore", "manual::tutorial"],

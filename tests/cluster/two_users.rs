@@ -48,7 +48,8 @@ fn neither_sees_uses_or_destroys_what_the_other_keeps_private() {
     let alice = Workbench::with_pin(&cluster, cluster.pin_of("alice"));
     let bob = Workbench::with_pin(&cluster, cluster.pin_of("bob"));
     alice.write("data", "data");
-    for (bench, name) in [(&alice, "alice"), (&bob, "bob")] {
+    for (bench, name, id) in [(&alice, "alice", "0a"), (&bob, "bob", "0b")] {
+        bench.tool(&format!("--keypairgen --key-type EC:prime256v1 --id {id} --label {name}-unique"));
         // The same IDs on purpose.
         bench.tool(&format!("--keypairgen --key-type EC:prime256v1 --id 01 --label {name}-pair"));
         bench.tool(&format!("--keygen --key-type AES:32 --id 02 --label {name}-aes --private --sensitive"));
@@ -56,14 +57,15 @@ fn neither_sees_uses_or_destroys_what_the_other_keeps_private() {
     }
     let own = |name: &str| {
         let other = if name == "alice" { "bob" } else { "alice" };
-        let mut labels = ["aes", "data", "pair", "pair"].map(|what| format!("{name}-{what}")).to_vec();
-        // A public key is everybody's to see.
-        labels.push(format!("{other}-pair"));
+        let mut labels =
+            ["aes", "data", "pair", "pair", "unique", "unique"].map(|what| format!("{name}-{what}")).to_vec();
+        // A public key is everybody's to see, unless a client would take it for the user's own.
+        labels.push(format!("{other}-unique"));
         labels.sort();
         labels
     };
     assert_eq!((labels(&alice), labels(&bob)), (own("alice"), own("bob")));
-    assert_eq!(alice.objects_of_nobody().len(), 2);
+    assert_eq!(alice.objects_of_nobody().len(), 4);
 
     // Each signs with their own key of the ID that both have.
     for (bench, name) in [(&alice, "alice"), (&bob, "bob")] {
@@ -85,8 +87,8 @@ fn neither_sees_uses_or_destroys_what_the_other_keeps_private() {
     }
     bob.tool_fails("--read-object --type data --label alice-data -o stolen");
     // What bob may see, he may not manage.
-    bob.tool_fails("--delete-object --type pubkey --label alice-pair");
-    bob.tool_fails("--type pubkey --label alice-pair --id 01 --set-id 09");
+    bob.tool_fails("--delete-object --type pubkey --label alice-unique");
+    bob.tool_fails("--type pubkey --label alice-unique --id 0a --set-id 09");
     assert_eq!((labels(&alice), labels(&bob)), (own("alice"), own("bob")));
 
     alice.tool("--delete-object --type privkey --id 01");

@@ -20,6 +20,7 @@ mod key_access;
 mod key_material;
 mod keys;
 mod masked;
+mod namesakes;
 mod node;
 mod object;
 mod object_creation;

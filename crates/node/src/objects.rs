@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use strongroom_crypto::Key;
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Quirk, Result, ReturnCode,
-    Service, ck, limits,
+    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Profile, Quirk, Result,
+    ReturnCode, Service, ck, limits,
 };
 use strongroom_wire::{Found, Response};
 
 use crate::access::Caller;
+use crate::namesakes::Namesakes;
 use crate::object::{StoredObject, class_of, key_type_of};
 use crate::rules::{self, Origin, softhsm};
 use crate::state::{Change, Expect, Record, RecordKey};
@@ -207,9 +208,15 @@ impl Caller<'_> {
         if !only_session {
             self.must_serve_cluster_state()?;
             let replica = self.node.replica.read();
+            // CloudHSM finds the public objects of all users.
+            let user = self.crypto_user().filter(|_| self.profile != Profile::CloudHsm);
+            let mut namesakes = user.map(|user| Namesakes::new(&replica, user, template));
+
             for handle in replica.candidates(template, after) {
                 let record = replica.object(handle).expect("the index has only existing objects");
-                if self.is_found(&record.value, template) {
+                if self.is_found(&record.value, template)
+                    && !namesakes.as_mut().is_some_and(|namesakes| namesakes.hide(&record.value))
+                {
                     objects.push(record.value.info(handle));
                     if objects.len() > limit {
                         break;

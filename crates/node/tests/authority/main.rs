@@ -13,6 +13,7 @@ mod hash_cost;
 mod key_rules;
 mod lifetimes;
 mod lockout;
+mod namesakes;
 mod people;
 mod permissions;
 mod races;

@@ -2,7 +2,7 @@
 //! `STRONGROOM_LOG` sets its level and switches it on. It goes to the file in `STRONGROOM_LOG_FILE`, or else
 //! to standard error. It has function names, return codes and error messages, and never a secret.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fmt;
 use std::io::Write;
 use std::path::PathBuf;
@@ -19,7 +19,8 @@ pub use crate::log::Level;
 impl Level {
     const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
 
-    const fn name(self) -> &'static str {
+    /// Returns the name that the log shows.
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Error => "error",
             Self::Warn => "warn",
@@ -29,10 +30,18 @@ impl Level {
         }
     }
 
-    fn parse(text: &OsStr) -> Option<Self> {
+    /// Returns the level of a name, for the libraries and the daemon.
+    pub fn parse(text: &str) -> Option<Self> {
+        let text = text.trim();
+        if text.eq_ignore_ascii_case("warning") {
+            return Some(Self::Warn);
+        }
         Self::ALL.into_iter().find(|level| text.eq_ignore_ascii_case(level.name()))
     }
 }
+
+/// The names of the levels, for messages.
+pub const LEVELS: &str = "off, error, warn, info, debug or trace";
 
 static LEVEL: AtomicU8 = AtomicU8::new(0);
 /// The absolute path of the log file at the first [`set_up`]. An application may change its working directory
@@ -48,8 +57,8 @@ pub fn set_up() {
         let name = variable("STRONGROOM_LOG_FILE")?;
         std::path::absolute(name).ok()
     });
-    let level = variable("STRONGROOM_LOG").and_then(|text| Level::parse(&text));
-    LEVEL.store(level.map_or(0, |level| level as u8), Ordering::Relaxed);
+    set_level("STRONGROOM_LOG", &variable("STRONGROOM_LOG").unwrap_or_default().to_string_lossy());
+
     static HOOK: Once = Once::new();
     // A library has its own copy of the standard library, so an application in Rust keeps its own hook.
     HOOK.call_once(|| {
@@ -72,11 +81,30 @@ pub fn configured(logging: &Logging) {
     if variable("STRONGROOM_LOG").is_some() {
         return;
     }
-    let Some(level) = logging.log_level.as_deref().and_then(|level| Level::parse(level.as_ref())) else {
-        return;
-    };
+    let Some(level) = &logging.log_level else { return };
     CONFIGURED.get_or_init(|| logging.clone());
-    LEVEL.store(level as u8, Ordering::Relaxed);
+    set_level("log_level", level);
+}
+
+/// Sets the level to the value of a setting. An unknown one gets a warning instead of an empty log.
+fn set_level(setting: &str, value: &str) {
+    let level = Level::parse(value);
+    if level.is_some() || means_no_log(value) {
+        LEVEL.store(level.map_or(0, |level| level as u8), Ordering::Relaxed);
+        return;
+    }
+
+    LEVEL.store(Level::Warn as u8, Ordering::Relaxed);
+    write(Level::Warn, format_args!("{setting} isn't one of {LEVELS}: using warn"));
+}
+
+/// Returns whether a value turns the log off. That includes the filters that are meant for the daemon, which
+/// reads the same variable.
+fn means_no_log(value: &str) -> bool {
+    let value = value.trim().to_ascii_lowercase();
+    matches!(value.as_str(), "" | "off" | "0")
+        || value.starts_with("strongroom")
+        || value.contains(['=', ','])
 }
 
 /// Reports whether the log has messages of this level.
@@ -126,9 +154,10 @@ mod tests {
     #[test]
     fn levels_have_names() {
         for level in Level::ALL {
-            assert_eq!(Level::parse(OsStr::new(&level.name().to_uppercase())), Some(level));
+            assert_eq!(Level::parse(&level.name().to_uppercase()), Some(level));
         }
-        assert_eq!(Level::parse(OsStr::new("loud")), None);
+        assert_eq!(Level::parse("loud"), None);
+        assert_eq!(Level::parse("Warning "), Some(Level::Warn));
         assert!(Level::Error < Level::Trace);
     }
 }

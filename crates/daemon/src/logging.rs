@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use strongroom_client::process_log::{LEVELS, Level};
 use strongroom_daemon_home::{Home, HomeError};
 use strongroom_os::files::{self, IfExists, PRIVATE};
 use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::ParseError;
+use tracing_subscriber::filter::LevelFilter;
 
 /// The environment variable with the log filter.
 const VARIABLE: &str = "STRONGROOM_LOG";
@@ -43,12 +44,7 @@ pub(crate) fn start(
     configured: Option<&str>,
 ) -> Result<Option<LogFile>, HomeError> {
     let wanted = std::env::var(VARIABLE).ok().filter(|value| !value.is_empty());
-    let (filter, bad) = match wanted.as_deref().or(configured).map(parse_filter) {
-        None => (EnvFilter::new(DEFAULT), None),
-        Some(Ok(filter)) => (filter, None),
-        // The daemon must start although the filter is wrong.
-        Some(Err(error)) => (EnvFilter::new(DEFAULT), Some(error)),
-    };
+    let (filter, problem) = parse_filter(wanted.as_deref().or(configured).unwrap_or_default());
     let lines = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_ansi(false)
@@ -62,18 +58,43 @@ pub(crate) fn start(
     };
     if started.is_ok() {
         log_panics();
-        if let Some(error) = bad {
-            tracing::warn!(
-                "{VARIABLE} or `log` in the configuration isn't a valid filter ({error}): using {DEFAULT:?}"
-            );
+        if let Some(problem) = problem {
+            let setting = if wanted.is_some() { VARIABLE } else { "`log` in the configuration" };
+            tracing::warn!("{setting} {problem}: using {DEFAULT}. Write {LEVELS}");
         }
     }
     Ok(file)
 }
 
-fn parse_filter(filter: &str) -> Result<EnvFilter, ParseError> {
+/// Returns the filter to use, and what is wrong with the given one. The daemon must start in any case.
+fn parse_filter(filter: &str) -> (EnvFilter, Option<String>) {
     let rename = |filter: String, (old, new): &(&str, &str)| filter.replace(old, new);
-    EnvFilter::try_new(RENAMED_TARGETS.iter().fold(filter.to_owned(), rename))
+    let filter = RENAMED_TARGETS.iter().fold(filter.to_owned(), rename);
+    let directives = filter.split(',').map(str::trim).filter(|directive| !directive.is_empty());
+    let mut directives: Vec<String> = directives.map(with_level_name).collect();
+
+    // `EnvFilter` takes an unknown word for a target, and then logs nothing else.
+    let has_unknown_word = directives.iter().any(|directive| is_unknown_word(directive));
+    if has_unknown_word || directives.is_empty() {
+        directives.push(DEFAULT.to_owned());
+    }
+
+    match EnvFilter::try_new(directives.join(",")) {
+        Ok(filter) => (filter, has_unknown_word.then(|| "has an unknown level".to_owned())),
+        Err(error) => (EnvFilter::new(DEFAULT), Some(format!("isn't a valid filter ({error})"))),
+    }
+}
+
+/// Gives the level at the end of a directive the name that `EnvFilter` knows.
+fn with_level_name(directive: &str) -> String {
+    let (target, level) = directive.split_at(directive.rfind('=').map_or(0, |at| at + 1));
+    format!("{target}{}", Level::parse(level).map_or(level, |level| level.name()))
+}
+
+/// Returns whether a directive is a single word that is neither a level nor one of Strongroom's targets.
+fn is_unknown_word(directive: &str) -> bool {
+    let is_target = directive.starts_with("strongroom") || directive.contains(['=', ':', '[']);
+    !is_target && directive.parse::<LevelFilter>().is_err()
 }
 
 impl LogFile {
@@ -137,7 +158,27 @@ mod tests {
             ("strongroom_kms=debug", "strongroom_aws_kms=debug"),
             ("strongroom_node=debug", "strongroom_node=debug"),
         ] {
-            assert_eq!(parse_filter(filter).unwrap().to_string(), parsed);
+            assert_eq!(parsed_text(filter), (parsed.to_owned(), false));
         }
+    }
+
+    #[test]
+    fn unknown_level_gets_a_warning_and_the_default() {
+        for (filter, parsed, has_warning) in [
+            ("warning", "warn", false),
+            ("strongroom_node=WARNING, error", "strongroom_node=warn,error", false),
+            ("", "info", false),
+            ("off", "off", false),
+            ("strongroom_node", "strongroom_node=trace", false),
+            ("verbose", "verbose=trace,info", true),
+            ("strongroom_node=verbose", "info", true),
+        ] {
+            assert_eq!(parsed_text(filter), (parsed.to_owned(), has_warning), "{filter}");
+        }
+    }
+
+    fn parsed_text(filter: &str) -> (String, bool) {
+        let (parsed, problem) = parse_filter(filter);
+        (parsed.to_string(), problem.is_some())
     }
 }

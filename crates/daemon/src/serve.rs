@@ -122,7 +122,11 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
         api.credentials.extend(options.aws_credential.clone());
     }
     if let Some(aws) = &mut aws {
-        aws.resources.allow_hsm1 |= std::env::var_os(ALLOW_HSM1).is_some_and(|value| value == "1");
+        let value = std::env::var_os(ALLOW_HSM1).unwrap_or_default();
+        aws.resources.allow_hsm1 |= value == "1";
+        if !["", "0", "1"].iter().any(|known| value == *known) {
+            tracing::warn!("{ALLOW_HSM1} is ignored, because it's neither 0 nor 1");
+        }
     }
     let serves_https = aws.as_ref().is_some_and(|aws| aws.api.https);
     let aws = Aws::start(&manager, aws)?;

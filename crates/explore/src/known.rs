@@ -1,9 +1,9 @@
 //! The file of known findings, which don't make an exploration fail.
 
 use serde::Deserialize;
+use strongroom_model::wildcard::matches_function;
 
 use crate::report::Run;
-use crate::selection::names;
 use crate::{FailureKind, RunResult, function_pattern};
 
 /// The known findings.
@@ -93,7 +93,7 @@ impl Known {
             (entry.ids.is_empty() || entry.ids.iter().any(|known| known == id))
                 && (entry.results.is_empty() || entry.results.contains(&run.result))
                 && (entry.calls.is_empty()
-                    || entry.calls.iter().any(|pattern| names(pattern, &run.plan.function)))
+                    || entry.calls.iter().any(|pattern| matches_function(pattern, &run.plan.function)))
                 && (entry.failures.is_empty() || entry.failures.contains(&run.plan.failure))
         };
         let entry = self.0.iter().find(|entry| runs.iter().any(|run| meets(entry, run)))?;

@@ -44,6 +44,6 @@ pub use planner::{History, Planned, Planner, Plans, Test};
 pub use recording::{MAX_RECORDING, Recording, plan_source};
 pub use result::RunResult;
 pub use rules::{BrokenRule, Rule, RuleChecker};
-pub use selection::{Selection, function_pattern, matches};
+pub use selection::{Selection, function_pattern};
 pub use stack::{Frame, Stack};
 pub use test_results::failed_tests;

@@ -1,6 +1,7 @@
 //! The words that a plan may contain: functions, mechanisms and return codes; and the nearest one to a misspelt word.
 
 use strongroom_model::function::Scope;
+use strongroom_model::wildcard::matches_function;
 use strongroom_model::{AwsService, Function, MechanismType, ReturnCode, ck, mechanisms_and_aliases};
 
 use crate::exceptions::{AwsException, EXCEPTIONS};
@@ -40,12 +41,17 @@ pub(crate) fn names(property: fn(Function) -> bool) -> impl Iterator<Item = &'st
     Function::ALL.iter().copied().filter(move |function| property(*function)).map(Function::name)
 }
 
-/// Finds one function, or with `kms:*` all of an AWS API.
+/// Finds one function, or all that match a pattern such as `C_Sign*` or `kms:*`.
 pub(crate) fn functions(text: &str) -> Result<Vec<&'static str>, String> {
-    match AwsService::of(text.trim()).filter(|service| text.trim()[service.prefix.len()..] == *":*") {
-        Some(service) => Ok(service.functions().collect()),
-        None => function(text).map(|function| vec![function]),
+    if !text.contains('*') {
+        return function(text).map(|function| vec![function]);
     }
+
+    let found: Vec<_> = failing().filter(|name| matches_function(text.trim(), name)).collect();
+    if found.is_empty() {
+        return Err(unknown("function", text, failing()));
+    }
+    Ok(found)
 }
 
 /// Finds an exception by its name.

@@ -275,6 +275,16 @@ fn answer_hits_only_the_calls_that_can_give_it() {
 }
 
 #[test]
+fn function_can_be_a_pattern() {
+    let plan = |pattern| Plan::parse(format!("[[fault]]\nfunction = '{pattern}'\ndelay = '1ms'").as_bytes());
+
+    let functions = plan("c_sign*").unwrap().faults.remove(0).when.functions;
+    assert!(functions.contains(&"C_Sign") && functions.contains(&"C_SignInit"), "{functions:?}");
+    assert!(functions.iter().all(|function| function.starts_with("C_Sign")), "{functions:?}");
+    assert!(plan("C_Sing*").unwrap_err().message.contains("there is no function"));
+}
+
+#[test]
 fn answer_that_cannot_happen_is_refused() {
     for (fault, reason) in [
         ("answer = 'leading-zero'\nfunction = 'C_Login'", "only C_Sign,"),

@@ -25,6 +25,7 @@ mod quirks;
 mod quorum;
 mod time;
 mod user;
+pub mod wildcard;
 
 pub use self::time::{DateTime, SECONDS_PER_DAY};
 pub use answer::UnusualAnswer;

@@ -4,7 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use strongroom_explore::{failed_tests, matches};
+use strongroom_explore::failed_tests;
+use strongroom_model::wildcard::matches;
 
 /// The longest file of test results that is read.
 const MAX_RESULTS: u64 = 64 << 20;

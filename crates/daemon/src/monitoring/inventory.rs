@@ -48,12 +48,19 @@ pub(super) fn objects(
         json!({
             "handle": handle.reference(),
             "label": short(&object.label(MAX_LABEL)),
+            "id": id(object),
             "kind": kind(object),
             "owner": object.owner.as_ref().map(UserName::as_str),
             "is_shared": !object.terms.share_with.is_empty(),
         })
     });
     json!({ "objects": listed.collect::<Vec<_>>(), "more": found.len() > limit })
+}
+
+fn id(object: &StoredObject) -> Option<Json> {
+    let (attribute, value) =
+        object.shown_attributes().find(|(attribute, _)| *attribute == AttributeType::ID)?;
+    attribute_value(attribute, value)
 }
 
 pub(super) fn object(cluster: &Cluster, handle: Handle) -> Result<Json, SourceError> {

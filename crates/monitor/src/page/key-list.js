@@ -10,7 +10,7 @@ import { draw } from "./screen.js";
 
 /** The most objects that the daemon gives at once. */
 const MOST = 500;
-const COLUMNS = [["Label", "label"], ["Kind", "kind"], ["Owner", "owner"], ["Handle", "handle"]];
+const COLUMNS = [["Label", "label"], ["ID", "id"], ["Kind", "kind"], ["Owner", "owner"], ["Handle", "handle"]];
 
 /** A list with filters of its own. */
 export class KeyList {
@@ -59,6 +59,7 @@ async function load({ count, ...filters }, signal) {
 function row(object) {
   return h("tr", { key: object.handle },
     h("td.label", null, link({ tab: "keys", key: object.handle }, {}, label(object.label))),
+    h("td.id.code.quiet", null, h("bdi", null, object.id)),
     h("td.kind", null, object.kind),
     h("td.owner", { "data-name": "owner" }, object.owner, " ", object.is_shared && h("span.tag", null, "shared")),
     h("td.handle.code.quiet", null, object.handle),

@@ -15,6 +15,12 @@ export function ceiling(values) {
   return power * [1, 1.2, 1.6, 2, 3, 4, 5, 6, 8, 10].find((factor) => factor * power >= highest * (1 - 1e-9));
 }
 
+/** Leaves out up to two values that are far above all others, such as a login's time, so that they don't flatten the rest. */
+export function withoutSpikes(values) {
+  const sorted = values.filter((value) => value !== null).sort((one, other) => other - one);
+  return sorted.length < 10 ? sorted : sorted.filter((value) => value <= 10 * sorted[2]);
+}
+
 /** Describes a plot with its scale from 0 to `top`, whose numbers `format` writes. */
 export function plot({ points, top, format }, ...shapes) {
   return h("div.plot", null,
@@ -69,7 +75,7 @@ function runs(values, top) {
   values.forEach((value, at) => {
     if (value === null) return;
     if (at === 0 || values[at - 1] === null) found.push([]);
-    found.at(-1).push([at + 0.5, (HEIGHT - (value / top) * HEIGHT).toFixed(1)]);
+    found.at(-1).push([at + 0.5, (HEIGHT - Math.min(1, value / top) * HEIGHT).toFixed(1)]);
   });
   return found;
 }

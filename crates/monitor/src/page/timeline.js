@@ -8,7 +8,7 @@ import { clock, duration, figure } from "./format.js";
 import { icon } from "./icons.js";
 import { grouped, markList, markText, signs, tone } from "./marks.js";
 import { overview } from "./overview.js";
-import { area, bars, blank, ceiling, line, plot, rule } from "./plot.js";
+import { area, bars, blank, ceiling, line, plot, rule, withoutSpikes } from "./plot.js";
 import { redraw } from "./screen.js";
 
 /** The distances between the times on the axis, in minutes, and the pixels that each time needs. */
@@ -88,7 +88,7 @@ function chart(data) {
         (top) => [area(data.calls, top, "calls"), line(data.calls, top, "calls")]),
       lane("Errors per second", errors.length > 0 ? errors : h("span", null, "none"), sums, figure,
         (top) => bars(codes.map((code) => [data.errors[code], colours.get(code)]), top)),
-      lane("Latency", [swatch("p99", "p99"), swatch("p50", "p50")], data.p99, duration,
+      lane("Latency", [swatch("p99", "p99"), swatch("p50", "p50")], withoutSpikes(data.p99), duration,
         (top) => [line(data.p99, top, "p99"), line(data.p50, top, "p50")]),
       axis(data),
       h("div.overlay", { after: measure },

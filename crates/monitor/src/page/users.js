@@ -9,8 +9,8 @@ import { KeyList } from "./key-list.js";
 import { empty, facts, figureCell, pageHeading, subheading, table, withCommands } from "./parts.js";
 
 const COLUMNS = [
-  ["User", "name"], ["Role", "role"], ["State", "state"], ["Failed logins", "number"], ["Second factor", "number"], ["Own keys", "number"],
-  ["Shared keys", "number"],
+  ["User", "name"], ["Role", "role"], ["State", "state"], ["Failed logins", "number"], ["Second factor", "number"], ["Quorum key", "number"],
+  ["Own keys", "number"], ["Shared keys", "number"],
 ];
 
 const feed = new Feed("/users");
@@ -32,6 +32,7 @@ function row(user) {
     h("td.state", null, state(user)),
     figureCell("Failed logins", figure(user.failed_logins), user.failed_logins > 0 ? "bad" : "quiet"),
     figureCell("Second factor", user.has_second_factor ? "yes" : "no", !user.has_second_factor && "quiet"),
+    figureCell("Quorum key", user.has_quorum_key ? "yes" : "no", !user.has_quorum_key && "quiet"),
     figureCell("Own keys", figure(user.owned)),
     figureCell("Shared keys", figure(user.shared)),
   );

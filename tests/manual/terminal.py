@@ -16,7 +16,7 @@ LIMIT = 180
 # A job in the background can print behind the first of these.
 PROMPT = r"\[exit (?P<code>\d+)\]\$ |^(?:\[more\]|strongroom)> \Z"
 CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\x1b[=>]|\r")
-PASSWORD = r"^(?:(?:the|Enter|Confirm) .*password.*|the same again): "
+PASSWORD = r"^(?:Enter|Confirm) (?:.*password.*|the same again): "
 
 # The pattern of each question, with the answer or a function that returns it.
 Answers = Sequence[tuple[str, str | Callable[[], str]]]
@@ -29,7 +29,7 @@ class Unseen(str):
 class Terminal:
     """Types commands as a person does: each line after its prompt, and each answer after its question."""
 
-    def __init__(self, folder: Path, environment: dict[str, str]) -> None:
+    def __init__(self, folder: Path, environment: dict[str, str], *, as_root: bool = True) -> None:
         self.received = b""
         # The answer whenever `strongroom` asks for a password.
         self.password: str | None = None
@@ -38,6 +38,9 @@ class Terminal:
         unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
         unshare += ["--map-root-user"] if os.geteuid() else []
         shell = "setsid --ctty bash --norc --noediting -o nounset -o pipefail -i"
+        if not as_root:
+            # Every system has an account with this number, which some clients look up.
+            shell = f"unshare --map-user=1 --map-group=1 {shell}"
         self.process = subprocess.Popen(
             [*unshare, "sh", "-c", f"ip link set lo up && stty rows 50 cols 120 && exec {shell}"],
             cwd=folder,

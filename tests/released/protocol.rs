@@ -16,7 +16,8 @@ const MESSAGES: &str = include_str!("protocol-13/messages.txt");
 const ADDITIONS: &str = concat!(
     include_str!("protocol-14/messages.txt"),
     include_str!("protocol-15/messages.txt"),
-    include_str!("protocol-16/messages.txt")
+    include_str!("protocol-16/messages.txt"),
+    include_str!("protocol-17/messages.txt")
 );
 const CONVERSATION: &str = include_str!("protocol-13/conversation.txt");
 

@@ -18,6 +18,7 @@ pub const DEFAULT_PORT: u16 = 5556;
 pub struct ApiConfig {
     /// The address, by default `127.0.0.1:5556`. An address outside of the loopback range requires
     /// credentials.
+    #[serde(deserialize_with = "strongroom_text::deserialize_socket_address")]
     pub listen: SocketAddr,
     /// The region of calls without one.
     pub region: Region,

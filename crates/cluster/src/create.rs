@@ -1,12 +1,13 @@
 //! Creates clusters, each with one commit.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::thread;
 
+use serde::{Deserialize, Serialize};
 use strongroom_crypto::password::HashCost;
-use strongroom_crypto::random;
 use strongroom_crypto::seal::SealingKey;
+use strongroom_crypto::{ApproverKey, random};
 use strongroom_model::{
     Blob, CLOUDHSM_TOKEN_LABEL, CloudHsmOptions, NodeId, Profile, ProfileSettings, Quirk, Role, UserName,
     limits,
@@ -14,6 +15,7 @@ use strongroom_model::{
 use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey, Replica, User};
 use strongroom_node::{PasswordLimits, check_name};
 use strongroom_store::{Store, Write};
+use strongroom_wire::QuorumSettings;
 
 use crate::ClusterError;
 use crate::batch::{Batch, BatchBase};
@@ -49,6 +51,8 @@ pub struct CreateOptions {
     pub cloudhsm_options: CloudHsmOptions,
     /// The password of the officer `admin`; `None` if and only if `uninitialized` is true.
     pub officer_password: Option<Blob>,
+    /// Further officers, approval keys and the quorum.
+    pub officers: Officers,
     /// Crypto users with their passwords; the first is the default user.
     pub crypto_users: Vec<(UserName, Blob)>,
     /// Creates no users. The first officer comes with `C_InitToken` or the activation.
@@ -57,6 +61,56 @@ pub struct CreateOptions {
     pub password_reset: Option<bool>,
     /// The issuer of the cluster's certificate.
     pub certificates: Issue,
+}
+
+/// The officers of a new cluster. By default there is only `admin`, who needs no approval.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Officers {
+    /// The officers beside `admin`, with their passwords.
+    pub others: Vec<(UserName, Blob)>,
+    /// The public approval keys of officers, as SubjectPublicKeyInfo in DER.
+    pub approval_keys: BTreeMap<UserName, Blob>,
+    /// The quorum value of all services of officers.
+    pub quorum: Option<u8>,
+}
+
+impl Officers {
+    /// Checks that enough officers can approve. Otherwise nobody could ever administer the cluster.
+    fn check_quorum(&self) -> Result<(), ClusterError> {
+        let mut keys = HashSet::new();
+        for name in self.others.iter().map(|(name, _)| name).chain([&UserName::first_officer()]) {
+            if let Some(key) = self.approval_key(name)?
+                && !keys.insert(key)
+            {
+                return Err(ClusterError::Options(format!("another officer has the approval key of {name}")));
+            }
+        }
+
+        let Some(quorum) = self.quorum else { return Ok(()) };
+        if !(1..=QuorumSettings::MAX).contains(&quorum) {
+            let most = QuorumSettings::MAX;
+            return Err(ClusterError::Options(format!("a quorum is 1 to {most} officers, not {quorum}")));
+        }
+        if keys.len() < usize::from(quorum) {
+            return Err(ClusterError::Options(format!(
+                "a quorum of {quorum} needs {quorum} officers, but the cluster would have {}: add --officer NAME \
+                 for each one beside {OFFICER}",
+                keys.len()
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns an officer's approval key in the form in which nodes compare keys.
+    fn approval_key(&self, name: &UserName) -> Result<Option<Vec<u8>>, ClusterError> {
+        let Some(key) = self.approval_keys.get(name) else { return Ok(None) };
+        Ok(Some(ApproverKey::from_spki(key)?.to_spki()?))
+    }
+
+    fn quorum_settings(&self) -> QuorumSettings {
+        let Some(value) = self.quorum else { return QuorumSettings::default() };
+        QuorumSettings { user: value, quorum: value, cluster: value, ..QuorumSettings::default() }
+    }
 }
 
 impl CreateOptions {
@@ -73,7 +127,7 @@ impl CreateOptions {
         self.label.as_deref().map_or(Ok(()), check_label)?;
         check_numbers(&self.name, self.first_node, self.nodes)?;
         let Some(officer) = &self.officer_password else {
-            if self.uninitialized && self.crypto_users.is_empty() {
+            if self.uninitialized && self.other_users().next().is_none() && self.officers.quorum.is_none() {
                 return Ok(());
             }
             return refuse("a cluster with users needs a password for its officer".to_owned());
@@ -82,21 +136,27 @@ impl CreateOptions {
             return refuse("an uninitialized cluster has no users: leave out their passwords".to_owned());
         }
         let mut names = HashSet::from([OFFICER]);
-        for (name, _) in &self.crypto_users {
+        for (_, name, _) in self.other_users() {
             check_name(self.profile, name).or_else(|error| refuse(error.message))?;
             if !names.insert(name.as_str()) {
                 return refuse(format!("there is more than one user {name}"));
             }
         }
-        if self.crypto_users.len() >= limits::MAX_USERS {
+        if names.len() > limits::MAX_USERS {
             return refuse(format!("a cluster has at most {} users", limits::MAX_USERS));
         }
-        let passwords = self.crypto_users.iter().map(|(name, password)| (name.as_str(), password));
+        let passwords = self.other_users().map(|(_, name, password)| (name.as_str(), password));
         for (name, password) in passwords.chain([(OFFICER, officer)]) {
             PasswordLimits::check(ProfileSettings::new(self.profile, self.cloudhsm_options), password)
                 .or_else(|rule| refuse(format!("the password of {name} {rule}")))?;
         }
-        Ok(())
+        self.officers.check_quorum()
+    }
+
+    /// Returns all users but `admin`, with their roles and passwords.
+    fn other_users(&self) -> impl Iterator<Item = (Role, &UserName, &Blob)> {
+        let officers = self.officers.others.iter().map(|(name, password)| (Role::Admin, name, password));
+        officers.chain(self.crypto_users.iter().map(|(name, password)| (Role::CryptoUser, name, password)))
     }
 
     /// Returns the token's label. Clusters with a name of their own keep it, so that labels tell them apart.
@@ -119,19 +179,21 @@ impl CreateOptions {
             profile: self.profile,
             cloudhsm_options: self.cloudhsm_options,
             default_user: self.crypto_users.first().map(|(name, _)| name.clone()),
-            quorum: Default::default(),
+            quorum: self.officers.quorum_settings(),
             password_reset: self.password_reset,
         };
         let mut change =
             Change::of(RecordKey::Policy, Expect::Absent, Some(Record::Policy(Arc::new(policy))));
-        let officer =
-            self.officer_password.iter().map(|password| Ok((Role::Admin, OFFICER.parse()?, password)));
-        let crypto_users =
-            self.crypto_users.iter().map(|(name, password)| Ok((Role::CryptoUser, name.clone(), password)));
-        let users = officer.chain(crypto_users).collect::<Result<Vec<_>, ClusterError>>()?;
-        for (key, user) in hash_passwords(users, hash_cost)? {
+
+        let admin = UserName::first_officer();
+        let officer = self.officer_password.iter().map(|password| (Role::Admin, &admin, password));
+        for (key, mut user) in hash_passwords(officer.chain(self.other_users()).collect(), hash_cost)? {
+            if let RecordKey::User(Role::Admin, name) = &key {
+                user.public_key = self.officers.approval_key(name)?.map(Blob::from);
+            }
             change = change.and(key, Expect::Absent, Some(Record::User(Arc::new(user))));
         }
+
         if let Some(identity) =
             self.certificates.identity(serial, self.cloudhsm_options.mode, masking, now)?
         {
@@ -144,14 +206,14 @@ impl CreateOptions {
 
 /// Creates users with these passwords, on all cores: hashing them takes most of a cluster's creation.
 fn hash_passwords(
-    users: Vec<(Role, UserName, &Blob)>,
+    users: Vec<(Role, &UserName, &Blob)>,
     cost: HashCost,
 ) -> Result<Vec<(RecordKey, User)>, ClusterError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let share = users.len().div_ceil(cores).max(1);
-    let hash = |users: &[(Role, UserName, &Blob)]| -> Result<Vec<_>, ClusterError> {
-        let user = |(role, name, password): &(Role, UserName, &Blob)| {
-            Ok((RecordKey::User(*role, name.clone()), User::with_password(password, cost)?))
+    let hash = |users: &[(Role, &UserName, &Blob)]| -> Result<Vec<_>, ClusterError> {
+        let user = |(role, name, password): &(Role, &UserName, &Blob)| {
+            Ok((RecordKey::User(*role, (*name).clone()), User::with_password(password, cost)?))
         };
         users.iter().map(user).collect()
     };

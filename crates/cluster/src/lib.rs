@@ -57,7 +57,7 @@ pub use certificates::{
     TlsIdentity, TrustedClients,
 };
 pub use cluster::{Cluster, Info};
-pub use create::{CreateOptions, MAX_NAME};
+pub use create::{CreateOptions, MAX_NAME, Officers};
 pub use error::ClusterError;
 pub use key_cipher::RecordKeyCipher;
 pub use keys::is_bookkeeping;

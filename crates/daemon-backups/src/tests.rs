@@ -119,6 +119,7 @@ fn a_copy_is_no_newer_than_its_source() {
         profile: Profile::Standard,
         cloudhsm_options: Default::default(),
         officer_password: Some(Blob::from(*b"officer-password")),
+        officers: Default::default(),
         crypto_users: vec![("app".parse().unwrap(), Blob::from(*b"app-password"))],
         uninitialized: false,
         password_reset: None,

@@ -19,8 +19,17 @@ pub enum FaultPlanCommand {
     },
     /// Returns the state of the plan.
     Status,
-    /// Removes the plan.
+    /// Removes the plan, and those that are suspended.
     Clear,
+    /// Suspends the cluster's plan, and loads another.
+    LoadNested {
+        /// Where the plan comes from, for messages.
+        source: String,
+        /// The plan, as it was saved.
+        text: Vec<u8>,
+    },
+    /// Removes the plan, and resumes the one that was suspended last.
+    ClearNested,
 }
 
 /// The state of a cluster's fault plan.

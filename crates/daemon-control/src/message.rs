@@ -19,7 +19,7 @@ use super::trouble::ClusterTroubles;
 use super::trouble::Trouble;
 use super::unfired::UnfiredFaults;
 
-pub use strongroom_cluster::{Certificates as ClusterCertificates, RENEWAL_PERIOD, Renewal};
+pub use strongroom_cluster::{Certificates as ClusterCertificates, Officers, RENEWAL_PERIOD, Renewal};
 
 /// The version of these messages. A command and a daemon with different versions return an error.
 pub(crate) const VERSION: u16 = 13;
@@ -238,6 +238,15 @@ pub enum ControlRequest {
     UnfiredFaults,
     /// Creates the KMS keys of a seed file, if the daemon allows fault plans: [`ControlResponse::SeededKms`].
     SeedKms(SeedKms),
+    /// Creates a cluster whose officers have approval keys: [`ControlResponse::Created`].
+    CreateClusterWithOfficers {
+        /// The cluster.
+        cluster: CreateCluster,
+        /// The token's label, unless it's the cluster's name.
+        label: Option<String>,
+        /// The officers and their quorum.
+        officers: Officers,
+    },
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.

@@ -32,7 +32,7 @@ pub use inventory_file::InventoryFile;
 pub use key_ring::{KeyRing, Standing};
 pub use key_source::{KeyCommand, KeyCommandError, KeySource};
 pub use root_keys::{KeyFile, KeyFileError, OtherKeysError, RootKeys};
-pub use saved_passwords::{ClusterSecrets, SavedPasswords, UserSecret};
+pub use saved_passwords::{ApprovalKey, ClusterSecrets, SavedPasswords, UserSecret};
 pub use volume::check_secret_file;
 
 /// The mode of the home directory. Other users can reach the sockets, but can't list the files.

@@ -20,9 +20,15 @@ pub struct SavedPasswords(BTreeMap<String, ClusterSecrets>);
 /// The users of a cluster whose passwords are saved.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSecrets {
-    /// The officer.
+    /// The officer `admin`.
     #[serde(default)]
     pub officer: Option<UserSecret>,
+    /// The other officers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_officers: Vec<UserSecret>,
+    /// The approval keys of officers. They are apart from the passwords, which are removed when they're wrong.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub approval_keys: BTreeMap<UserName, ApprovalKey>,
     /// The crypto users.
     #[serde(default)]
     pub crypto_users: Vec<UserSecret>,
@@ -45,6 +51,16 @@ pub struct UserSecret {
     pub is_unseen: bool,
 }
 
+/// The private key with which an officer approves, in PEM.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ZeroizeOnDrop)]
+pub struct ApprovalKey(pub String);
+
+impl std::fmt::Debug for ApprovalKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("an approval key")
+    }
+}
+
 impl UserSecret {
     /// Returns the PIN for `C_Login`: `user:password`.
     pub fn pin(&self) -> Zeroizing<String> {
@@ -60,14 +76,19 @@ impl std::fmt::Debug for UserSecret {
 
 impl ClusterSecrets {
     /// Returns the users of a new cluster.
-    pub const fn new(officer: UserSecret, crypto_users: Vec<UserSecret>) -> Self {
-        Self { officer: Some(officer), crypto_users, first_crypto_user: None }
+    pub fn new(officer: UserSecret, crypto_users: Vec<UserSecret>) -> Self {
+        Self { officer: Some(officer), crypto_users, ..Self::default() }
+    }
+
+    /// Returns the officers, beginning with `admin`.
+    pub fn officers(&self) -> impl Iterator<Item = &UserSecret> {
+        self.officer.iter().chain(&self.other_officers)
     }
 
     /// Returns each user with the role.
     pub fn users(&self) -> impl Iterator<Item = (Role, &UserSecret)> {
-        let officer = self.officer.iter().map(|user| (Role::Admin, user));
-        officer.chain(self.crypto_users.iter().map(|user| (Role::CryptoUser, user)))
+        let officers = self.officers().map(|user| (Role::Admin, user));
+        officers.chain(self.crypto_users.iter().map(|user| (Role::CryptoUser, user)))
     }
 }
 
@@ -133,7 +154,11 @@ impl SavedPasswords {
     pub fn user_mut(&mut self, cluster: &str, role: Role, name: &UserName) -> Option<&mut UserSecret> {
         let secrets = self.0.get_mut(cluster)?;
         match role {
-            Role::Admin => secrets.officer.as_mut().filter(|officer| officer.username == *name),
+            Role::Admin => secrets
+                .officer
+                .iter_mut()
+                .chain(&mut secrets.other_officers)
+                .find(|user| user.username == *name),
             Role::CryptoUser => secrets.crypto_users.iter_mut().find(|user| user.username == *name),
             Role::UnactivatedAdmin | Role::Appliance => None,
         }
@@ -147,7 +172,8 @@ impl SavedPasswords {
         }
         let secrets = self.0.entry(cluster.to_owned()).or_default();
         match role {
-            Role::Admin => secrets.officer = Some(user),
+            Role::Admin if user.username == UserName::first_officer() => secrets.officer = Some(user),
+            Role::Admin => secrets.other_officers.push(user),
             Role::CryptoUser if secrets.first_crypto_user.as_ref() == Some(&user.username) => {
                 secrets.first_crypto_user = None;
                 secrets.crypto_users.insert(0, user);
@@ -160,7 +186,7 @@ impl SavedPasswords {
     /// Removes a wrong password. The first crypto user stays the first.
     pub fn forget_password(&mut self, cluster: &str, role: Role, name: &UserName) {
         let is_first = role == Role::CryptoUser && self.first(cluster, role).as_ref() == Some(name);
-        self.forget_user(cluster, role, name);
+        self.remove_password(cluster, role, name);
 
         if is_first && let Some(secrets) = self.0.get_mut(cluster) {
             secrets.first_crypto_user = Some(name.clone());
@@ -169,9 +195,31 @@ impl SavedPasswords {
 
     /// Removes a user who was deleted.
     pub fn forget_user(&mut self, cluster: &str, role: Role, name: &UserName) {
+        self.remove_password(cluster, role, name);
+        self.set_approval_key(cluster, name, None);
+    }
+
+    /// Returns the approval key of an officer.
+    pub fn approval_key(&self, cluster: &str, name: &UserName) -> Option<&ApprovalKey> {
+        self.0.get(cluster)?.approval_keys.get(name)
+    }
+
+    /// Saves or removes the approval key of an officer, if the cluster has an entry.
+    pub fn set_approval_key(&mut self, cluster: &str, name: &UserName, key: Option<ApprovalKey>) {
+        let Some(secrets) = self.0.get_mut(cluster) else { return };
+        match key {
+            Some(key) => secrets.approval_keys.insert(name.clone(), key),
+            None => secrets.approval_keys.remove(name),
+        };
+    }
+
+    fn remove_password(&mut self, cluster: &str, role: Role, name: &UserName) {
         let Some(secrets) = self.0.get_mut(cluster) else { return };
         match role {
-            Role::Admin => drop(secrets.officer.take_if(|officer| officer.username == *name)),
+            Role::Admin => {
+                secrets.officer.take_if(|officer| officer.username == *name);
+                secrets.other_officers.retain(|officer| officer.username != *name);
+            }
             Role::CryptoUser => {
                 secrets.crypto_users.retain(|user| user.username != *name);
                 secrets.first_crypto_user.take_if(|first| first == name);

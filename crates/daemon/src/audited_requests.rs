@@ -55,7 +55,8 @@ impl AuditedRequest {
             R::DeleteUnserved { cluster } => Self::new(None, format!("delete the unserved cluster {cluster}")),
             // A new cluster's log begins with its creation. Faults also come from the console and from remote
             // clients, so the manager records them.
-            | R::CreateCluster(_) | R::CreateLabeledCluster { .. } | R::Fault { .. } | R::FaultPlan { .. }
+            | R::CreateCluster(_) | R::CreateLabeledCluster { .. } | R::CreateClusterWithOfficers { .. }
+            | R::Fault { .. } | R::FaultPlan { .. }
             // These change neither data nor who has access.
             | R::Status | R::AuditHeads | R::RetryUnserved | R::AuditKey | R::Certificates { .. }
             | R::HasPasswordReset { .. } | R::Calls { .. } | R::Monitor { console: None, .. } | R::Shutdown

@@ -56,8 +56,12 @@ impl RequestHandler {
             ControlRequest::CreateCluster(wanted) => {
                 self.manager.create_cluster(wanted).map(ControlResponse::Created)
             }
-            ControlRequest::CreateLabeledCluster { cluster, label } => {
-                self.manager.create_labeled(cluster, Some(label)).map(ControlResponse::Created)
+            ControlRequest::CreateLabeledCluster { cluster, label } => self
+                .manager
+                .create_with(cluster, Some(label), Default::default())
+                .map(ControlResponse::Created),
+            ControlRequest::CreateClusterWithOfficers { cluster, label, officers } => {
+                self.manager.create_with(cluster, label, officers).map(ControlResponse::Created)
             }
             ControlRequest::Fault { cluster, node, fault } => {
                 self.manager.create_service_cluster(&cluster);
@@ -115,7 +119,7 @@ impl RequestHandler {
             }
             ControlRequest::Listen { cluster } => self.manager.listen(&cluster).map(ControlResponse::Cluster),
             ControlRequest::FaultPlan { cluster, command } => {
-                if matches!(command, FaultPlanCommand::Load { .. }) {
+                if matches!(command, FaultPlanCommand::Load { .. } | FaultPlanCommand::LoadNested { .. }) {
                     self.manager.create_service_cluster(&cluster);
                 }
                 self.manager.plan_command(&cluster, command, Reach::Daemon)

@@ -25,6 +25,8 @@ pub enum Service {
 }
 
 impl Service {
+    /// How CloudHSM's message begins for a token with too few signatures.
+    pub const TOO_FEW_APPROVALS: &str = "Too few quorum approvals";
     /// All services.
     pub const ALL: [Self; 5] = [Self::User, Self::Quorum, Self::Cluster, Self::KeyManagement, Self::KeyUsage];
 
@@ -36,6 +38,14 @@ impl Service {
             Self::Cluster => 5,
             Self::KeyManagement => 6,
             Self::KeyUsage => 7,
+        }
+    }
+
+    /// Returns CloudHSM's message for a request that lacks an approval.
+    pub const fn refusal(self) -> &'static str {
+        match self {
+            Self::KeyUsage => "Quorum Failed",
+            _ => "Quorum approval is required for this operation",
         }
     }
 
@@ -122,6 +132,17 @@ pub struct KeyTerms {
 }
 
 impl KeyTerms {
+    /// Returns the service and the number of approvals for wrapping the key, and for wrapping or unwrapping
+    /// with it. That's at least as many as for using it, because a wrapped key can be used elsewhere without
+    /// approvals (docs/reference/attacks.md, A32).
+    pub fn wrap_quorum(&self) -> (Service, u8) {
+        if self.manage_quorum > 1 {
+            (Service::KeyManagement, self.manage_quorum.max(self.use_quorum))
+        } else {
+            (Service::KeyUsage, self.use_quorum)
+        }
+    }
+
     /// The refusal of AWS's cloudhsm-cli for a quorum value of 0 or 1.
     pub const QUORUM_TOO_LOW: &str =
         "The manage key and use key quorum values must be set to a value greater than 1";

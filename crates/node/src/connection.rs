@@ -10,7 +10,7 @@ use crate::access::Caller;
 use crate::audit::{Requested, is_failed_login, opcode};
 use crate::node::Node;
 use crate::process_group::{ProcessGroup, SessionId};
-use crate::quorum::VerifiedApprovals;
+use crate::quorum::{DETACHED, VerifiedApprovals};
 use crate::request_table::{RequestProperties, RequiredState};
 use crate::rules::{Allowed, all_allowed};
 use crate::staleness::RequestStaleness;
@@ -338,7 +338,8 @@ impl Connection {
             Request::Challenge { kind, role, user } => caller.challenge(kind, role, &user),
             Request::RegisterQuorumKey(own) => caller.register_quorum_key(&own),
             Request::ChangeMfa { role, user, key } => caller.change_mfa(role, &user, key.as_ref()),
-            Request::QuorumToken { service, key } => caller.quorum_token(service, key),
+            Request::QuorumToken { service, key } => caller.quorum_token(service, key, caller.hello.instance),
+            Request::DetachedQuorumToken { service, key } => caller.quorum_token(service, key, DETACHED),
             Request::ListQuorumTokens => caller.list_quorum_tokens(),
             Request::DeleteQuorumTokens { all } => caller.delete_quorum_tokens(all),
             Request::QuorumSettings => Ok(caller.quorum_settings()),

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use strongroom_crypto::{Key, SecretKey};
 use strongroom_model::{
-    Algorithm, AttributeType as A, Error, Handle, KeyTerms, KeyType, Library, Mechanism, MechanismSpec,
-    Result, ReturnCode, Service, Value, leniency,
+    Algorithm, AttributeType as A, Error, Handle, KeyType, Library, Mechanism, MechanismSpec, Result,
+    ReturnCode, Service, Value, leniency,
 };
 
 use crate::access::{Caller, Located};
@@ -231,7 +231,7 @@ impl AuthorizedKey {
         caller.end_rehearsal()?;
         let keys = [(self.handle, &*self.object)].into_iter().chain(target);
         let needed = keys.map(|(handle, object)| {
-            let (service, needed) = object.wrap_quorum();
+            let (service, needed) = object.terms.wrap_quorum();
             (handle, service, needed)
         });
         caller.use_approvals(&needed.collect::<Vec<_>>())?;
@@ -243,17 +243,6 @@ impl StoredObject {
     /// Returns whether using or managing the key needs approvals.
     pub(crate) fn is_quorum_protected(&self) -> bool {
         self.terms.manage_quorum > 1 || self.terms.use_quorum > 1
-    }
-
-    /// Returns the service and the number of approvals for wrapping the key, and for wrapping or unwrapping with it. At least as
-    /// many as for using it, because a wrapped key can be used elsewhere without approvals (docs/reference/attacks.md, A32).
-    fn wrap_quorum(&self) -> (Service, u8) {
-        let KeyTerms { manage_quorum, use_quorum, .. } = self.terms;
-        if manage_quorum > 1 {
-            (Service::KeyManagement, manage_quorum.max(use_quorum))
-        } else {
-            (Service::KeyUsage, use_quorum)
-        }
     }
 }
 
@@ -287,6 +276,8 @@ impl KeyRole {
 mod tests {
     use strongroom_model::Attributes;
 
+    use strongroom_model::KeyTerms;
+
     use super::*;
 
     /// docs/reference/permissions.md, "Quorum-protected keys": 0 and 1 mean no approvals, and wrapping needs
@@ -306,7 +297,7 @@ mod tests {
         ] {
             let terms = KeyTerms { share_with: Vec::new(), manage_quorum, use_quorum };
             let key = StoredObject::built_in(Attributes::new()).with_terms(terms);
-            let found = (key.is_quorum_protected(), key.wrap_quorum());
+            let found = (key.is_quorum_protected(), key.terms.wrap_quorum());
             assert_eq!(found, (is_protected, expected), "{manage_quorum}, {use_quorum}");
         }
     }

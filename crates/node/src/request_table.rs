@@ -115,7 +115,7 @@ impl RequestProperties {
             Request::SetQuorumValue { .. } => (P::SetQuorum, WholeCluster, log(opcode::SET_M_VALUE, Target::None)),
             Request::SetQuorumTimeouts { .. } =>
                 (P::SetQuorum, WholeCluster, log(opcode::SET_TOKEN_TIMEOUT, Target::None)),
-            Request::QuorumToken { service, .. } => {
+            Request::QuorumToken { service, .. } | Request::DetachedQuorumToken { service, .. } => {
                 let permission = if service.is_for_a_key() { P::RequestKeyToken } else { P::RequestOfficerToken };
                 (permission, WholeCluster, log(opcode::GET_TOKEN, Target::None))
             }

@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 use strongroom_model::{AttributeType, Attributes, Blob, KeyType, ObjectClass, ObjectInfo, Value};
 
-use crate::error::{CliError, ErrorCode};
+use crate::error::{CliError, ErrorCode, Remedy};
 
 /// The format of an attribute's value.
 #[derive(Clone, Copy)]
@@ -142,10 +142,21 @@ pub(crate) fn parse(name: &str, value: &str) -> Result<(AttributeType, Value), C
     let Some((_, attribute, form)) = KNOWN.iter().find(|(known, _, _)| *known == name) else {
         return Err(CliError::new(ErrorCode::Usage, format!("there is no attribute {name:?}. {}", names())));
     };
-    match parse_value(*form, value) {
-        Some(value) => Ok((*attribute, value)),
-        None => Err(CliError::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"))),
-    }
+    Ok((*attribute, parse_value(*form, value).ok_or_else(|| wrong_value(name, value))?))
+}
+
+fn wrong_value(name: &str, value: &str) -> CliError {
+    let error = CliError::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"));
+    let name = name.trim_start_matches("attr.");
+
+    let sentence = if name == "id" {
+        format!("Write an ID in hexadecimal. This text is {}.", hex(value.as_bytes()))
+    } else if choices(name).is_empty() {
+        return error;
+    } else {
+        format!("Write one of: {}.", choices(name).join(", "))
+    };
+    error.with_remedy(Remedy::of(sentence))
 }
 
 /// Parses a list of `NAME=VALUE` into a template.
@@ -250,9 +261,7 @@ impl Filter {
                     format!("the filter {text:?} names no attribute; {HOW}. {}", names()),
                 ));
             };
-            let value = parse_value(*form, value).ok_or_else(|| {
-                CliError::new(ErrorCode::Usage, format!("{value:?} can't be the value of {name}"))
-            })?;
+            let value = parse_value(*form, value).ok_or_else(|| wrong_value(name, value))?;
             filter.template.set(*attribute, value);
         }
         Ok(filter)

@@ -112,6 +112,29 @@ impl fmt::Display for ErrorCode {
 pub(crate) struct CliError {
     message: String,
     code: Code,
+    remedy: Option<Box<Remedy>>,
+}
+
+/// What the user can do about a failure. It's apart from the message, which scripts compare.
+#[derive(Debug)]
+pub(crate) struct Remedy {
+    pub(crate) sentence: String,
+    /// Command lines to copy.
+    pub(crate) commands: Vec<String>,
+}
+
+impl Remedy {
+    /// Returns a remedy without commands to copy.
+    pub(crate) const fn of(sentence: String) -> Self {
+        Self { sentence, commands: Vec::new() }
+    }
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.sentence)?;
+        self.commands.iter().try_for_each(|command| write!(f, "\n  {command}"))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,22 +148,32 @@ enum Code {
 impl CliError {
     /// A failure with its message: what failed, why, and what to run.
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { message: message.into(), code: Code::Command(code) }
+        Self { message: message.into(), code: Code::Command(code), remedy: None }
     }
 
     /// A failure with the text that AWS's cloudhsm-cli prints for it. Scripts compare it, so nothing is added.
     pub(crate) fn verbatim(message: impl Into<String>) -> Self {
-        Self { message: message.into(), code: Code::None }
+        Self { message: message.into(), code: Code::None, remedy: None }
     }
 
     /// A failure that another process has printed, with its code.
     pub(crate) fn printed(text: String) -> Self {
-        Self { message: text, code: Code::None }
+        Self { message: text, code: Code::None, remedy: None }
     }
 
     /// Returns the message without its code.
     pub(crate) fn message(&self) -> &str {
         &self.message
+    }
+
+    /// Returns what the user can do, if the message doesn't say it.
+    pub(crate) fn remedy(&self) -> Option<&Remedy> {
+        self.remedy.as_deref()
+    }
+
+    /// Adds a remedy, and leaves the message as it is.
+    pub(crate) fn with_remedy(self, remedy: Remedy) -> Self {
+        Self { remedy: Some(Box::new(remedy)), ..self }
     }
 
     /// Returns whether the failure has this code.
@@ -180,7 +213,7 @@ impl fmt::Display for CliError {
 impl From<Error> for CliError {
     fn from(error: Error) -> Self {
         let code = if error.is_verbatim { Code::None } else { Code::Pkcs11(error.code) };
-        Self { message: error.message, code }
+        Self { message: error.message, code, remedy: None }
     }
 }
 

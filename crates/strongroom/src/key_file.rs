@@ -63,7 +63,11 @@ enum Part {
 impl KeyFile {
     /// Reads a file.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
-        let content = read_small(path)?;
+        Self::parse(path, read_small(path)?)
+    }
+
+    /// Parses the content of a file.
+    pub(crate) fn parse(path: &Path, content: Blob) -> Result<Self, CliError> {
         let path = quoted(path);
         if is_der(&content) {
             let parts = vec![Part::Encoded(Encoded::of(&content), content)];

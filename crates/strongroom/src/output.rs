@@ -15,7 +15,7 @@ pub(crate) use text::{Text, beside, limited, quoted_label, say};
 
 use crate::args::Form;
 use crate::cloudhsm_cli;
-use crate::error::{CliError, ErrorCode};
+use crate::error::{CliError, ErrorCode, Remedy};
 
 /// The output of a command that succeeded.
 #[derive(Debug)]
@@ -92,13 +92,13 @@ impl Printer {
     pub(crate) fn print(self, outcome: Result<Output, CliError>) -> bool {
         match outcome {
             Ok(Output::Both(_, text)) if self.is_text() => write(&text, true),
-            Ok(Output::Both(data, _)) => write(&json(0, &data, self.style), true),
+            Ok(Output::Both(data, _)) => write(&json(0, &data, None, self.style), true),
             Ok(Output::Text(text)) => write(&text, true),
             Ok(Output::Nothing) => write("", true),
             Ok(Output::Exit(code)) => write("", code == 0),
             Ok(Output::Ended { success }) => write("", success),
-            Err(error) if self.has_text_errors() => complain(&error.to_string(), []),
-            Err(error) => write(&json(1, &error.to_string().into(), self.style), false),
+            Err(error) if self.has_text_errors() => complain(&error.to_string(), [], error.remedy()),
+            Err(error) => write(&json(1, &error.to_string().into(), error.remedy(), self.style), false),
         }
     }
 
@@ -111,7 +111,7 @@ impl Printer {
         if self.has_text_errors() {
             let (message, details) = text.split_once('\n').unwrap_or((text, ""));
             let see = CliError::new(ErrorCode::Usage, format!("See `{help}`")).to_string();
-            return complain(message, details.lines().chain(["", &see]));
+            return complain(message, details.lines().chain(["", &see]), None);
         }
         let paragraphs = text.split("\n\n").map(|part| part.split_whitespace().collect::<Vec<_>>().join(" "));
         let message = format!("{}; see `{help}`", paragraphs.collect::<Vec<_>>().join(". "));
@@ -120,10 +120,15 @@ impl Printer {
 }
 
 /// Prints an error and further lines on standard error. Returns false.
-fn complain<'d>(message: &str, details: impl IntoIterator<Item = &'d str>) -> bool {
+fn complain<'d>(message: &str, details: impl IntoIterator<Item = &'d str>, remedy: Option<&Remedy>) -> bool {
     let text = Text::on(Screen::of(&io::stderr())).warn(format!("error: {message}"));
+    let mut text = details.into_iter().fold(text, Text::say);
+    if let Some(remedy) = remedy {
+        text = text.gap().remedy(remedy);
+    }
+
     // The exit code says it, too.
-    let _ = io::stderr().write_all(details.into_iter().fold(text, Text::say).lines.as_bytes());
+    let _ = io::stderr().write_all(text.lines.as_bytes());
     false
 }
 
@@ -141,14 +146,17 @@ fn write(text: &str, success: bool) -> bool {
     }
 }
 
-/// Formats JSON with an error code, as cloudhsm-cli does.
-fn json(error_code: u8, data: &Value, style: Style) -> String {
+/// Formats JSON with an error code, as cloudhsm-cli does. Under that name it has no remedy.
+fn json(error_code: u8, data: &Value, remedy: Option<&Remedy>, style: Style) -> String {
     let indented = |data: String| {
         format!("{{\n  \"error_code\": {error_code},\n  \"data\": {}\n}}\n", data.replace('\n', "\n  "))
     };
+    let remedy = remedy.map(|remedy| Value::from(remedy.to_string()));
+    let member = |before: &str| remedy.as_ref().map(|remedy| format!("{before}{remedy}")).unwrap_or_default();
+
     let text = match style {
-        Style::Line => format!("{{\"error_code\":{error_code},\"data\":{data}}}\n"),
-        Style::Pretty => indented(format!("{data:#}")),
+        Style::Line => format!("{{\"error_code\":{error_code},\"data\":{data}{}}}\n", member(",\"remedy\":")),
+        Style::Pretty => indented(format!("{data:#}{}", member(",\n\"remedy\": "))),
         Style::CloudHsmCli => indented(cloudhsm_cli::layout::format(data)),
     };
     // People read it on terminals. Strings have all hidden characters but the ends of lines, so the value stays the same.
@@ -199,7 +207,7 @@ mod tests {
             "\u{2066}a\u{2069}\u{e0041}",
             "Schlüssel 鍵 مفتاح 🔑",
         ] {
-            let printed = json(0, &label.into(), Style::Line);
+            let printed = json(0, &label.into(), None, Style::Line);
             assert!(!printed.chars().any(|letter| is_hidden(letter) && letter != '\n'), "{printed}");
             assert_eq!(serde_json::from_str::<Value>(&printed).unwrap()["data"], label);
         }
@@ -213,8 +221,10 @@ mod tests {
     #[test]
     fn both_styles_are_the_same_json() {
         let data = serde_json::json!({"users": [{"username": "admin"}], "text": "two\nlines"});
+        let remedy = Remedy { sentence: "Run:".to_owned(), commands: vec!["this".to_owned()] };
         let [line, broad] = [Style::Line, Style::Pretty]
-            .map(|style| serde_json::from_str::<Value>(&json(0, &data, style)).unwrap());
+            .map(|style| serde_json::from_str::<Value>(&json(0, &data, Some(&remedy), style)).unwrap());
+        assert_eq!(line["remedy"], "Run:\n  this");
         assert_eq!(line, broad);
         assert_eq!(line["data"], data);
     }

@@ -4,15 +4,19 @@ use std::cell::RefCell;
 use std::io::{self, IsTerminal, Read, Write};
 
 use strongroom_crypto::{password, random};
-use strongroom_model::Blob;
+use strongroom_model::{Blob, UserName};
 use strongroom_os::terminal::SecretInput;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
 use crate::{cloudhsm_cli, input};
 
+/// The longest PIN, `user:password`, that all common clients read, in bytes.
+pub(crate) const PORTABLE_PIN_LEN: usize = 31;
 /// The number of characters in a generated password: 119 bits.
 const GENERATED_LENGTH: usize = 20;
+/// The fewest characters, if the user's name leaves no room for more: 71 bits.
+const MIN_GENERATED_LENGTH: usize = 12;
 /// The capacity for a line with a password. The buffer never grows, so that no copy stays in memory.
 const LINE_CAPACITY: usize = 1024;
 const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -76,16 +80,17 @@ impl PasswordArg {
     }
 }
 
-/// Generates a password of 20 letters and digits.
-pub(crate) fn generate() -> Zeroizing<String> {
-    let mut password = Zeroizing::new(String::with_capacity(GENERATED_LENGTH));
-    while password.len() < GENERATED_LENGTH {
+/// Generates a password of letters and digits. The user's PIN fits [`PORTABLE_PIN_LEN`], unless that would make
+/// the password weak.
+pub(crate) fn generate(user: &UserName) -> Zeroizing<String> {
+    let room = PORTABLE_PIN_LEN.saturating_sub(user.as_str().len() + 1);
+    let length =
+        if (MIN_GENERATED_LENGTH..GENERATED_LENGTH).contains(&room) { room } else { GENERATED_LENGTH };
+
+    let mut password = Zeroizing::new(String::with_capacity(length));
+    while password.len() < length {
         // Only bytes below the largest multiple of 62 are used, so that all characters are equally likely.
-        for byte in random::blob(GENERATED_LENGTH)
-            .iter()
-            .filter(|byte| **byte < 248)
-            .take(GENERATED_LENGTH - password.len())
-        {
+        for byte in random::blob(length).iter().filter(|byte| **byte < 248).take(length - password.len()) {
             password.push(ALPHABET[usize::from(*byte % 62)].into());
         }
     }
@@ -94,10 +99,14 @@ pub(crate) fn generate() -> Zeroizing<String> {
 
 /// Asks for a password at the terminal, without echo.
 pub(crate) fn ask(what: &str) -> Result<Zeroizing<String>, CliError> {
+    prompt("Enter", what)
+}
+
+fn prompt(verb: &str, what: &str) -> Result<Zeroizing<String>, CliError> {
     let no_terminal =
         |_| CliError::new(ErrorCode::Input, format!("{what}: there is no terminal to prompt on"));
     let mut terminal = SecretInput::open().map_err(no_terminal)?;
-    let asked = write!(terminal, "{what}: ").and_then(|()| read_typed(&mut terminal));
+    let asked = write!(terminal, "{verb} {what}: ").and_then(|()| read_typed(&mut terminal));
     // The terminal needs its echo back even after an error.
     let restored = terminal.restore();
     let _ = writeln!(terminal);
@@ -111,13 +120,9 @@ pub(crate) fn new(what: &str, given: Option<&PasswordArg>) -> Result<Zeroizing<S
         return given.read_new();
     }
 
-    let [first, second] = if cloudhsm_cli::is_invoked() {
-        ["Enter password", "Confirm password"]
-    } else {
-        [what, "the same again"]
-    };
-    let password = ask(first)?;
-    let again = ask(second)?;
+    let is_cloudhsm_cli = cloudhsm_cli::is_invoked();
+    let password = ask(if is_cloudhsm_cli { "password" } else { what })?;
+    let again = if is_cloudhsm_cli { prompt("Confirm", "password")? } else { ask("the same again")? };
     if password == again {
         Ok(password)
     } else {
@@ -182,10 +187,17 @@ mod tests {
 
     #[test]
     fn made_up_passwords_are_letters_and_digits_and_differ() {
-        let (one, other) = (generate(), generate());
+        let (one, other) = (generate(&UserName::first_user()), generate(&UserName::first_user()));
         assert_eq!(one.len(), GENERATED_LENGTH);
         assert!(one.bytes().all(|byte| byte.is_ascii_alphanumeric()));
         assert_ne!(*one, *other);
+    }
+
+    #[test]
+    fn generated_pin_fits_31_bytes_unless_the_password_would_be_weak() {
+        for (name, password) in [(10, 20), (11, 19), (18, 12), (19, 20), (UserName::MAX_LEN, 20)] {
+            assert_eq!(generate(&"a".repeat(name).parse().unwrap()).len(), password, "{name}");
+        }
     }
 
     #[test]

@@ -1,10 +1,11 @@
-//! `secrets.json`: the passwords of users that `up` created. Only the owner of the home directory can read it.
+//! `secrets.json`: the passwords and approval keys of users that `up` created. Only the owner of the home
+//! directory can read it.
 
 use std::fs::File;
 use std::io;
 use std::ops::{Deref, DerefMut};
 
-pub(crate) use strongroom_daemon_home::{ClusterSecrets, UserSecret};
+pub(crate) use strongroom_daemon_home::{ApprovalKey, ClusterSecrets, UserSecret};
 use strongroom_daemon_home::{Home, SavedPasswords};
 use strongroom_os::files::{IfExists, PRIVATE, access, command_to_restrict, create};
 use zeroize::Zeroizing;

@@ -1,6 +1,7 @@
 //! Connections to clusters, for commands that manage users and keys.
 
 mod identity;
+mod remedies;
 pub(crate) mod selector;
 
 use std::cell::RefCell;
@@ -17,6 +18,7 @@ use strongroom_model::{Error, Handle, NodeId, ProfileSettings, Quirk, ReturnCode
 use strongroom_wire::{Extras, Login, Request, Response, SignedChallenge};
 
 use self::identity::{Identity, Password};
+use self::remedies::Invocation;
 use self::selector::{find, load, pick};
 use crate::args::{Access, ClusterSelector, ReplicationClusters};
 use crate::error::{CliError, ErrorCode};
@@ -51,6 +53,8 @@ struct ClusterSession {
     home: Home,
     cluster: String,
     logged_in: RefCell<Option<LoggedInUser>>,
+    /// How the user's command has selected the cluster and the login, for the commands of remedies.
+    invocation: RefCell<Invocation>,
 }
 
 /// A logged-in user.
@@ -96,6 +100,12 @@ impl SessionManager {
     /// Connects to a cluster and logs in as the user that the command line names, who is logged in already, whom the environment
     /// names, or whom `up` created for the role `usual`, in this order.
     pub(crate) fn login(&self, access: &Access, usual: Role) -> Result<Session, CliError> {
+        let session = self.logged_in_session(access, usual)?;
+        session.0.invocation.replace(Invocation::new(access, usual, self.is_interactive()));
+        Ok(session)
+    }
+
+    fn logged_in_session(&self, access: &Access, usual: Role) -> Result<Session, CliError> {
         let is_asked = access.login_username.is_some() || access.login_role.is_some();
         if self.is_interactive() && !is_asked {
             let session = self.anonymous(&access.selector)?;
@@ -155,6 +165,8 @@ impl SessionManager {
 
         from.log_in_as(from.same_as(identity.clone())?)?;
         to.log_in_as(to.same_as(identity::at_destination(usual)?.unwrap_or(identity))?)?;
+        from.0.invocation.replace(Invocation::new(source, usual, false));
+        to.0.invocation.replace(Invocation::new(destination, usual, false));
         Ok([from, to])
     }
 }
@@ -175,6 +187,7 @@ impl Session {
             home,
             cluster,
             logged_in: RefCell::new(None),
+            invocation: RefCell::default(),
         }))
     }
 
@@ -329,8 +342,9 @@ impl Session {
         CliError::new(
             ErrorCode::Password,
             format!(
-                "the saved password of {user} is wrong{then}. Log in with --login-username and --login-role, or set \
-                 STRONGROOM_PIN and STRONGROOM_ROLE"
+                "the saved password of {user} is wrong in cluster {}{then}. Log in with --login-username and \
+                 --login-role, or set STRONGROOM_PIN and STRONGROOM_ROLE",
+                self.cluster()
             ),
         )
     }
@@ -352,7 +366,7 @@ impl Session {
 
     /// Sends a request to any node.
     pub(crate) fn call(&self, request: &Request) -> Result<Response, CliError> {
-        Ok(self.try_call(request)?)
+        self.try_call(request).map_err(|error| self.with_remedy(error, request))
     }
 
     /// Does the same as [`Self::call`] for callers that need the return code.
@@ -379,7 +393,8 @@ impl Session {
         request: &Request,
     ) -> Result<Response, CliError> {
         let route = handle.map_or(Route::Any, Route::Of);
-        Ok(self.0.client.send(request, SendOptions { route, extras: Some(extras), ..OPTIONS })?.response)
+        let answer = self.0.client.send(request, SendOptions { route, extras: Some(extras), ..OPTIONS });
+        Ok(answer.map_err(|error| self.with_remedy(error, request))?.response)
     }
 
     /// Sends a request whose only result is success.

@@ -146,3 +146,11 @@ fn labeled_cluster_lists_its_failed_calls() {
     assert!(!login.output().expect("the command").status.success());
     assert!(cluster.failed_calls()[0].starts_with("C_Login returned CKR_PIN_INCORRECT"));
 }
+
+#[test]
+fn officers_get_their_quorum() {
+    let cluster = Cluster::builder().officer("olga").quorum(2).start();
+
+    let values = cluster.strongroom(&["quorum", "token-sign", "list-quorum-values"]).output().unwrap();
+    assert!(String::from_utf8_lossy(&values.stdout).contains("\"user\":2"), "{values:?}");
+}

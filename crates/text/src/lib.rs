@@ -3,11 +3,13 @@
 
 #![forbid(unsafe_code)]
 
+mod address;
 mod encoding;
 mod hidden;
 mod parse;
 mod pem;
 
+pub use address::{deserialize_socket_address, socket_address};
 pub use encoding::{Encoding, NotText, decode};
 pub use hidden::{is_hidden, visible};
 pub use parse::{ParseError, from_json, from_toml};

@@ -14,9 +14,9 @@ use crate::{ClusterInfo, Extras, PREVIOUS_PROTOCOL, Rejection, Request, Response
 /// The protocol that every version serves and speaks. `tests/released` has recordings of it.
 pub const BASE_PROTOCOL: u16 = 13;
 /// The highest protocol of this version. 14 adds [`QuirkNames`], the option for ECDH without a KDF, and
-/// rehearsals that return responses. 15 adds the option for certificate storage, and 16
-/// [`CallVerdict::Answers`](crate::CallVerdict::Answers).
-pub const PROTOCOL: u16 = 16;
+/// rehearsals that return responses. 15 adds the option for certificate storage, 16
+/// [`CallVerdict::Answers`](crate::CallVerdict::Answers), and 17 [`Request::DetachedQuorumToken`].
+pub const PROTOCOL: u16 = 17;
 
 /// Returns the protocol at the start of a [`Hello`](crate::Hello), whose other members differ in old ones.
 pub fn offered_protocol(hello: &[u8]) -> Option<u16> {
@@ -147,6 +147,7 @@ impl Request {
             | MtlsEnforcement | SetMtlsEnforcement { .. } | ExtractMasked { .. } | InsertMasked { .. }
             | ExtractMaskedUser { .. } | InsertMaskedUser { .. } | ChangePasswordAndDeregister(_)
             => BASE_PROTOCOL,
+            DetachedQuorumToken { .. } => 17,
         }
     }
 }

@@ -159,6 +159,7 @@ impl Request {
             Self::RegisterQuorumKey(_)               => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::ChangeMfa { .. }                   => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::QuorumToken { .. }                 => (NO, Nothing, Never, Work::Records, None, DEVICE),
+            Self::DetachedQuorumToken { .. }         => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::ListQuorumTokens                   => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::DeleteQuorumTokens { .. }          => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::QuorumSettings                     => (YES, Nothing, Never, Work::Records, None, DEVICE),

@@ -87,6 +87,7 @@ impl Request {
             Self::RegisterQuorumKey(_)                => call("user change-quorum"),
             Self::ChangeMfa { .. }                    => call("user change-mfa"),
             Self::QuorumToken { key, .. }             => Subject { handle: *key, ..call("quorum token-sign generate") },
+            Self::DetachedQuorumToken { key, .. }     => Subject { handle: *key, ..call("quorum request") },
             Self::ListQuorumTokens                    => call("quorum token-sign list"),
             Self::DeleteQuorumTokens { .. }           => call("quorum token-sign delete"),
             Self::QuorumSettings                      => auxiliary(call("quorum token-sign list-quorum-values")),

@@ -41,6 +41,48 @@ def test_nodes_fail_and_recover() -> None:
             cluster.stop_node(0)
 
 
+def test_inner_faults_block_resumes_the_outer_plan_with_its_counts() -> None:
+    program = """
+import os, pkcs11
+pkcs11.lib(os.environ["PKCS11_MODULE"]).get_token(token_label=os.environ["PKCS11_TOKEN_LABEL"]).open()
+"""
+    with Cluster() as cluster:
+
+        def opens() -> bool:
+            environment = {**os.environ, **cluster.environment}
+            command = [sys.executable, "-c", program]
+            return subprocess.run(command, env=environment, capture_output=True, timeout=60).returncode == 0
+
+        with cluster.faults({"function": "C_OpenSession", "nth": [1, 3], "return": "CKR_DEVICE_ERROR"}, {"stop": 1}):
+            assert not opens()
+            with pytest.raises(StrongroomError, match="C_Sing"), cluster.faults({"function": "C_Sing", "delay": "1s"}):
+                pass
+            with cluster.faults({"function": "C_Sign", "delay": "1ms"}):
+                assert opens()
+                assert cluster.nodes[1].state == "stopped"
+            assert [opens(), opens()] == [True, False]
+            assert cluster.plan[0].happened == 2
+        assert cluster.plan == []
+        assert cluster.nodes[1].state == "running"
+
+        with cluster.faults({"stop": 1}), cluster.faults({"stop": 0}):
+            cluster.clear_plan()
+            assert [node.state for node in cluster.nodes] == ["running", "running"]
+
+
+def test_officers_approve_with_their_saved_keys(tmp_path: Path) -> None:
+    create = ["user", "create", "--username", "bob", "--role", "crypto-user", "--password", "bobs-secret"]
+    request = str(tmp_path / "request.json")
+    with Cluster(officers=["olga", "peter"], quorum=2) as cluster:
+        with pytest.raises(StrongroomError, match="quorum approve"):
+            cluster.strongroom(*create)
+
+        cluster.strongroom("quorum", "request", request)
+        for officer in ("olga", "peter"):
+            cluster.strongroom("quorum", "approve", request, "--approver", officer)
+        assert cluster.strongroom(*create, "--approval", request)["username"] == "bob"
+
+
 def test_a_plan_makes_calls_fail() -> None:
     program = """
 import os, pkcs11

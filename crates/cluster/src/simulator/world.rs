@@ -104,6 +104,7 @@ impl World {
             profile,
             cloudhsm_options: Default::default(),
             officer_password: None,
+            officers: Default::default(),
             crypto_users: Vec::new(),
             uninitialized: true,
             password_reset: None,

@@ -133,6 +133,7 @@ fn options() -> CreateOptions {
         profile: Profile::Standard,
         cloudhsm_options: Default::default(),
         officer_password: Some(Blob::from(*b"officer-password")),
+        officers: Default::default(),
         crypto_users: vec![("app".parse().unwrap(), Blob::from(*b"app-password"))],
         uninitialized: false,
         password_reset: None,

@@ -22,6 +22,7 @@ use crate::manager::ClusterManager;
 #[serde(deny_unknown_fields)]
 pub(crate) struct XksConfig {
     /// The address to listen at. AWS calls port 443.
+    #[serde(deserialize_with = "strongroom_text::deserialize_socket_address")]
     listen: SocketAddr,
     /// The server's certificate and those that certify it, in PEM.
     certificate: PathBuf,

@@ -160,6 +160,7 @@ mod tests {
             profile: Profile::Standard,
             cloudhsm_options: Default::default(),
             officer_password: None,
+            officers: Default::default(),
             crypto_users: Vec::new(),
             uninitialized: true,
             password_reset: None,

@@ -19,6 +19,9 @@ use crate::cluster::fault_server::Handler;
 use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::{ClusterManager, ManagerError};
 
+/// The most plans that nested ones can suspend.
+const MAX_NESTED: usize = 32;
+
 /// Why a plan can't be loaded, or its effects can't be shown.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
@@ -31,6 +34,10 @@ pub enum PlanError {
     Invalid(InvalidPlan),
     #[error("can't start a thread for the plan: {0}")]
     NoThread(io::Error),
+    #[error("{MAX_NESTED} plans are nested already: run `strongroom fault clear`")]
+    TooDeep,
+    #[error("remote clients can nest plans only after `up --daemon-wide-faults`: leave --nested out")]
+    RemoteNesting,
     #[error("remote faults: {0}")]
     Remote(io::Error),
     #[error(
@@ -73,6 +80,14 @@ impl ClusterManager {
             FaultPlanCommand::Load { source, text } => self.load_plan(cluster, source, &text, reach),
             FaultPlanCommand::Status => self.plan_status(cluster),
             FaultPlanCommand::Clear => self.clear_plan(cluster),
+            // `protect_new_cluster` knows only the last plan of a remote client.
+            FaultPlanCommand::LoadNested { .. } | FaultPlanCommand::ClearNested
+                if reach == Reach::Cluster =>
+            {
+                Err(PlanError::RemoteNesting.into())
+            }
+            FaultPlanCommand::LoadNested { source, text } => self.load_nested_plan(cluster, source, &text),
+            FaultPlanCommand::ClearNested => self.clear_nested_plan(cluster),
         }
         .map(ControlResponse::FaultPlan)
     }
@@ -130,8 +145,10 @@ impl ClusterManager {
         let service = self.cluster_of(cluster)?;
         if reach == Reach::Cluster {
             plan.check_confined(self.neighbors_of(cluster)).map_err(PlanError::Invalid)?;
+            // An earlier plan of a remote client must not stay suspended, where nothing would check it.
+            self.clear_plan(cluster)?;
         }
-        self.clear_plan(cluster)?;
+        self.end_plan(&service);
         // The plan may fill the log's disk at once.
         let loaded = format!("A fault plan from {} was loaded", strongroom_monitor::short(&source));
         self.audit(cluster, &OwnerAction::InjectFault(loaded));
@@ -165,13 +182,52 @@ impl ClusterManager {
         Ok(service.plan_status())
     }
 
+    /// Suspends a cluster's plan, and loads another until [`Self::clear_nested_plan`].
+    fn load_nested_plan(
+        self: &Arc<Self>,
+        cluster: &str,
+        source: String,
+        text: &[u8],
+    ) -> Result<FaultPlanStatus, ManagerError> {
+        let service = self.cluster_of(cluster)?;
+        {
+            let mut suspended = service.interceptor().suspended_plans.lock();
+            if suspended.len() >= MAX_NESTED {
+                return Err(PlanError::TooDeep.into());
+            }
+            suspended.push(service.interceptor().plan.write().take());
+        }
+
+        self.load_plan(cluster, source, text, Reach::Daemon).inspect_err(|_| _ = self.resume_plan(&service))
+    }
+
+    /// Ends a cluster's plan, and resumes the one that was suspended last, with its counts.
+    fn clear_nested_plan(&self, cluster: &str) -> Result<FaultPlanStatus, ManagerError> {
+        let service = self.cluster_of(cluster)?;
+        self.end_plan(&service);
+        self.resume_plan(&service);
+        Ok(service.plan_status())
+    }
+
+    /// Puts the plan that was suspended last back. Returns false if none is suspended.
+    fn resume_plan(&self, service: &ClusterService) -> bool {
+        let Some(plan) = service.interceptor().suspended_plans.lock().pop() else { return false };
+
+        let other = std::mem::replace(&mut *service.interceptor().plan.write(), plan);
+        // Somebody may have loaded another plan since.
+        if let Some(other) = other {
+            other.end();
+        }
+        self.watch_requests();
+        true
+    }
+
     /// Ends the plans of remote clients that would affect a cluster that is about to be served.
     pub(super) fn protect_new_cluster(&self, name: &str) {
         for service in self.services() {
             let cluster = service.cluster().name();
             let Some(plan) = service.confined_plan.lock().upgrade() else { continue };
-            let is_loaded =
-                service.interceptor().plan.read().as_ref().is_some_and(|own| Arc::ptr_eq(own, &plan));
+            let is_loaded = service.interceptor().has_plan(&plan);
             let neighbors = Neighbors { clusters: !is_service_cluster(name), ..self.neighbors_of(cluster) };
             if is_loaded && plan.judge.plan().check_confined(neighbors).is_err() {
                 tracing::warn!(
@@ -218,7 +274,7 @@ impl ClusterManager {
         Ok(self.cluster_of(cluster)?.plan_status())
     }
 
-    /// Removes a cluster's fault plan, and ends everything that it causes. Calls are numbered from 1 again,
+    /// Removes a cluster's fault plans, and ends everything that they cause. Calls are numbered from 1 again,
     /// also if there was no plan.
     ///
     /// # Errors
@@ -226,6 +282,16 @@ impl ClusterManager {
     /// [`ManagerError`] if there is no such cluster.
     pub fn clear_plan(&self, cluster: &str) -> Result<FaultPlanStatus, ManagerError> {
         let service = self.cluster_of(cluster)?;
+        self.end_plan(&service);
+        while self.resume_plan(&service) {
+            self.end_plan(&service);
+        }
+        Ok(service.plan_status())
+    }
+
+    /// Ends the plan that is in force, and leaves the suspended ones.
+    fn end_plan(&self, service: &ClusterService) {
+        let cluster = service.cluster().name();
         let ended = service.interceptor().plan.write().take();
         if let Some(ended) = ended {
             let mark = Mark::new(MarkKind::Plan, "The fault plan was cleared");
@@ -236,7 +302,6 @@ impl ClusterManager {
             self.audit(cluster, &OwnerAction::InjectFault("The fault plan was cleared".to_owned()));
         }
         service.interceptor().forget_calls();
-        Ok(service.plan_status())
     }
 
     /// Limits each node of a cluster to the capacity of one HSM of a type.

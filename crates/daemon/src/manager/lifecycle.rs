@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use strongroom_cluster::{CreateOptions, Issue};
+use strongroom_cluster::{CreateOptions, Issue, Officers};
 use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, ResetPassword};
 use strongroom_model::{CloudHsmOptions, NodeId, Profile, is_managed_cluster};
 
@@ -17,14 +17,15 @@ impl ClusterManager {
     ///
     /// [`ManagerError`]. Then there is no new cluster.
     pub fn create_cluster(&self, wanted: CreateCluster) -> Result<ClusterStatus, ManagerError> {
-        self.create_labeled(wanted, None)
+        self.create_with(wanted, None, Officers::default())
     }
 
     /// Does the same as [`Self::create_cluster`]. Without a label, the token has the cluster's name.
-    pub(crate) fn create_labeled(
+    pub(crate) fn create_with(
         &self,
         wanted: CreateCluster,
         label: Option<String>,
+        officers: Officers,
     ) -> Result<ClusterStatus, ManagerError> {
         let CreateCluster {
             name,
@@ -54,6 +55,7 @@ impl ClusterManager {
             profile,
             cloudhsm_options,
             officer_password,
+            officers,
             crypto_users,
             uninitialized,
             password_reset,
@@ -81,6 +83,7 @@ impl ClusterManager {
             profile: Profile::CloudHsm,
             cloudhsm_options,
             officer_password: None,
+            officers: Default::default(),
             crypto_users: Vec::new(),
             uninitialized: true,
             password_reset: None,

@@ -36,7 +36,7 @@ const TOKEN_BYTES: usize = 16;
 #[serde(deny_unknown_fields)]
 pub(crate) struct MetricsConfig {
     /// The address to listen at.
-    #[serde(default = "metrics_address")]
+    #[serde(default = "metrics_address", deserialize_with = "strongroom_text::deserialize_socket_address")]
     pub(crate) listen: SocketAddr,
 }
 

@@ -129,6 +129,7 @@ fn uninitialized() -> CreateOptions {
         profile: Profile::Standard,
         cloudhsm_options: CloudHsmOptions::default(),
         officer_password: None,
+        officers: Default::default(),
         crypto_users: Vec::new(),
         uninitialized: true,
         password_reset: None,

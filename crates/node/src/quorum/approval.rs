@@ -46,8 +46,9 @@ impl Change {
 impl Caller<'_> {
     /// Decides whether at least `needed` users have approved the use of a service, for one key if the service is for keys.
     ///
-    /// The token must be the caller's own, requested by the same process for the same service and key, unused and not
-    /// expired. Each signer must still be able to approve. Each public key counts once, and the caller's own approval counts
+    /// The token must be the caller's own, detached or requested by the same process, for the same service and
+    /// key, unused and not expired. Each signer must still be able to approve. Each public key counts once,
+    /// and the caller's own approval counts
     /// (AWS CloudHSM User Guide, "Using CloudHSM CLI to manage quorum authentication (M of N access control)":
     /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli.html>).
     ///
@@ -96,7 +97,7 @@ impl Caller<'_> {
         Ok(record)
     }
 
-    /// Returns a token that the caller requested in this process.
+    /// Returns a token that the caller has requested, and can use in this process.
     pub(super) fn own_token<'r>(
         &self,
         replica: &'r Replica,
@@ -106,7 +107,7 @@ impl Caller<'_> {
         let is_own = |record: &&Versioned<Arc<QuorumToken>>| {
             let token = &record.value;
             (token.role, &token.user) == (principal.role, &principal.user)
-                && token.instance == self.hello.instance
+                && token.is_usable_in(self.hello.instance)
         };
         replica.token(id).filter(is_own).ok_or_else(messages::invalid_pair)
     }

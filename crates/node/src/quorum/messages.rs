@@ -2,10 +2,6 @@
 
 use strongroom_model::{Error, ReturnCode, Service, UserName};
 
-/// An operation of officers has no approval.
-const NEEDED: &str = "Quorum approval is required for this operation";
-/// The use of a key has no approval.
-const FAILED: &str = "Quorum Failed";
 /// The token doesn't exist or is another user's, or a signature is wrong.
 const INVALID_PAIR: &str = "Invalid username-signature pair for quorum authorization";
 /// The quorum value is out of range, or higher than the number of users who can approve.
@@ -17,7 +13,7 @@ const UNSIGNED: &str = "No token signatures provided";
 
 /// Returns the error for a request without an approval.
 pub(super) fn missing(service: Service) -> Error {
-    Error::verbatim(REJECTED, if service == Service::KeyUsage { FAILED } else { NEEDED })
+    Error::verbatim(REJECTED, service.refusal())
 }
 
 /// Returns the error for a wrong token or signature.
@@ -39,7 +35,10 @@ pub(super) fn unsigned() -> Error {
 pub(super) fn too_few(count: usize, needed: u8) -> Error {
     Error::verbatim(
         REJECTED,
-        format!("Too few quorum approvals: currently {count} approvals, but {needed} approvals required"),
+        format!(
+            "{}: currently {count} approvals, but {needed} approvals required",
+            Service::TOO_FEW_APPROVALS
+        ),
     )
 }
 
@@ -59,7 +58,7 @@ pub(super) fn mismatch(made_for: Service, used_for: Service) -> Error {
 pub(super) fn expired() -> Error {
     Error::new(
         REJECTED,
-        "the quorum token has expired: generate another with `quorum token-sign generate`, and have it signed",
+        "the quorum token has expired: get another with `quorum request` or `quorum token-sign generate`, and have it signed",
     )
 }
 

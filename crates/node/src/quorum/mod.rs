@@ -15,4 +15,5 @@ mod verified;
 pub(crate) use approval::Approved;
 pub(crate) use challenge::Challenges;
 pub(crate) use messages::invalid_value;
+pub(crate) use token::DETACHED;
 pub(crate) use verified::VerifiedApprovals;

@@ -1,10 +1,13 @@
 //! A quorum token: its id, its lifetime, and how many approvals it needs.
 
 use strongroom_model::{Hash, Service};
-use strongroom_wire::QuorumSettings;
+use strongroom_wire::{InstanceId, QuorumSettings};
 
 use crate::object::StoredObject;
 use crate::state::{Change, Expect, QuorumToken, RecordKey, Replica};
+
+/// Takes the place of the process in a token that any process of its user can use.
+pub(crate) const DETACHED: InstanceId = InstanceId([0; 16]);
 
 /// Returns the id of a token, which is also the hash that its approvers sign.
 pub(super) fn id(data: &[u8]) -> [u8; 32] {
@@ -19,6 +22,22 @@ pub(super) fn settings(replica: &Replica) -> QuorumSettings {
 }
 
 impl QuorumToken {
+    /// Returns whether a process of the token's user can use it.
+    pub(super) fn is_usable_in(&self, instance: InstanceId) -> bool {
+        self.instance == DETACHED || self.instance == instance
+    }
+
+    /// Returns whether the token ends when a process logs out or disconnects. A client chooses its own ID, and
+    /// must not end the detached tokens with it.
+    pub(crate) fn ends_with(&self, instance: InstanceId) -> bool {
+        self.instance != DETACHED && self.instance == instance
+    }
+
+    /// Returns whether CloudHSM's limit of one token for each user and service applies.
+    pub(super) fn is_exclusive(&self) -> bool {
+        self.instance != DETACHED && !self.service.is_for_a_key()
+    }
+
     /// Returns when the token expires, in seconds since 1970. A token has one lifetime until it's approved, and another from
     /// then on. Approvals arrive with the request that uses the token, so the second one only starts if that request fails.
     pub(super) fn expires(&self, settings: &QuorumSettings) -> u64 {

@@ -14,8 +14,14 @@ use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, 
 use crate::users::permissions::Permission;
 
 impl Caller<'_> {
-    /// Creates a token for the caller in this process. Also deletes expired tokens.
-    pub(crate) fn quorum_token(&self, service: Service, key: Option<Handle>) -> Result<Response> {
+    /// Creates a token for the caller in a process, or a [detached](super::DETACHED) one. Also deletes expired
+    /// tokens.
+    pub(crate) fn quorum_token(
+        &self,
+        service: Service,
+        key: Option<Handle>,
+        instance: InstanceId,
+    ) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         self.policy_must_not_be_stale()?;
         self.check_key(service, key)?;
@@ -32,7 +38,7 @@ impl Caller<'_> {
         let record = Arc::new(QuorumToken {
             role: principal.role,
             user: principal.user.clone(),
-            instance: self.hello.instance,
+            instance,
             service,
             key,
             created,
@@ -47,7 +53,7 @@ impl Caller<'_> {
             let mut count = 0;
             for other in live {
                 let same = (other.role, &other.user, other.service) == (record.role, &record.user, service);
-                if same && !service.is_for_a_key() {
+                if same && other.is_exclusive() && record.is_exclusive() {
                     return Err(messages::second_token(&record.user, service));
                 }
                 count += 1;
@@ -181,7 +187,7 @@ impl Node {
         for _ in 0..3 {
             let change = {
                 let replica = self.replica.read();
-                Change::default().without_tokens(&replica, |token| token.instance == instance)
+                Change::default().without_tokens(&replica, |token| token.ends_with(instance))
             };
             if change.writes.is_empty()
                 || !matches!(self.cluster_handle.commit(change), Err(CommitError::Conflict))

@@ -113,7 +113,7 @@ pub struct QuorumToken {
     pub role: Role,
     /// Its name.
     pub user: UserName,
-    /// In which process.
+    /// In which process; all zeros if any process of the user can use it.
     pub instance: InstanceId,
     /// What for.
     pub service: Service,

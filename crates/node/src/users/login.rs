@@ -52,7 +52,7 @@ impl Caller<'_> {
         self.commit(|replica| {
             let record = Record::Revocation(Revocation { expires });
             let change = Change::of(RecordKey::Revocation(instance), Expect::Anything, Some(record));
-            Ok((change.without_tokens(replica, |token| token.instance == instance), ()))
+            Ok((change.without_tokens(replica, |token| token.ends_with(instance)), ()))
         })?;
         self.node.cluster_handle.settle_logout(Revision::MAX, &principal.origin());
         Ok(())
@@ -130,7 +130,7 @@ impl Caller<'_> {
         };
         let Some(user) = user.map(|user| user.value) else {
             password::verify_dummy(given, self.node.hash_cost);
-            return Err(incorrect(role, name));
+            return Err(self.incorrect(role, name));
         };
         // This reveals nothing, since anybody can list the users with a second factor. It doesn't count as a failed login.
         if user.mfa && signed.is_none() {
@@ -146,7 +146,7 @@ impl Caller<'_> {
             right_password & (!user.mfa || self.answers(role, name, &user, signed.unwrap_or_default()))
         };
         if user.never_locks || self.node.replaces_softhsm() {
-            return if is_right() { Ok(user.epoch) } else { Err(incorrect(role, name)) };
+            return if is_right() { Ok(user.epoch) } else { Err(self.incorrect(role, name)) };
         }
         let recorded = || self.node.recorded_failures(&self.node.replica.read(), role, name);
         let attempt = self.node.auth.login_throttle.begin(role, name, user.epoch, limit, recorded);
@@ -163,7 +163,7 @@ impl Caller<'_> {
             Ok(user.epoch)
         } else {
             self.record_failure(&attempt, role, name, limit)?;
-            Err(incorrect(role, name))
+            Err(self.incorrect(role, name))
         }
     }
 
@@ -222,7 +222,7 @@ impl Caller<'_> {
             } else {
                 self.counted(replica, attempt, role, name, 0)
             };
-            Ok((change.ok_or_else(|| incorrect(role, name))?, ()))
+            Ok((change.ok_or_else(|| self.incorrect(role, name))?, ()))
         });
         match reset {
             Ok(()) => attempt.set_uncommitted(0),
@@ -254,7 +254,7 @@ impl Caller<'_> {
             }
             let count = count.saturating_add(uncommitted);
             let change = self.counted(replica, attempt, role, name, count);
-            Ok((change.ok_or_else(|| incorrect(role, name))?, count))
+            Ok((change.ok_or_else(|| self.incorrect(role, name))?, count))
         });
         match counted {
             Ok(failures) => {
@@ -282,7 +282,7 @@ impl Caller<'_> {
         let committed = self.commit_if_possible(|replica| {
             let count = self.node.recorded_failures(replica, role, name).saturating_add(uncommitted);
             let change = self.counted(replica, &attempt, role, name, count);
-            Ok((change.ok_or_else(|| incorrect(role, name))?, ()))
+            Ok((change.ok_or_else(|| self.incorrect(role, name))?, ()))
         });
         match committed {
             Ok(()) => attempt.set_uncommitted(0),
@@ -324,7 +324,16 @@ impl Caller<'_> {
         let now = self.node.clock.now();
         Principal::new(&self.node.replica.read(), self.hello, role, name, now, machine)
             .filter(|principal| principal.epoch() == epoch)
-            .ok_or_else(|| incorrect(role, name))
+            .ok_or_else(|| self.incorrect(role, name))
+    }
+
+    fn incorrect(&self, role: Role, name: &UserName) -> Error {
+        let message = format!(
+            "wrong user or password for {} in cluster {}",
+            titled(role, name),
+            self.node.cluster_name()
+        );
+        Error::new(ReturnCode::PIN_INCORRECT, message)
     }
 }
 
@@ -338,14 +347,17 @@ impl Node {
     }
 }
 
-fn incorrect(role: Role, name: &UserName) -> Error {
-    Error::new(ReturnCode::PIN_INCORRECT, format!("wrong user or password for {role} {name}"))
-}
-
 fn locked(replica: &Replica, cluster: &str, role: Role, name: &UserName) -> Error {
     let advice = replica.unlock_commands(cluster, role, "");
+    let user = titled(role, name);
     Error::new(
         ReturnCode::PIN_LOCKED,
-        format!("{role} {name} is locked after too many wrong passwords: {advice}"),
+        format!("{user} is locked after too many wrong passwords in cluster {cluster}: {advice}"),
     )
+}
+
+/// Returns words such as "officer admin".
+fn titled(role: Role, name: &UserName) -> String {
+    let role = if role == Role::Admin { "officer" } else { role.name() };
+    format!("{role} {name}")
 }

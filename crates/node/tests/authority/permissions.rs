@@ -77,6 +77,8 @@ fn table() -> Vec<(&'static str, Request)> {
         ("-Y-", Request::QuorumToken { service: Service::Cluster, key: Some(key) }),
         ("--Y", Request::QuorumToken { service: Service::KeyManagement, key: None }),
         ("--Y", Request::QuorumToken { service: Service::KeyUsage, key: None }),
+        ("-Y-", Request::DetachedQuorumToken { service: Service::User, key: Some(key) }),
+        ("--Y", Request::DetachedQuorumToken { service: Service::KeyUsage, key: None }),
         ("-YY", Request::ListQuorumTokens),
         ("-YY", Request::DeleteQuorumTokens { all: false }),
         ("-Y-", Request::DeleteQuorumTokens { all: true }),

@@ -67,6 +67,37 @@ fn a_second_token_for_a_service_fails_while_one_lives() {
     assert_eq!(app.tokens().len(), 3);
 }
 
+#[test]
+fn detached_token_outlasts_its_login_and_serves_its_user_once() {
+    let cluster = cluster(Profile::CloudHsm, 1);
+    cluster.register(&["admin", "olga"]);
+    let mut admin = cluster.officer("admin", 1);
+    admin.ask(Request::SetQuorumValue { service: Service::User, value: 2 }).unwrap();
+
+    // Neither kind counts against the limit of one token.
+    let request = || Request::DetachedQuorumToken { service: Service::User, key: None };
+    let [first, second] = [admin.bytes(request()), admin.bytes(request())];
+    admin.token(Service::User);
+    admin.bytes(request());
+    admin.ask(Request::Logout).unwrap();
+    drop(admin);
+
+    // This client has the ID that marks detached tokens.
+    cluster.officer("olga", 0).ask(Request::Logout).unwrap();
+
+    let approval = |data| vec![approved(data, &["admin", "olga"])];
+    let by_another = cluster.officer("olga", 2).with(approval(&first), create("ann"));
+    assert_eq!(by_another.unwrap_err().message, REPLAYED);
+
+    let mut admin = cluster.officer("admin", 3);
+    assert_eq!(admin.tokens().len(), 3);
+    admin.with(approval(&first), create("ann")).unwrap();
+    assert_eq!(admin.with(approval(&first), create("ben")).unwrap_err().message, REPLAYED);
+
+    cluster.pass(600);
+    assert!(admin.with(approval(&second), create("ben")).unwrap_err().message.contains("expired"));
+}
+
 /// Users list and delete their own tokens, officers all.
 #[test]
 fn tokens_are_listed_and_deleted() {

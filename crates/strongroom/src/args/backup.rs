@@ -36,6 +36,9 @@ pub(crate) enum BackupCommand {
         /// Back up only this cluster
         #[arg(long, value_name = "NAME")]
         cluster: Option<String>,
+        /// Also copy the backup to this file; it must not exist
+        #[arg(long, value_name = "FILE")]
+        to: Option<PathBuf>,
     },
     /// List backups, the oldest first
     List {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use strongroom_text::socket_address;
 
 use super::HomeOption;
 
@@ -24,7 +25,7 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// Serve the AWS APIs, by default at the configured address
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
+    #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1)]
     pub(crate) aws: Option<Option<SocketAddr>>,
     /// Require AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of AWS clients
     #[arg(long, requires = "aws")]

@@ -48,13 +48,22 @@ pub(crate) enum FaultCommand {
         /// The plan, in TOML; - reads standard input
         #[arg(value_name = "FILE")]
         file: PathBuf,
+        /// Only suspend the current plan, until `fault clear --nested`
+        #[arg(long)]
+        nested: bool,
         #[command(flatten)]
         selection: ClusterArgs,
     },
     /// Show the fault plan, and how often each fault fired
     List(ClusterArgs),
     /// Remove the fault plan, and end all that it caused
-    Clear(ClusterArgs),
+    Clear {
+        /// Resume the plan that `fault load --nested` has suspended
+        #[arg(long)]
+        nested: bool,
+        #[command(flatten)]
+        selection: ClusterArgs,
+    },
 }
 
 #[derive(Debug, Subcommand)]

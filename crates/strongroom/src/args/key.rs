@@ -27,7 +27,8 @@ Examples:
   STRONGROOM_PIN=bob:1234-secret strongroom key list
 
 New keys have the default attributes of cloudhsm-cli: they are extractable, and AES keys and generic secrets can sign and
-verify. Set all others, such as sign=true for a private key. --attributes takes several NAME=VALUE.
+verify. Set all others, such as sign=true for a private key. --attributes takes several NAME=VALUE. Except under the profile cloudhsm,
+a key without id=0x... gets an ID, which both keys of a pair share.
 
 ",
     login_help!()

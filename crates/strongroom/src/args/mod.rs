@@ -15,6 +15,7 @@ mod explore;
 mod fast_path;
 mod fault;
 mod form;
+mod guess;
 mod help;
 mod import;
 mod key;
@@ -70,10 +71,10 @@ pub(crate) use ksp::KspCommand;
 pub(crate) use login::{Interactive, Login, SecondFactor};
 pub(crate) use machines::{AcceptStore, Join, MoveStore, StoreCertificates, StoreCommand};
 pub(crate) use names::{HashName, MgfName};
-pub(crate) use new_cluster::{CryptoUser, NewCluster, ProfileArg};
+pub(crate) use new_cluster::{NewCluster, NewUser, ProfileArg};
 pub(crate) use node::{ClusterArgs, NodeArgs, NodeCommand};
 pub(crate) use probe::{Probe, ProbeCommand};
-pub(crate) use quorum::{Purpose, QuorumCommand, Scope, SignToken, TokenSignCommand};
+pub(crate) use quorum::{Approve, Purpose, QuorumCommand, Scope, SignToken, TokenSignCommand};
 pub(crate) use root_keys::RootKeysCommand;
 pub(crate) use run::Run;
 pub(crate) use softhsm::{SoftHsmCommand, SoftHsmLibrary};
@@ -97,7 +98,9 @@ Examples:
 On a terminal, commands print text. In a pipe they print one line of JSON: {\"error_code\":0,\"data\":...}. If a command
 fails, error_code is 1, data is the message, and the exit code is 1.
 
-Other users of the machine can see a password on the command line: write - to have the command read it from standard input.";
+Other users of the machine can see a password on the command line: write - to have the command read it from standard input.
+
+Helps and messages cite the manual, which is the directory docs/ of Strongroom's source code.";
 
 /// A software HSM cluster that speaks PKCS#11.
 #[derive(Debug, Parser)]
@@ -174,6 +177,8 @@ pub(crate) enum Command {
     Down(HomeOption),
     /// Show the daemon and its clusters
     Status(Status),
+    /// Print the path of the PKCS#11 module
+    ModulePath,
     /// Run the daemon in the foreground
     ///
     /// Serves all clusters of the home directory until it gets SIGTERM or SIGINT. It logs to standard error;

@@ -42,8 +42,14 @@ pub(crate) struct NewCluster {
     #[arg(long, value_name = "P", conflicts_with_all = ["uninitialized", "own_ca"])]
     pub(crate) officer_password: Option<PasswordArg>,
     /// Crypto user to create; - reads the password from standard input
-    #[arg(long = "crypto-user", value_name = "NAME:PASSWORD", value_parser = parse::<CryptoUser>, conflicts_with_all = ["uninitialized", "own_ca"])]
-    pub(crate) crypto_users: Vec<CryptoUser>,
+    #[arg(long = "crypto-user", value_name = "NAME:PASSWORD", value_parser = parse::<NewUser>, conflicts_with_all = ["uninitialized", "own_ca"])]
+    pub(crate) crypto_users: Vec<NewUser>,
+    /// Officer to create beside `admin`; all officers then get approval keys
+    #[arg(long = "officer", value_name = "NAME[:PASSWORD]", value_parser = parse::<NewUser>, conflicts_with_all = ["uninitialized", "own_ca"])]
+    pub(crate) officers: Vec<NewUser>,
+    /// Number of officers who must approve changes to users, quorums and trust
+    #[arg(long, value_name = "M", conflicts_with_all = ["uninitialized", "own_ca"])]
+    pub(crate) quorum: Option<u8>,
     /// Allow or forbid `user reset-password` [default: allow only under standard]
     #[arg(long, value_name = "allow|forbid", hide_possible_values = true)]
     #[arg(value_parser = PossibleValuesParser::new(["allow", "forbid"]).map(|word| word == "allow"))]
@@ -129,12 +135,12 @@ impl fmt::Display for ProfileArg {
 
 /// `NAME` or `NAME:PASSWORD`.
 #[derive(Clone, Debug)]
-pub(crate) struct CryptoUser {
+pub(crate) struct NewUser {
     pub(crate) name: UserName,
     pub(crate) password: Option<PasswordArg>,
 }
 
-impl FromStr for CryptoUser {
+impl FromStr for NewUser {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -146,13 +152,15 @@ impl FromStr for CryptoUser {
     }
 }
 
-/// Removes the password from the error about a crypto user with a wrong name.
+/// Removes the password from the error about a user with a wrong name.
 pub(super) fn without_password(mut error: clap::Error) -> clap::Error {
     let text = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
     };
-    let is_user = text(ContextKind::InvalidArg).starts_with("--crypto-user");
+    let is_user = ["--crypto-user", "--officer "]
+        .iter()
+        .any(|option| text(ContextKind::InvalidArg).starts_with(option));
     let shown = text(ContextKind::InvalidValue).split_once(':').map(|(name, _)| format!("{name}:..."));
     if let Some(shown) = shown.filter(|_| is_user) {
         error.insert(ContextKind::InvalidValue, ContextValue::String(shown));

@@ -10,7 +10,16 @@ use strongroom_model::{Error, Service, UserName};
 use super::access::login_help;
 use super::{Access, ApprovalOption, ClusterSelector, parse};
 
-pub(super) const HELP: &str = concat!(
+pub(super) const HELP: &str = "\
+Examples:
+  strongroom up --officer olga --officer peter --quorum 2
+      creates three officers with approval keys, of whom two must approve
+  strongroom quorum request bob.json
+  strongroom quorum approve bob.json --approver olga
+  strongroom quorum approve bob.json --approver peter
+  strongroom user create --username bob --role crypto-user --approval bob.json";
+
+const TOKEN_SIGN_HELP: &str = concat!(
     "\
 Examples:
   strongroom quorum token-sign list-quorum-values
@@ -37,9 +46,51 @@ In `strongroom interactive`, because a token ends with the login that generated 
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum QuorumCommand {
-    /// Manage quorum tokens, which approvers sign
-    #[command(subcommand, after_help = HELP)]
+    /// Request approval for one operation
+    ///
+    /// The request is a quorum token that outlasts this command. The same user passes it to a later command with
+    /// --approval. It expires after ten minutes by default.
+    Request {
+        #[command(flatten)]
+        access: Access,
+        /// File for the request; it must not exist
+        #[arg(value_name = "FILE")]
+        token: PathBuf,
+        /// user, quorum, cluster, key-usage or key-management
+        #[arg(long, value_name = "SERVICE", value_parser = parse::<Service>, default_value = "user")]
+        service: Service,
+        /// Filter for exactly one key, for key-usage and key-management
+        #[arg(long, value_name = "FILTER", num_args = 1..)]
+        filter: Vec<String>,
+    },
+    /// Approve a request; needs no login
+    Approve(Approve),
+    /// Register your approval key
+    Register {
+        #[command(flatten)]
+        access: Access,
+        /// File with your RSA-2048 private key; the cluster gets only the public key
+        #[arg(long, value_name = "FILE")]
+        private_key: PathBuf,
+    },
+    /// Manage quorum values and tokens, as cloudhsm-cli does
+    #[command(subcommand, after_help = TOKEN_SIGN_HELP)]
     TokenSign(TokenSignCommand),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Approve {
+    #[command(flatten)]
+    pub(crate) selector: ClusterSelector,
+    /// File of the request, which gets the signature
+    #[arg(value_name = "FILE")]
+    pub(crate) token: PathBuf,
+    /// Your user name
+    #[arg(long, value_name = "NAME", value_parser = parse::<UserName>)]
+    pub(crate) approver: UserName,
+    /// File with your RSA-2048 private key [default: the key that `up` has saved]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) private_key: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]

@@ -8,6 +8,7 @@ use clap::builder::ArgPredicate;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
+use strongroom_text::socket_address;
 use toml::{Table, Value};
 
 use super::NewCluster;
@@ -53,7 +54,7 @@ pub(crate) struct Run {
     #[command(flatten)]
     pub(crate) new: NewCluster,
     /// Also serve AWS CloudHSM, KMS and Private CA, at a free port by default
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
+    #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     #[arg(default_value_if("aws_https", "true", "127.0.0.1:0"))]
     #[arg(default_value_if("kms_seed", ArgPredicate::IsPresent, "127.0.0.1:0"))]
     pub(crate) aws: Option<SocketAddr>,
@@ -73,7 +74,7 @@ pub(crate) struct Run {
     #[arg(long)]
     pub(crate) console: bool,
     /// Also serve metrics for Prometheus, at a free port by default
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
+    #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1, default_missing_value = "127.0.0.1:0")]
     pub(crate) metrics: Option<SocketAddr>,
     /// Set an option of the module in client.toml, such as retry=off
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]

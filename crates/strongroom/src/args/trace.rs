@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use strongroom_text::socket_address;
 
 use super::{Choice, ClusterArgs, HomeOption};
 
@@ -68,7 +69,7 @@ pub(crate) struct Console {
     #[command(flatten)]
     pub(crate) home: HomeOption,
     /// Loopback address to listen on; port 0 picks a free port
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
+    #[arg(long, value_name = "ADDRESS", value_parser = socket_address, default_value = "127.0.0.1:0")]
     pub(crate) listen: SocketAddr,
     /// Stop the console, and forget its address and token
     #[arg(long, conflicts_with = "listen")]

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use strongroom_text::socket_address;
 
 use super::{HomeOption, NewCluster, StoreCertificates};
 
@@ -14,6 +15,8 @@ Examples:
       secrets.json in the home directory, which only its owner can read
   strongroom up --crypto-user web --crypto-user java:1234-secret
       two crypto users; the password of the first is generated
+  strongroom up --officer olga --officer peter --quorum 2
+      three officers with approval keys, of whom two must approve; see `strongroom quorum --help`
   strongroom up --cluster test --nodes 1 --profile strict
       a second cluster in the same daemon, in another slot
   strongroom up --profile cloudhsm --mode NON_FIPS --quirk sdk3-wraps=on
@@ -47,7 +50,7 @@ pub(crate) struct Up {
     #[command(flatten)]
     pub(crate) certificates: StoreCertificates,
     /// Also serve the AWS APIs; the daemon must not be running
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
+    #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1)]
     pub(crate) aws: Option<Option<SocketAddr>>,
     /// Require AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY of AWS clients
     #[arg(long, requires = "aws", requires = "foreground")]
@@ -59,7 +62,7 @@ pub(crate) struct Up {
     #[arg(long)]
     pub(crate) console: bool,
     /// Also serve metrics for Prometheus
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = METRICS_ADDRESS)]
+    #[arg(long, value_name = "ADDRESS", value_parser = socket_address, num_args = 0..=1, default_missing_value = METRICS_ADDRESS)]
     pub(crate) metrics: Option<SocketAddr>,
     /// Stay in the foreground until a signal stops the daemon; for containers
     #[arg(long)]

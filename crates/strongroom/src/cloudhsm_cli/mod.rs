@@ -22,13 +22,16 @@ const ABOUT: &str = "Strongroom's stand-in for the CloudHSM CLI";
 
 const COMMANDS: [&str; 9] =
     ["cluster", "crypto", "interactive", "key", "login", "logout", "quit", "quorum", "user"];
-/// The commands in those groups that need a daemon's home directory.
-const OF_DAEMON: [(&str, &str); 6] = [
+/// The commands in those groups that AWS's tool lacks, and that work with a daemon's home directory.
+const OF_DAEMON: [(&str, &str); 9] = [
     ("cluster", "certificates"),
     ("cluster", "delete"),
     ("cluster", "initialize"),
     ("cluster", "renew-certificate"),
     ("cluster", "rotate-masking-key"),
+    ("quorum", "approve"),
+    ("quorum", "register"),
+    ("quorum", "request"),
     ("user", "reset-password"),
 ];
 const OWN_OPTIONS: [&str; 5] = ["home", "human", "json", "login-role", "login-username"];

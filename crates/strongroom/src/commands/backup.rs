@@ -33,18 +33,8 @@ const INCOMPLETE: u8 = 3;
 /// Creates, lists, checks, changes and restores backups.
 pub(crate) fn run(command: &BackupCommand, printer: Printer) -> Result<Output, CliError> {
     match command {
-        BackupCommand::Create { home, cluster } => {
-            let ask = cluster.clone().map_or(Ask::CreateWhole, |cluster| Ask::Create { cluster });
-            let made = one(&super::home(home)?, ask)?;
-            let output = text::created(&made).with(json(&made));
-
-            // No key depends on these files, and users may have deleted them on purpose.
-            let harmless = ListedFile::OF_COMMANDS.map(ListedFile::name);
-            if made.parts.missing.iter().all(|part| harmless.contains(&part.as_str())) {
-                return Ok(output);
-            }
-            printer.print(Ok(output));
-            Ok(Output::Exit(INCOMPLETE))
+        BackupCommand::Create { home, cluster, to } => {
+            create(&super::home(home)?, cluster.clone(), to.as_deref(), printer)
         }
         BackupCommand::List { home, cluster } => list(&super::home(home)?, cluster.clone()),
         BackupCommand::Verify { home, selection } => verify(&super::home(home)?, selection),
@@ -74,6 +64,31 @@ pub(crate) fn run(command: &BackupCommand, printer: Printer) -> Result<Output, C
     }
 }
 
+fn create(
+    home: &Home,
+    cluster: Option<String>,
+    to: Option<&Path>,
+    printer: Printer,
+) -> Result<Output, CliError> {
+    let made = one(home, cluster.map_or(Ask::CreateWhole, |cluster| Ask::Create { cluster }))?;
+    let mut text = text::created(&made);
+    let mut data = json(&made);
+
+    if let Some(to) = to {
+        export(home, &made.id, to).map_err(|error| error.after(&format!("{} was created", made.id)))?;
+        text = text.say(format!("Copied it to {}.", to.display()));
+        data["file"] = json!(absolute(to)?);
+    }
+
+    // No key depends on these files, and users may have deleted them on purpose.
+    let harmless = ListedFile::OF_COMMANDS.map(ListedFile::name);
+    if made.parts.missing.iter().all(|part| harmless.contains(&part.as_str())) {
+        return Ok(text.with(data));
+    }
+    printer.print(Ok(text.with(data)));
+    Ok(Output::Exit(INCOMPLETE))
+}
+
 /// Backs up a cluster that has a new key, and says so. Otherwise the backup that `status` advises after
 /// damage would bring back the former key.
 pub(super) fn after_new_key(text: Text, home: &Home, cluster: &str) -> Text {
@@ -97,9 +112,9 @@ pub(super) fn disagreements(home: &Home) -> Vec<String> {
 }
 
 fn list(home: &Home, cluster: Option<String>) -> Result<Output, CliError> {
-    let all: Vec<BackupInfo> =
-        call(home, ControlRequest::Backup(Ask::List { cluster })).map_err(refused(ErrorCode::Backup))?;
-    Ok(table(&all).with(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
+    let all: Vec<BackupInfo> = call(home, ControlRequest::Backup(Ask::List { cluster: cluster.clone() }))
+        .map_err(refused(ErrorCode::Backup))?;
+    Ok(table(&all, cluster.as_deref()).with(json!({ "backups": all.iter().map(json).collect::<Vec<_>>() })))
 }
 
 fn verify(home: &Home, selection: &BackupImage) -> Result<Output, CliError> {

@@ -29,9 +29,14 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
     };
     match command {
         FaultCommand::Node(fault) => node(fault),
-        FaultCommand::Load { file, selection } => {
+        FaultCommand::Load { file, nested, selection } => {
             let FaultPlanFile { source, text, .. } = FaultPlanFile::read(file)?;
-            let (cluster, status) = plan(selection, FaultPlanCommand::Load { source, text })?;
+            let load = if *nested {
+                FaultPlanCommand::LoadNested { source, text }
+            } else {
+                FaultPlanCommand::Load { source, text }
+            };
+            let (cluster, status) = plan(selection, load)?;
             let faults = count(status.faults.len(), "fault");
             Ok(describe(say(format!("Loaded a plan with {faults} for cluster {cluster}.")), &status))
         }
@@ -49,9 +54,12 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
             };
             Ok(describe(say(sentence), &status))
         }
-        FaultCommand::Clear(selection) => {
-            let (cluster, status) = plan(selection, FaultPlanCommand::Clear)?;
-            Ok(describe(say(format!("Cluster {cluster} has no fault plan now.")), &status))
+        FaultCommand::Clear { nested, selection } => {
+            let clear = if *nested { FaultPlanCommand::ClearNested } else { FaultPlanCommand::Clear };
+            let (cluster, status) = plan(selection, clear)?;
+            let has =
+                if status.source.is_some() { "its former fault plan again" } else { "no fault plan now" };
+            Ok(describe(say(format!("Cluster {cluster} has {has}.")), &status))
         }
     }
 }

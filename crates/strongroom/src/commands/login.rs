@@ -19,7 +19,7 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
     if let Some(logged_in) = session.logged_in_user() {
         // AWS's tool asks first. Otherwise a scripted dialog would type the password as a command.
         if cloudhsm_cli::is_invoked() && arguments.password.is_none() {
-            password::ask("Enter password")?;
+            password::ask("password")?;
         }
         return Err(CliError::new(
             ErrorCode::Login,
@@ -39,7 +39,7 @@ pub(crate) fn login(sessions: &SessionManager, arguments: &Login) -> Result<Outp
     let password = match (known, &arguments.password) {
         (Some(known), _) => known,
         (None, Some(given)) => given.read()?,
-        (None, None) => password::ask("Enter password")?,
+        (None, None) => password::ask("password")?,
     };
     let signed = match &arguments.factor {
         None => None,

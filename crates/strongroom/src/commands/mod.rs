@@ -43,6 +43,7 @@ pub(crate) use probe::CHILD_ARGUMENT as PROBE_CHILD;
 
 use crate::args::{Command, HomeOption};
 use crate::error::CliError;
+use crate::module_path;
 use crate::output::{Output, Printer};
 use crate::session::SessionManager;
 
@@ -59,6 +60,7 @@ pub(crate) fn run(sessions: &SessionManager, command: Command, printer: Printer)
         Command::Probe(arguments) => probe::run(&arguments),
         Command::Down(option) => down::run(&option),
         Command::Status(arguments) => status::run(&arguments, printer),
+        Command::ModulePath => Ok(Output::Text(format!("{}\n", module_path::find()?.display()))),
         Command::Serve(arguments) => serve::run(arguments),
         Command::User(command) => user::run(sessions, &command),
         Command::Key(command) => key::run(sessions, &command, printer),

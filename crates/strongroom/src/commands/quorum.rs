@@ -4,14 +4,14 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use strongroom_explore::report::{count, duration};
-use strongroom_model::{Role, Service};
+use strongroom_model::{Handle, ObjectClass, Role, Service};
 use strongroom_wire::{ChallengeKind, Extras, QuorumSettings, QuorumTokenInfo, Request, Response};
 
-use super::key::find_one;
+use super::key::find_half;
 use super::second_factor::challenges;
 use crate::args::{Access, ClusterSelector, Purpose, QuorumCommand, Scope, TokenSignCommand};
 use crate::attributes::Filter;
-use crate::error::{CliError, ErrorCode};
+use crate::error::{CliError, ErrorCode, Remedy};
 use crate::files::quoted;
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
@@ -19,11 +19,22 @@ use crate::session::{Session, SessionManager};
 use crate::tokens::{Form, read_approvals, write_challenges, write_token};
 use crate::views::{self, INCONSISTENT, Views, coverage};
 
-/// Manages quorum tokens and quorum values. The output is that of cloudhsm-cli.
-pub(crate) fn run(
-    sessions: &SessionManager,
-    QuorumCommand::TokenSign(command): &QuorumCommand,
-) -> Result<Output, CliError> {
+/// Manages quorum tokens, quorum values and approval keys.
+pub(crate) fn run(sessions: &SessionManager, command: &QuorumCommand) -> Result<Output, CliError> {
+    match command {
+        QuorumCommand::Request { access, token, service, filter } => {
+            request(sessions, access, *service, token, filter)
+        }
+        QuorumCommand::Approve(arguments) => super::sign_token::approve(arguments),
+        QuorumCommand::Register { access, private_key } => {
+            super::user::register::with_private_key(sessions, access, private_key)
+        }
+        QuorumCommand::TokenSign(command) => token_sign(sessions, command),
+    }
+}
+
+/// Runs a command of cloudhsm-cli, with its output.
+fn token_sign(sessions: &SessionManager, command: &TokenSignCommand) -> Result<Output, CliError> {
     match command {
         TokenSignCommand::Generate { access, service, token, filter } => {
             generate(sessions, access, *service, token, filter)
@@ -61,6 +72,40 @@ pub(crate) fn run(
     }
 }
 
+/// Writes a token that outlasts this command.
+fn request(
+    sessions: &SessionManager,
+    access: &Access,
+    service: Service,
+    token: &Path,
+    filter: &[String],
+) -> Result<Output, CliError> {
+    check_is_new(token)?;
+    let session = sessions.login(access, service.approvers())?;
+    let key = protected_key(&session, service, filter)?;
+    let commands = session.how_to_approve(token, session.protected(service, key)?)?;
+
+    let data = session.call(&Request::DetachedQuorumToken { service, key })?.into_bytes()?;
+    write_token(token, &data, key.map(|key| (service, key)))?;
+
+    let sentence = format!(
+        "Wrote a request of {} to {}. Have it approved, on any machine, and pass it with --approval:",
+        session.require_login()?.user,
+        token.display()
+    );
+    Ok(Text::new().remedy(&Remedy { sentence, commands }).with(json!({"path": token})))
+}
+
+fn check_is_new(token: &Path) -> Result<(), CliError> {
+    if token.exists() {
+        return Err(CliError::new(
+            ErrorCode::FileExists,
+            format!("{} already exists: delete it, or choose another name", token.display()),
+        ));
+    }
+    Ok(())
+}
+
 fn generate(
     sessions: &SessionManager,
     access: &Access,
@@ -68,14 +113,11 @@ fn generate(
     token: &Path,
     filter: &[String],
 ) -> Result<Output, CliError> {
-    if token.exists() {
-        return Err(CliError::new(
-            ErrorCode::FileExists,
-            format!("{} already exists: delete it, or choose another name", token.display()),
-        ));
-    }
+    check_is_new(token)?;
     if !sessions.is_interactive() {
-        return Err(CliError::new(
+        let other = if purpose == Purpose::Registration { "register" } else { "request" };
+        let sentence = format!("`strongroom quorum {other}` needs no interactive mode.");
+        let error = CliError::new(
             ErrorCode::Interactive,
             format!(
                 "a quorum token ends with the login that generated it, so a single command can't use \
@@ -83,8 +125,10 @@ fn generate(
                  {}`",
                 token.display()
             ),
-        ));
+        );
+        return Err(error.with_remedy(Remedy::of(sentence)));
     }
+
     match purpose {
         Purpose::Registration => {
             let session = sessions.login(access, Role::Admin)?;
@@ -93,9 +137,10 @@ fn generate(
             write_challenges(token, &drawn, Form::Registration)?;
         }
         Purpose::Service(service) => {
-            let usual = if service.is_for_a_key() { Role::CryptoUser } else { Role::Admin };
-            let session = sessions.login(access, usual)?;
-            ask_for_token(&session, service, token, filter)?;
+            let session = sessions.login(access, service.approvers())?;
+            let key = protected_key(&session, service, filter)?;
+            let data = session.call(&Request::QuorumToken { service, key })?.into_bytes()?;
+            write_token(token, &data, key.map(|key| (service, key)))?;
         }
     }
     let (next, option) = match purpose {
@@ -110,30 +155,18 @@ fn generate(
     Ok(text.with(json!({"path": token})))
 }
 
-fn ask_for_token(
-    session: &Session,
-    service: Service,
-    token: &Path,
-    filter: &[String],
-) -> Result<(), CliError> {
-    let key = match (service.is_for_a_key(), filter.is_empty()) {
-        (true, false) => Some(find_one(session, &Filter::parse(filter)?, "so there is no token")?.handle),
-        (false, true) => None,
-        (true, true) => {
-            return Err(CliError::new(
-                ErrorCode::Usage,
-                format!("a token for {service} approves one key: name the key with --filter"),
-            ));
+/// Returns the key that a token is for, if the service protects keys.
+fn protected_key(session: &Session, service: Service, filter: &[String]) -> Result<Option<Handle>, CliError> {
+    let usage = |message| Err(CliError::new(ErrorCode::Usage, message));
+    match (service.is_for_a_key(), filter.is_empty()) {
+        (true, false) => {
+            let filter = Filter::parse(filter)?;
+            Ok(Some(find_half(session, &filter, ObjectClass::PrivateKey, "so there is no token")?.handle))
         }
-        (false, false) => {
-            return Err(CliError::new(
-                ErrorCode::Usage,
-                format!("a token for {service} isn't for a key: leave --filter out"),
-            ));
-        }
-    };
-    let data = session.call(&Request::QuorumToken { service, key })?.into_bytes()?;
-    write_token(token, &data, key.map(|key| (service, key)))
+        (false, true) => Ok(None),
+        (true, true) => usage(format!("a token for {service} approves one key: name the key with --filter")),
+        (false, false) => usage(format!("a token for {service} isn't for a key: leave --filter out")),
+    }
 }
 
 fn list(sessions: &SessionManager, access: &Access) -> Result<Output, CliError> {

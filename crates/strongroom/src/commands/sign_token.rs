@@ -1,27 +1,63 @@
-//! `strongroom quorum token-sign sign`, which works without a cluster.
+//! `strongroom quorum approve` and `quorum token-sign sign`, which work without a cluster.
+
+use std::path::Path;
 
 use serde_json::json;
+use strongroom_model::UserName;
 
-use crate::args::SignToken;
-use crate::error::CliError;
+use crate::args::{Approve, ClusterSelector, SignToken};
+use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, plain, say, time};
+use crate::privileges;
+use crate::secrets::Secrets;
+use crate::session::selector;
 use crate::tokens::{SigningKey, TokenFile};
 
 /// Signs a token file, and describes what it requests.
 pub(super) fn run(arguments: &SignToken) -> Result<Output, CliError> {
     let SignToken { token, private_key, approver, dry_run } = arguments;
-    let shown = token.display();
-    let (file, done) = match private_key {
-        Some(key) if !dry_run => {
-            (TokenFile::sign(token, &SigningKey::read(key)?, approver.as_ref())?, format!("Signed {shown}."))
-        }
-        _ => (TokenFile::read(token)?, format!("{shown} wasn't changed.")),
+    let key = private_key.as_deref().filter(|_| !dry_run).map(SigningKey::read).transpose()?;
+    sign(token, key.as_ref(), approver.as_ref())
+}
+
+/// Signs a quorum token with the approver's key: the given one, or the one that `up` has saved.
+pub(super) fn approve(arguments: &Approve) -> Result<Output, CliError> {
+    let key = match &arguments.private_key {
+        Some(file) => SigningKey::read(file)?,
+        None => saved_key(&arguments.selector, &arguments.approver)?,
     };
+
+    // The token is the caller's file.
+    privileges::leave();
+    sign(&arguments.token, Some(&key), Some(&arguments.approver))
+}
+
+fn saved_key(selector: &ClusterSelector, approver: &UserName) -> Result<SigningKey, CliError> {
+    let (home, config) = selector::find(selector)?;
+    let cluster = selector::pick(config, selector.cluster.as_deref())?.name;
+
+    let secrets = Secrets::if_readable(&home)?;
+    let Some(key) = secrets.approval_key(&cluster, approver) else {
+        let message =
+            format!("no approval key of {approver} is saved for cluster {cluster}: add --private-key FILE");
+        return Err(CliError::new(ErrorCode::Usage, message));
+    };
+    SigningKey::saved(&home, key)
+}
+
+/// Without a key, this only describes the file.
+fn sign(token: &Path, key: Option<&SigningKey>, approver: Option<&UserName>) -> Result<Output, CliError> {
+    let shown = token.display();
+    let (file, done) = match key {
+        Some(key) => (TokenFile::sign(token, key, approver)?, format!("Signed {shown}.")),
+        None => (TokenFile::read(token)?, format!("{shown} wasn't changed.")),
+    };
+
     let subject = file.subject();
     let approvers = file.approvers();
     let data = json!({
         "path": token,
-        "signed": !dry_run,
+        "signed": key.is_some(),
         "service": subject.map_or_else(|| "mfa".to_owned(), |subject| subject.purpose.to_string()),
         "requester": subject.map(|subject| subject.requester.as_str()),
         "key-reference": subject.and_then(|subject| subject.key).map(|key| key.reference()),

@@ -20,6 +20,7 @@ fn fixed(command: &str, option: &Arg) -> Vec<&'static str> {
         ("generate", "service") => {
             vec!["user", "quorum", "cluster", "key-usage", "key-management", "registration"]
         }
+        ("request", "service") => vec!["user", "quorum", "cluster", "key-usage", "key-management"],
         (_, "service") => vec!["user", "quorum", "cluster"],
         (_, "level") => vec!["none", "cluster"],
         (_, "curve") => attributes::choices("curve"),
@@ -46,6 +47,7 @@ pub(super) fn of(place: &Place<'_>, option: &Arg, begun: &str) -> Offer {
         (["backup", _], "id") => ask(Wanted::Backups),
         (["key", _], "username") | (_, "share_crypto_users") => ask(Wanted::Users(Some(Role::CryptoUser))),
         (_, "username") => users("role"),
+        (_, "approver") => ask(Wanted::Users(None)),
         (_, "login_username") => users("login_role"),
         (_, "attributes" | "public_attributes" | "private_attributes") => {
             pair(begun, attribute_names(), |name, _| choices(name))

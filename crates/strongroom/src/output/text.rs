@@ -8,6 +8,7 @@ use strongroom_os::terminal::{self, Stream};
 use unicode_width::UnicodeWidthStr;
 
 use super::{Output, visible};
+use crate::error::Remedy;
 
 /// The width of a terminal that doesn't tell its own, in cells.
 const USUAL_WIDTH: usize = 80;
@@ -96,6 +97,12 @@ impl Text {
     pub(crate) fn copyable(mut self, lines: impl AsRef<str>) -> Self {
         lines.as_ref().lines().for_each(|line| self.push(&visible(line), false));
         self
+    }
+
+    /// Adds a sentence and the commands that it announces.
+    pub(crate) fn remedy(self, remedy: &Remedy) -> Self {
+        let commands = remedy.commands.iter().map(|command| format!("{GAP}{command}"));
+        commands.fold(self.say(&remedy.sentence), Self::copyable)
     }
 
     /// Adds a line for each name that has a value. The values stay whole.

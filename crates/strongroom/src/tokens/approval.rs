@@ -13,8 +13,8 @@ use super::challenges::SIGNATURE;
 use super::encoding::{from_base64, to_base64, to_json, write_new};
 use super::signing::SigningKey;
 use super::subject::{self, PART};
-use crate::error::{CliError, ErrorCode};
-use crate::files::read_text;
+use crate::error::{CliError, ErrorCode, Remedy};
+use crate::files::{quoted, read_text};
 
 const VERSION: &str = "2.0";
 
@@ -103,7 +103,9 @@ pub(crate) fn read_approvals<'a>(
 fn read_approval(path: &Path) -> Result<Approval, CliError> {
     let (file, data) = parse(path, &read_text(path)?)?;
     if file.signatures.is_empty() {
-        return Err(CliError::verbatim("No token signatures provided"));
+        let sentence =
+            format!("Each approver runs `strongroom quorum approve {} --approver NAME`.", quoted(path));
+        return Err(CliError::verbatim("No token signatures provided").with_remedy(Remedy::of(sentence)));
     }
     let signatures =
         file.signatures.iter().map(|signed| signature(path, signed)).collect::<Result<_, _>>()?;

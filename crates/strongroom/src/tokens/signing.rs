@@ -1,12 +1,18 @@
-//! Signs token files of all kinds with a private key from a file.
+//! Signs token files of all kinds with a private key.
 
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
+use pem_rfc7468::LineEnding;
 use serde_json::Value;
-use strongroom_crypto::{ApproverKey, Input, Key, from_pkcs8};
-use strongroom_model::{Blob, Mechanism, MechanismType, ObjectClass, Role, UserName, ck};
+use strongroom_crypto::digest::digest;
+use strongroom_crypto::{ApproverKey, Input, Key, from_pkcs8, generate_pair, to_pkcs8};
+use strongroom_daemon_home::Home;
+use strongroom_model::{
+    AttributeType, Attributes, Blob, Hash, Mechanism, MechanismType, ObjectClass, Role, UserName, ck,
+};
+use strongroom_wire::SignedChallenge;
 
 use super::encoding::{to_base64, to_json};
 use super::subject::{PART, Subject};
@@ -15,6 +21,7 @@ use crate::args::Purpose;
 use crate::error::{CliError, ErrorCode};
 use crate::files::read_text;
 use crate::key_file::KeyFile;
+use crate::secrets::ApprovalKey;
 
 /// The private key of an approver or of a second factor.
 pub(crate) struct SigningKey(Key);
@@ -22,19 +29,49 @@ pub(crate) struct SigningKey(Key);
 impl SigningKey {
     /// Reads a key, and refuses one that can't be registered.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
-        let file = KeyFile::read(path)?;
+        Self::of(&KeyFile::read(path)?)
+    }
+
+    /// Parses a key from `secrets.json`.
+    pub(crate) fn saved(home: &Home, key: &ApprovalKey) -> Result<Self, CliError> {
+        Self::of(&KeyFile::parse(&home.secrets(), Blob::from(key.0.as_bytes()))?)
+    }
+
+    /// Generates a key, in the form for `secrets.json`.
+    pub(crate) fn generate() -> Result<ApprovalKey, CliError> {
+        let size = Attributes::new().with(AttributeType::MODULUS_BITS, u64::from(ApproverKey::BITS));
+        let pair = generate_pair(&Mechanism::plain(MechanismType::RSA_PKCS_KEY_PAIR_GEN), &size)?;
+        let pem = pem_rfc7468::encode_string("PRIVATE KEY", LineEnding::LF, &to_pkcs8(&pair.key)?);
+        Ok(ApprovalKey(pem.expect("the label is valid, and the key is short")))
+    }
+
+    /// Returns the public key, as SubjectPublicKeyInfo in DER.
+    pub(crate) fn public_key(&self) -> Result<Blob, CliError> {
+        Ok(Blob::from(self.0.public_key_info()?))
+    }
+
+    /// Signs a node's challenge.
+    pub(crate) fn answer(&self, data: Blob) -> Result<SignedChallenge, CliError> {
+        Ok(SignedChallenge { signature: self.signature(&digest(Hash::Sha256, &[&data]))?, data })
+    }
+
+    /// Returns the signature for a SHA-256 digest, in base64.
+    pub(super) fn sign(&self, digest: &[u8]) -> Result<String, CliError> {
+        Ok(to_base64(&self.signature(digest)?))
+    }
+
+    fn signature(&self, digest: &[u8]) -> Result<Blob, CliError> {
+        let mechanism = Mechanism::plain(MechanismType(ck::CKM_SHA256_RSA_PKCS));
+        Ok(strongroom_crypto::sign(&self.0, &mechanism, Input::Digest(digest))?)
+    }
+
+    fn of(file: &KeyFile) -> Result<Self, CliError> {
         let key = from_pkcs8(&file.private_key()?).and_then(|(key_type, material)| {
             let key = Key::from_attributes(ObjectClass::PrivateKey, key_type, &material)?;
             ApproverKey::from_spki(&key.public_key_info()?)?;
             Ok(Self(key))
         });
         key.map_err(|error| file.unusable(&error))
-    }
-
-    /// Returns the signature for a SHA-256 digest, in base64.
-    pub(super) fn sign(&self, digest: &[u8]) -> Result<String, CliError> {
-        let mechanism = Mechanism::plain(MechanismType(ck::CKM_SHA256_RSA_PKCS));
-        Ok(to_base64(&strongroom_crypto::sign(&self.0, &mechanism, Input::Digest(digest))?))
     }
 }
 

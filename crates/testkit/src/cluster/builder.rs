@@ -62,6 +62,16 @@ impl Builder {
         self
     }
 
+    /// Adds an officer beside `admin`, as `name` or `name:password`. All officers then get approval keys.
+    pub fn officer(self, officer: &str) -> Self {
+        self.option("--officer", officer)
+    }
+
+    /// Sets how many officers must approve. By default no approval is needed.
+    pub fn quorum(self, quorum: u8) -> Self {
+        self.option("--quorum", &quorum.to_string())
+    }
+
     /// Adds a crypto user. Without any there is `app`, with a random password.
     pub fn crypto_user(mut self, name: &str, password: &str) -> Self {
         self.crypto_users.push((name.into(), password.into()));

@@ -93,6 +93,8 @@ class Cluster:
         token_label: str | None = None,
         client: Mapping[str, Any] | None = None,
         options: Sequence[str] = (),
+        officers: Users = (),
+        quorum: int | None = None,
     ) -> None:
         """Checks the settings; `with` or `start` start the cluster.
 
@@ -103,12 +105,16 @@ class Cluster:
         token_label: the token's label, such as "My Token"; default: the name, or hsm1 for default under cloudhsm
         client: settings of the module in ``client.toml``, such as {"retry": "off"}
         options: more options of ``strongroom up``, such as ["--quirk", "zero-iv=off"]
+        officers: officers beside admin, in the form of users; all officers then get approval keys
+        quorum: how many officers must approve
         """
-        self._arguments = arguments(nodes, profile, users, name, client, options, token_label)
+        self._arguments = arguments(nodes, profile, users, name, client, options, token_label, officers, quorum)
         self._run: Run | None = None
         self._last_log = ""
         #: Ends the recording or the fault of an exploring test, before the test changes the plan.
         self._before_plan_changes: Callable[[], None] = lambda: None
+        #: Whether an exploring test is running.
+        self._is_in_trial = False
         #: Whether the test has loaded the present plan itself. An exploration reports its own plans.
         self._has_own_plan = False
         #: The faults of the test's earlier plans that never fired.
@@ -301,13 +307,17 @@ class Cluster:
 
     @contextmanager
     def faults(self, *faults: Fault, seed: int = 0) -> Iterator[None]:
-        """Loads a fault plan for the block, as `load_plan` does, and clears it at the end."""
-        self.load_plan(*faults, seed=seed)
+        """Loads a fault plan for the block, as `load_plan` does. Afterward, the former plan goes on with its counts."""
+        had_own_plan = self._has_own_plan
+        # The plan of an exploration ends when the test loads one.
+        nested = ["--nested"] if had_own_plan or not (self._is_in_trial or command.is_explored()) else []
+        self._load_plan(faults, seed, *nested)
         try:
             yield
         finally:
             if self.running:
-                self.clear_plan()
+                self._clear_plan(*nested)
+                self._has_own_plan = had_own_plan
 
     def load_plan(self, *faults: Fault, seed: int = 0) -> None:
         """Loads a fault plan, replacing the current one: which calls fail, when, and how.
@@ -316,16 +326,7 @@ class Cluster:
         or a TOML string with one or more ``[[fault]]``. docs/guides/faults.md lists the members.
         The plan stays until `clear_plan`, or until the cluster ends.
         """
-        text = "\n".join([f"seed = {seed}", *map(plan_text, faults)])
-        self._before_plan_changes()
-        self._note_missed()
-        try:
-            self._fault_plan("load", "-", text=text)
-        except StrongroomError as error:
-            if any(isinstance(fault, str) for fault in faults):
-                raise
-            raise StrongroomError(without_numbers(str(error), text)) from None
-        self._has_own_plan = True
+        self._load_plan(faults, seed)
 
     @property
     def plan(self) -> list[FaultStatus]:
@@ -334,9 +335,7 @@ class Cluster:
 
     def clear_plan(self) -> None:
         """Removes the fault plan, and ends all that it caused. In an exploring test, no later call fails."""
-        self._before_plan_changes()
-        self._note_missed()
-        self._fault_plan("clear")
+        self._clear_plan()
 
     def add_node(self, *, cluster: str | None = None) -> int:
         """Adds a node and returns its number."""
@@ -385,6 +384,26 @@ class Cluster:
             raise StrongroomError("the cluster doesn't run: use it inside `with Cluster() as cluster`")
         data: dict[str, Any] = self._run.started
         return data
+
+    def _load_plan(self, faults: Sequence[Fault], seed: int, *options: str) -> None:
+        text = "\n".join([f"seed = {seed}", *map(plan_text, faults)])
+        self._before_plan_changes()
+        # A plan that is only suspended can still fire.
+        if "--nested" not in options:
+            self._note_missed()
+
+        try:
+            self._fault_plan("load", "-", *options, text=text)
+        except StrongroomError as error:
+            if any(isinstance(fault, str) for fault in faults):
+                raise
+            raise StrongroomError(without_numbers(str(error), text)) from None
+        self._has_own_plan = True
+
+    def _clear_plan(self, *options: str) -> None:
+        self._before_plan_changes()
+        self._note_missed()
+        self._fault_plan("clear", *options)
 
     def _note_missed(self) -> None:
         if self._has_own_plan:

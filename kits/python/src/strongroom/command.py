@@ -64,6 +64,11 @@ def find() -> str:
     return found
 
 
+def is_explored() -> bool:
+    """Returns whether ``strongroom explore`` runs this process."""
+    return bool(os.environ.get("STRONGROOM_EXPLORE"))
+
+
 def clean_environment() -> dict[str, str]:
     """Returns this process's environment without the variables that name another cluster."""
     return {name: value for name, value in os.environ.items() if name not in FOREIGN}
@@ -100,5 +105,6 @@ def parse(shown: str, stdout: bytes, stderr: bytes, exit_code: int | None) -> An
         ended = "" if exit_code is None else f" ended with exit code {exit_code}, and"
         raise StrongroomError(f"`{shown}`{ended} printed no answer: {output or 'nothing'}") from None
     if failed:
-        raise StrongroomError(f"`{shown}` failed: {data}")
+        remedy = f"\n{printed['remedy']}" if "remedy" in printed else ""
+        raise StrongroomError(f"`{shown}` failed: {data}{remedy}")
     return data

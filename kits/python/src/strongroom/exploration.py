@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from strongroom.cluster import Cluster
-from strongroom.command import StrongroomError
+from strongroom.command import StrongroomError, is_explored
 from strongroom.process import Process
 
 
@@ -64,9 +64,11 @@ class Trial:
                 self._error = error
 
         cluster._before_plan_changes = end
+        cluster._is_in_trial = True
         try:
             yield
         finally:
+            cluster._is_in_trial = False
             if cluster._before_plan_changes is end:
                 end()
                 if self.failure is not None and cluster.running:
@@ -92,11 +94,6 @@ class Trial:
                 f"no failure was tried, because none fits the test's {recorded['calls']} calls: "
                 "change `failures` or `calls`"
             )
-
-
-def is_explored() -> bool:
-    """Returns whether ``strongroom explore`` runs this process."""
-    return bool(os.environ.get("STRONGROOM_EXPLORE"))
 
 
 def announce(test: str) -> None:

@@ -18,8 +18,8 @@ import pytest
 from _pytest.runner import call_and_report
 
 from strongroom.cluster import Cluster
-from strongroom.command import StrongroomError
-from strongroom.exploration import Failure, Trial, announce, is_explored
+from strongroom.command import StrongroomError, is_explored
+from strongroom.exploration import Failure, Trial, announce
 from strongroom.marker import read_exploration, refusal
 
 MARKER = "strongroom_explore"

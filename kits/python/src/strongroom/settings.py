@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Union
 
-#: Names of crypto users, or their passwords by name.
+#: Names of users, or their passwords by name.
 Users = Union[Sequence[str], Mapping[str, str]]
 
 
@@ -19,6 +19,8 @@ def arguments(
     client: Mapping[str, Any] | None,
     options: Sequence[str],
     token_label: str | None = None,
+    officers: Users = (),
+    quorum: int | None = None,
 ) -> list[str]:
     """Returns the arguments for ``strongroom run``, which checks the values.
 
@@ -26,18 +28,14 @@ def arguments(
     """
     _check("nodes", nodes, int, "a number")
     _check("profile", str(profile) if isinstance(profile, Path) else profile, str, "a string")
+    _check("quorum", quorum, int, "a number")
     _check("name", name, str, "a string")
     _check("token_label", token_label, str, "a string")
     rendered = [] if token_label is None else [f"--token-label={token_label}"]
-    for option, value in (("--nodes", nodes), ("--profile", profile), ("--cluster", name)):
+    for option, value in (("--nodes", nodes), ("--profile", profile), ("--cluster", name), ("--quorum", quorum)):
         if value is not None:
             rendered += [option, str(value)]
-    if isinstance(users, Mapping):
-        users = [f"{user}:{password}" for user, password in users.items()]
-    elif any(":" in user for user in _strings("users", users)):
-        raise TypeError("users has names with a colon: use a dictionary of names and passwords")
-    for user in users:
-        rendered += ["--crypto-user", user]
+    rendered += _users("users", users, "--crypto-user") + _users("officers", officers, "--officer")
     if not isinstance(client or {}, Mapping):
         raise TypeError(f'client={client!r} isn\'t valid: use a dictionary, such as {{"retry": "off"}}')
     for setting, value in (client or {}).items():
@@ -52,6 +50,14 @@ def plan_arguments(failures: Sequence[str] = (), calls: Sequence[str] = (), thor
     lists = {"failures": _strings("failures", failures), "calls": _strings("calls", calls)}
     rendered = [f"--{option}={','.join(values)}" for option, values in lists.items() if values]
     return [*rendered, "--thorough"] if thorough else rendered
+
+
+def _users(setting: str, users: Users, option: str) -> list[str]:
+    if isinstance(users, Mapping):
+        users = [f"{user}:{password}" for user, password in users.items()]
+    elif any(":" in user for user in _strings(setting, users)):
+        raise TypeError(f"{setting} has names with a colon: use a dictionary of names and passwords")
+    return [word for user in users for word in (option, user)]
 
 
 def _check(setting: str, value: Any, wanted: type, called: str) -> None:

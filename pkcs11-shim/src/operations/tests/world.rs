@@ -50,6 +50,7 @@ fn cluster() -> &'static Cluster {
             profile: Profile::Standard,
             cloudhsm_options: Default::default(),
             officer_password: Some(Blob::from(*b"officer")),
+            officers: Default::default(),
             crypto_users: vec![("app".parse().unwrap(), Blob::from(*b"password"))],
             uninitialized: false,
             password_reset: None,

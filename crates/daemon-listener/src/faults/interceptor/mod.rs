@@ -50,6 +50,8 @@ pub struct ClusterInterceptor {
     causes: Causes,
     /// The fault plan, if one is loaded.
     pub plan: RwLock<Option<Arc<RunningPlan>>>,
+    /// What nested plans have replaced, the innermost last. These plans see no calls, but their events go on.
+    pub suspended_plans: Mutex<Vec<Option<Arc<RunningPlan>>>>,
     /// The capacity of each node, if it is limited.
     pub capacity: RwLock<Option<Capacity>>,
     /// Whether the token is removed from its slot.
@@ -111,6 +113,12 @@ impl ClusterInterceptor {
         self.plan.read().is_some()
             || self.capacity.read().is_some()
             || self.is_removed.load(Ordering::Relaxed)
+    }
+
+    /// Reports whether a plan is loaded or suspended.
+    pub fn has_plan(&self, plan: &Arc<RunningPlan>) -> bool {
+        let suspended = self.suspended_plans.lock();
+        suspended.iter().chain([&*self.plan.read()]).flatten().any(|own| Arc::ptr_eq(own, plan))
     }
 
     /// Passes on the judge that numbers the cluster's calls, and its time.

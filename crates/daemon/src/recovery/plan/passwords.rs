@@ -24,8 +24,15 @@ impl Planner<'_> {
             }
         }
 
-        let merged =
+        let mut merged =
             merge(present.clone(), &wanted, |cluster, role, user| self.is_right(plan, cluster, role, user));
+
+        // A restored cluster has the approval keys of its backup, whichever were saved since.
+        for (cluster, secrets) in wanted.clusters().filter(|(cluster, _)| plan.step(cluster).is_some()) {
+            for (officer, key) in &secrets.approval_keys {
+                merged.set_approval_key(cluster, officer, Some(key.clone()));
+            }
+        }
         (merged != present).then(|| merged.to_file())
     }
 

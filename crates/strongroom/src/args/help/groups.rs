@@ -7,7 +7,7 @@ type Group = (&'static str, &'static str);
 
 /// The commands of `strongroom --help`.
 pub(super) const COMMANDS: [Group; 6] = [
-    ("Daemon and clusters", "up status console down serve node cluster"),
+    ("Daemon and clusters", "up status module-path console down serve node cluster"),
     ("Testing applications", "run explore fault trace probe softhsm cloudhsm"),
     ("Users and keys", "user key crypto quorum interactive login logout quit"),
     ("Operation", "backup root-keys clock audit configure ksp import"),
@@ -25,10 +25,10 @@ const LAST: [Group; 2] = [("Login", "login-username login-role"), (COMMON, "clus
 
 const NEW_CLUSTER: &[Group] = &[
     ("Cluster", "cluster token-label nodes profile weak-defaults"),
-    ("Users", "crypto-user officer-password password-reset uninitialized own-ca"),
+    ("Users", "crypto-user officer officer-password quorum password-reset uninitialized own-ca"),
     ("With --profile cloudhsm", "hsm-type mode quirk"),
-    ("Access for applications", "listen aws aws-https openssl jce client"),
-    ("Tests and observation", "faults remote-faults capacity console metrics"),
+    ("Access for applications", "listen aws aws-https aws-env-credentials kms-seed openssl jce client"),
+    ("Tests and observation", "faults remote-faults daemon-wide-faults capacity console metrics"),
     ("Daemon", "foreground insecure-fast-password-hashes secure-password-hashes"),
     ("Several machines", "store store-ca store-cert store-key"),
 ];
@@ -93,7 +93,9 @@ fn groups_of(path: &str) -> Vec<Group> {
 /// Returns the options that a command accepts like all others, but has no use for.
 fn useless_in(path: &str) -> &'static [&'static str] {
     match path {
-        "run" | "softhsm with" | "completions" | "manuals" | "quit" => &["json", "human", "home"],
+        "run" | "softhsm with" | "completions" | "manuals" | "module-path" | "quit" => {
+            &["json", "human", "home"]
+        }
         "serve" | "trace record" => &["json", "human"],
         "explore"
         | "configure"

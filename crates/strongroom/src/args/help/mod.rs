@@ -8,10 +8,10 @@ mod page;
 use std::ffi::OsString;
 
 use clap::builder::{PossibleValue, Styles};
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, Command};
 
-use super::examples;
+use super::{examples, guess, names_in};
 
 /// The width of a help, in columns.
 const WIDTH: usize = 80;
@@ -20,8 +20,8 @@ const MANUAL_WIDTH: usize = 71;
 /// The longest name that has its explanation beside it.
 const LONGEST_NAME: usize = 28;
 
-/// Returns the help if the words asked for one, else clap's error about them. Making the helps takes about ten times as long as parsing,
-/// so it happens only now.
+/// Returns the help if the words asked for one, else clap's error about them, with a tip. Making the helps
+/// takes about ten times as long as parsing, so it happens only now.
 pub(crate) fn or_help(
     error: clap::Error,
     definition: impl FnOnce() -> Command,
@@ -30,6 +30,16 @@ pub(crate) fn or_help(
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             with_helps(definition()).try_get_matches_from(words).err().unwrap_or(error)
+        }
+        ErrorKind::InvalidSubcommand => {
+            let top = definition();
+            let words: Vec<OsString> = words.into_iter().map(Into::into).collect();
+            let words =
+                words.iter().skip(usize::from(!top.is_no_binary_name_set())).filter_map(|word| word.to_str());
+            let unknown =
+                error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
+            let group = names_in(&top, words.take_while(|word| *word != unknown));
+            guess::with_tip(error, &top, &group)
         }
         _ => error,
     }

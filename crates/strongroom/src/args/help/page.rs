@@ -14,7 +14,7 @@ use crate::args;
 const PAGES: [(&str, &str); 22] = [
     ("audit", "reference/audit-log.md"),
     ("backup", "guides/backups.md"),
-    ("clock", "guides/backups.md"),
+    ("clock", "reference/troubles.md#a-jump-of-the-clock"),
     ("root-keys", "guides/root-keys.md"),
     ("cloudhsm", "guides/cloudhsm-scripts.md"),
     ("cluster", "guides/cluster-certificates.md"),
@@ -22,7 +22,7 @@ const PAGES: [(&str, &str); 22] = [
     ("console", "guides/console.md"),
     ("explore", "guides/explore.md"),
     ("fault", "guides/faults.md"),
-    ("import", "guides/softhsm.md"),
+    ("import", "guides/softhsm-import.md"),
     ("invite", "guides/several-machines.md"),
     ("join", "guides/several-machines.md"),
     ("key", "guides/keys-and-sharing.md"),

@@ -7,7 +7,7 @@ use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Row, Text, say, time};
 
 /// Returns a table with a line for each backup.
-pub(super) fn table(all: &[BackupInfo]) -> Text {
+pub(super) fn table(all: &[BackupInfo], cluster: Option<&str>) -> Text {
     let row = |info: &BackupInfo| {
         let state = match info.delete_at {
             Some(_) => "deleted",
@@ -38,11 +38,11 @@ pub(super) fn table(all: &[BackupInfo]) -> Text {
         Extra("users"),
         Extra("reason"),
     ];
-    Text::new().list(
-        &columns,
-        all.iter().map(row),
-        "There are no backups. `strongroom backup create` makes one.",
-    )
+    let if_empty = match cluster {
+        Some(name) => format!("No backup has a cluster {name}. `strongroom backup list` shows all."),
+        None => "There are no backups. `strongroom backup create` makes one.".to_owned(),
+    };
+    Text::new().list(&columns, all.iter().map(row), &if_empty)
 }
 
 /// Describes a new backup.

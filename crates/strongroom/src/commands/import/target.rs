@@ -111,7 +111,7 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
             password_reset: None,
             own_ca: false,
         };
-        request_cluster(home, &mut secrets, request, None)?;
+        request_cluster(home, &mut secrets, request, None, None)?;
     }
     let status = daemon::running_status(home)?;
     let slot = client_config::update(home, &status.clusters, &source.cluster)?;
@@ -141,7 +141,7 @@ fn officer(
         }
         _ => {
             let given = &source.officer_pin;
-            let password = given.clone().unwrap_or_else(password::generate);
+            let password = given.clone().unwrap_or_else(|| password::generate(&UserName::first_officer()));
             Ok(UserSecret {
                 username: UserName::first_officer(),
                 password: password.to_string(),

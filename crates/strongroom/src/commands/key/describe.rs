@@ -10,9 +10,11 @@ const USES: [&str; 7] = ["encrypt", "decrypt", "sign", "verify", "wrap", "unwrap
 /// The attributes that the first line of a key has.
 const NAMED: [&str; 3] = ["label", "class", "key-type"];
 
-/// Adds a sentence about a new key, its reference and its uses. `verb` says how it came to be.
+/// Adds a sentence about a new key, its reference, ID and uses. `verb` says how it came to be.
 pub(super) fn new_key(text: Text, verb: &str, key: &Value) -> Text {
-    let fields = [("key-reference", plain(&key["key-reference"])), ("uses", uses(key))];
+    let id = plain(&key["attributes"]["id"]);
+    let id = if id == "0x" { String::new() } else { id };
+    let fields = [("key-reference", plain(&key["key-reference"])), ("id", id), ("uses", uses(key))];
     warned(text.say(format!("{verb} the {}.", title(key))).fields(fields), key)
 }
 

@@ -12,7 +12,7 @@ use strongroom_reference_pem::der::element;
 use strongroom_reference_pem::{Encoded, encode, with_public_key};
 use strongroom_wire::{AttributeResult, Request};
 
-use super::{find, find_one};
+use super::{find, find_half};
 use crate::args::{Encoding, OneKey};
 use crate::attributes::{Filter, class_name};
 use crate::error::{CliError, ErrorCode};
@@ -39,7 +39,8 @@ pub(super) fn run(
 ) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
     let session = sessions.login(access, Role::CryptoUser)?;
-    let key = find_one(&session, &filter, "so no file was written")?;
+    let class = if encoding == Encoding::Pem { ObjectClass::PublicKey } else { ObjectClass::PrivateKey };
+    let key = find_half(&session, &filter, class, "so no file was written")?;
     let (Encoded { label, der }, message) = match encoding {
         Encoding::Pem => (Encoded { label: "PUBLIC KEY", der: public_key(&session, &key)? }, EXPORTED),
         Encoding::ReferencePem => {

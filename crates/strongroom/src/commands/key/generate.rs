@@ -7,8 +7,8 @@ use strongroom_model::{
 };
 use strongroom_wire::Request;
 
-use super::describe;
 use super::template::{self, KeyOrigin};
+use super::{describe, id};
 use crate::args::{Pair, PairCommand, Symmetric, SymmetricCommand};
 use crate::error::CliError;
 use crate::output::{Output, Text};
@@ -26,9 +26,12 @@ pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -
     let template = template::of(sessions, new_key, ObjectClass::SecretKey, key_type, KeyOrigin::Generate)?;
     let session = sessions.login(&new_key.access, Role::CryptoUser)?;
 
-    let template = template.for_session(&session)?.with(A::VALUE_LEN, u64::from(*key_length_bytes));
+    let mut template = template.for_session(&session)?.with(A::VALUE_LEN, u64::from(*key_length_bytes));
+    id::for_generated(&session, &mut [&mut template])?;
+
     let request = Request::GenerateKey { mechanism: Mechanism::plain(mechanism), template };
-    super::made("Generated", &session, session.call_with(None, &template::terms(&session, terms)?, &request)?)
+    let key = session.call_with(None, &template::terms(&session, terms)?, &request)?.into_object()?;
+    super::made("Generated", &session, &key)
 }
 
 /// Generates a key pair.
@@ -72,7 +75,10 @@ fn make_pair(
     let private = half(&pair.private_label, &pair.private_attributes, ObjectClass::PrivateKey)?;
     let session = sessions.login(&pair.access, Role::CryptoUser)?;
 
-    let (mut public, private) = (public.for_session(&session)?, private.for_session(&session)?);
+    let mut public = public.for_session(&session)?;
+    let mut private = private.for_session(&session)?;
+    id::for_generated(&session, &mut [&mut public, &mut private])?;
+    let has_id = private.contains(A::ID);
     for (attribute, value) in material {
         public.set(attribute, value);
     }
@@ -82,6 +88,13 @@ fn make_pair(
     let request = Request::GeneratePair { mechanism: Mechanism::plain(mechanism), public, private };
     let (public, private) = session.call_with(None, &extras, &request)?.into_pair()?;
     let (public, private) = (views::key(&session, &public)?, views::key(&session, &private)?);
-    let text = describe::new_key(describe::new_key(Text::new(), "Generated", &public), "Generated", &private);
+
+    let mut text =
+        describe::new_key(describe::new_key(Text::new(), "Generated", &public), "Generated", &private);
+    if !has_id {
+        text = text.warn(
+            "The pair has no ID, as on CloudHSM. Many PKCS#11 clients need the same id=0x... on both keys.",
+        );
+    }
     Ok(text.with(json!({"public_key": public, "private_key": private})))
 }

@@ -9,7 +9,7 @@ use strongroom_model::{
 use strongroom_wire::{Extras, Operation, Request};
 
 use super::template::{self, KeyOrigin};
-use super::{file, find_one, made};
+use super::{file, find_one, id, made};
 use crate::args::{Import, KeyTypeClass};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
@@ -58,10 +58,19 @@ pub(super) fn run(
                    private key with unwrap=true in --wrapping-filter";
         return Err(CliError::new(ErrorCode::Usage, format!("{why}; {}", Quirk::VendorCli.remedy())));
     }
+
+    // The node reports a key that can't be parsed.
+    if let Ok(key) = Key::from_attributes(class, key_type, &material) {
+        id::for_imported(&session, &mut template, &key)?;
+    }
     for (attribute, value) in material {
         template.set(attribute, value);
     }
-    made(VERB, &session, session.call_with(None, &Extras::default(), &Request::Create { template })?)
+    made(
+        VERB,
+        &session,
+        &session.call_with(None, &Extras::default(), &Request::Create { template })?.into_object()?,
+    )
 }
 
 /// Imports a private key under a wrapping key, whose `CKA_UNWRAP_TEMPLATE` then applies.
@@ -84,8 +93,11 @@ fn by_unwrapping(
             ));
         }
     };
-    let request = Request::Unwrap { mechanism, unwrapping: wrapping.handle, wrapped, template };
-    made(VERB, session, session.call_with(Some(wrapping.handle), &Extras::default(), &request)?)
+    let request =
+        Request::Unwrap { mechanism, unwrapping: wrapping.handle, wrapped, template: template.clone() };
+    let key = session.call_with(Some(wrapping.handle), &Extras::default(), &request)?.into_object()?;
+    id::for_unwrapped(session, &template, &key)?;
+    made(VERB, session, &key)
 }
 
 fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), CliError> {

@@ -4,6 +4,7 @@ mod attribute;
 mod describe;
 mod file;
 mod generate;
+mod id;
 mod import;
 mod list;
 mod template;
@@ -11,7 +12,7 @@ mod unwrap;
 mod wrap;
 
 use serde_json::json;
-use strongroom_model::{Handle, ObjectInfo, Role, limits};
+use strongroom_model::{Handle, ObjectClass, ObjectInfo, Role, limits};
 use strongroom_wire::{Extras, Request, Response};
 
 use crate::args::{KeyCommand, OneKey, ReplicationClusters, Share};
@@ -94,7 +95,27 @@ pub(crate) fn find_one(
     filter: &Filter,
     consequence: &str,
 ) -> Result<ObjectInfo, CliError> {
+    only_one(session, find(session, filter)?, consequence)
+}
+
+/// Does the same as [`find_one`] for a command that can use only one half of a pair. Both often have the same
+/// label and ID.
+pub(crate) fn find_half(
+    session: &Session,
+    filter: &Filter,
+    class: ObjectClass,
+    consequence: &str,
+) -> Result<ObjectInfo, CliError> {
+    let other =
+        if class == ObjectClass::PublicKey { ObjectClass::PrivateKey } else { ObjectClass::PublicKey };
     let mut keys = find(session, filter)?;
+    if keys.iter().any(|key| key.class == class) && !session.is_like_cloudhsm_cli()? {
+        keys.retain(|key| key.class != other);
+    }
+    only_one(session, keys, consequence)
+}
+
+fn only_one(session: &Session, mut keys: Vec<ObjectInfo>, consequence: &str) -> Result<ObjectInfo, CliError> {
     match keys.len() {
         0 => Err(CliError::new(
             ErrorCode::KeyFilter,
@@ -120,9 +141,8 @@ pub(crate) fn find_one(
 }
 
 /// Describes a new key with all attributes. `verb` says how it came to be.
-fn made(verb: &str, session: &Session, response: Response) -> Result<Output, CliError> {
-    let key = response.into_object()?;
-    let key = views::key(session, &key)?;
+fn made(verb: &str, session: &Session, key: &ObjectInfo) -> Result<Output, CliError> {
+    let key = views::key(session, key)?;
     let mut data = json!({"key": key});
     if verb == import::VERB {
         data["message"] = "Successfully imported key".into();
@@ -151,7 +171,7 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
     let approvals = read_approvals([&approval.approval])?;
     let session = sessions.login(access, Role::CryptoUser)?;
     let consequence = if shared { "so none was shared" } else { "so none was unshared" };
-    let handle = find_one(&session, &filter, consequence)?.handle;
+    let handle = find_half(&session, &filter, ObjectClass::PrivateKey, consequence)?.handle;
     let request = Request::Share { handle, user: username.clone(), shared };
     session.call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)?.into_done()?;
     let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };

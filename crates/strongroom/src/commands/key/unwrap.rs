@@ -5,7 +5,7 @@ use strongroom_wire::{Request, UnexpectedResponse};
 
 use super::template::{self, KeyOrigin};
 use super::wrap::{NO_PAD, PKCS5_PAD, ZERO_PAD, gcm, oaep, rsa_aes};
-use super::{find_one, made};
+use super::{find_one, id, made};
 use crate::args::{Unwrap, UnwrapCommand};
 use crate::attributes::{Filter, parse_hex};
 use crate::error::{CliError, ErrorCode};
@@ -78,17 +78,26 @@ fn with(
     let approvals = read_approvals([&arguments.approval])?;
     let session = sessions.login(&arguments.new_key.access, Role::CryptoUser)?;
 
-    let template =
+    let mut template =
         template.for_session(&session)?.with(A::CLASS, class.to_ck()).with(A::KEY_TYPE, key_type.to_ck());
     let mut extras = template::terms(&session, &arguments.terms)?;
     extras.approvals = approvals;
+    // Giving such a key an ID later would need approvals.
+    if extras.terms.manage_quorum > 1 {
+        id::for_generated(&session, &mut [&mut template])?;
+    }
+
     let unwrapping = find_one(&session, &filter, "so there is nothing to unwrap with")?.handle;
     let mut refused = None;
     for wrapped in wrapped {
-        let (mechanism, template) = (mechanism.clone(), template.clone());
-        let request = Request::Unwrap { mechanism, unwrapping, wrapped, template };
+        let request =
+            Request::Unwrap { mechanism: mechanism.clone(), unwrapping, wrapped, template: template.clone() };
         match session.call_with(Some(unwrapping), &extras, &request) {
-            Ok(response) => return made("Unwrapped", &session, response),
+            Ok(response) => {
+                let key = response.into_object()?;
+                id::for_unwrapped(&session, &template, &key)?;
+                return made("Unwrapped", &session, &key);
+            }
             // The first meaning is the likely one, so its failure is the one to report.
             Err(error) => refused = refused.or(Some(error)),
         }

@@ -74,7 +74,7 @@ impl PinSource {
         let pin = match self {
             Self::Nowhere | Self::PinPad => return Ok(Zeroizing::default()),
             Self::Variable(_, pin) => password::typed(&pin),
-            Self::Prompt(_) => password::ask(&format!("User PIN (or set {OF_DEVICE})"))?,
+            Self::Prompt(_) => password::ask(&format!("the User PIN (or set {OF_DEVICE})"))?,
         };
         if pin.is_empty() {
             return refuse("the PIN is empty, so nothing was done".to_owned());

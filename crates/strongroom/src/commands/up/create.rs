@@ -1,38 +1,63 @@
 //! `up` for a cluster that doesn't exist yet.
 
-use strongroom_daemon_control::{ControlError, ControlRequest, CreateCluster, call};
+use strongroom_daemon_control::{ControlError, ControlRequest, CreateCluster, Officers, call};
 use strongroom_daemon_home::Home;
-use strongroom_model::{Profile, UserName};
+use strongroom_model::{Blob, Profile, UserName};
 
 use super::DEFAULT_NODES;
-use crate::args::{CryptoUser, NewCluster};
+use crate::args::{NewCluster, NewUser};
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
-use crate::password::{self, blob};
+use crate::password::{self, PasswordArg, blob};
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
+use crate::tokens::SigningKey;
 use crate::twin;
 
 /// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
 pub(super) fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
-    let users = new_users(new, secrets.of(&new.cluster))?;
+    let mut users = new_users(new, secrets.of(&new.cluster))?;
+    let officers = with_approval_keys(new, home, &mut users)?;
     secrets.set(&new.cluster, users.clone());
     secrets.save(home)?;
+
     let request = CreateCluster {
         name: new.cluster.clone(),
         nodes: new.nodes.unwrap_or(DEFAULT_NODES),
         profile: new.node_profile().unwrap_or(Profile::Standard),
         cloudhsm_options: new.new_cloudhsm_options(),
         officer_password: users.officer.as_ref().map(|officer| blob(&officer.password)),
-        crypto_users: users
-            .crypto_users
-            .iter()
-            .map(|user| (user.username.clone(), blob(&user.password)))
-            .collect(),
+        crypto_users: logins(&users.crypto_users),
         uninitialized: new.uninitialized || new.own_ca,
         password_reset: new.password_reset,
         own_ca: new.own_ca,
     };
-    request_cluster(home, secrets, request, new.token_label.clone())
+    request_cluster(home, secrets, request, new.token_label.clone(), officers)
+}
+
+/// Gives each officer an approval key, unless `admin` is alone and needs no approval.
+fn with_approval_keys(
+    new: &NewCluster,
+    home: &Home,
+    users: &mut ClusterSecrets,
+) -> Result<Option<Officers>, CliError> {
+    users.approval_keys.clear();
+    if users.other_officers.is_empty() && new.quorum.is_none() {
+        return Ok(None);
+    }
+
+    let mut officers =
+        Officers { others: logins(&users.other_officers), quorum: new.quorum, ..Officers::default() };
+    let names: Vec<UserName> = users.officers().map(|officer| officer.username.clone()).collect();
+    for name in names {
+        let key = SigningKey::generate()?;
+        officers.approval_keys.insert(name.clone(), SigningKey::saved(home, &key)?.public_key()?);
+        users.approval_keys.insert(name, key);
+    }
+    Ok(Some(officers))
+}
+
+fn logins(users: &[UserSecret]) -> Vec<(UserName, Blob)> {
+    users.iter().map(|user| (user.username.clone(), blob(&user.password))).collect()
 }
 
 /// Asks the daemon for a cluster whose passwords are saved already. Removes them if the daemon refuses.
@@ -41,11 +66,13 @@ pub(crate) fn request_cluster(
     secrets: &mut Secrets,
     cluster: CreateCluster,
     label: Option<String>,
+    officers: Option<Officers>,
 ) -> Result<(), CliError> {
     let name = cluster.name.clone();
-    let request = match label {
-        Some(label) => ControlRequest::CreateLabeledCluster { cluster, label },
-        None => ControlRequest::CreateCluster(cluster),
+    let request = match (label, officers) {
+        (label, Some(officers)) => ControlRequest::CreateClusterWithOfficers { cluster, label, officers },
+        (Some(label), None) => ControlRequest::CreateLabeledCluster { cluster, label },
+        (None, None) => ControlRequest::CreateCluster(cluster),
     };
     match call(home, request) {
         Ok(()) => twin::forget(home, &name),
@@ -66,28 +93,28 @@ fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<Clust
     if new.uninitialized || new.own_ca {
         return Ok(ClusterSecrets::default());
     }
-    let nothing_asked = new.officer_password.is_none() && new.crypto_users.is_empty();
+    let nothing_asked =
+        new.officer_password.is_none() && new.officers.is_empty() && new.crypto_users.is_empty();
     if let Some(earlier) = earlier.filter(|earlier| nothing_asked && earlier.officer.is_some()) {
         return Ok(ClusterSecrets { first_crypto_user: None, ..earlier.clone() });
     }
-    let secret =
-        |username: UserName, given: Option<&password::PasswordArg>| -> Result<UserSecret, CliError> {
-            let password = match given {
-                Some(given) => given.read_new()?,
-                None => password::generate(),
-            };
-            Ok(UserSecret {
-                username,
-                password: password.to_string(),
-                is_unseen: given.is_some_and(password::PasswordArg::is_unseen),
-            })
-        };
-    let officer = secret(UserName::first_officer(), new.officer_password.as_ref())?;
-    let usual = [CryptoUser { name: UserName::first_user(), password: None }];
-    let asked: &[CryptoUser] = if new.crypto_users.is_empty() { &usual } else { &new.crypto_users };
-    let crypto_users = asked
-        .iter()
-        .map(|user| secret(user.name.clone(), user.password.as_ref()))
-        .collect::<Result<_, _>>()?;
-    Ok(ClusterSecrets::new(officer, crypto_users))
+
+    let admin =
+        new_secret(&NewUser { name: UserName::first_officer(), password: new.officer_password.clone() })?;
+    let other_officers = new.officers.iter().map(new_secret).collect::<Result<_, _>>()?;
+
+    let usual = [NewUser { name: UserName::first_user(), password: None }];
+    let asked: &[NewUser] = if new.crypto_users.is_empty() { &usual } else { &new.crypto_users };
+    let crypto_users = asked.iter().map(new_secret).collect::<Result<_, _>>()?;
+    Ok(ClusterSecrets { other_officers, ..ClusterSecrets::new(admin, crypto_users) })
+}
+
+/// Reads or generates the password of a user.
+fn new_secret(NewUser { name, password }: &NewUser) -> Result<UserSecret, CliError> {
+    let is_unseen = password.as_ref().is_some_and(PasswordArg::is_unseen);
+    let password = match password {
+        Some(given) => given.read_new()?,
+        None => password::generate(name),
+    };
+    Ok(UserSecret { username: name.clone(), password: password.to_string(), is_unseen })
 }

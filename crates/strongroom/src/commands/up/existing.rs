@@ -2,7 +2,8 @@
 
 use strongroom_daemon_control::{ClusterStatus, ControlRequest, call};
 use strongroom_daemon_home::Home;
-use strongroom_model::{Role, UserName};
+use strongroom_model::{Role, Service, UserName};
+use strongroom_wire::Request;
 use zeroize::Zeroizing;
 
 use crate::args::{NewCluster, ProfileArg};
@@ -60,6 +61,21 @@ pub(super) fn check_same(
     Ok(())
 }
 
+/// Fails if the cluster has another quorum than `--quorum` asks for.
+pub(super) fn check_quorum(new: &NewCluster, home: &Home) -> Result<(), CliError> {
+    let Some(wanted) = new.quorum else { return Ok(()) };
+
+    let settings = Session::at(home, &new.cluster)?.call(&Request::QuorumSettings)?.into_quorum_settings()?;
+    for service in Service::ALL {
+        if let Some(value) = settings.of(service)
+            && value != wanted
+        {
+            return refuse(&new.cluster, &format!("its quorum value for {service} is {value}, not {wanted}"));
+        }
+    }
+    Ok(())
+}
+
 /// Checks the given and the saved passwords, because users can change them, for example with `C_SetPIN`. Saves the new ones and
 /// forgets wrong ones.
 pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
@@ -67,8 +83,7 @@ pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secre
     let before = secrets.of(cluster).cloned();
     let mut users: Vec<(Role, UserSecret)> = Vec::new();
     if let Some(known) = &before {
-        users.extend(known.officer.iter().map(|officer| (Role::Admin, officer.clone())));
-        users.extend(known.crypto_users.iter().map(|user| (Role::CryptoUser, user.clone())));
+        users.extend(known.users().map(|(role, user)| (role, user.clone())));
     }
     for (role, name, password) in asked(new)? {
         let known = users.iter().position(|(of, known)| (*of, &known.username) == (role, &name));
@@ -89,7 +104,9 @@ pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secre
             Ok(true) => secrets.note(cluster, role, asked),
             Ok(false) => {
                 let what = match role {
-                    Role::Admin => "the officer has another password".to_owned(),
+                    Role::Admin if asked.username == UserName::first_officer() => {
+                        "the officer has another password".to_owned()
+                    }
                     _ => format!("{0} has another password, or there is no {role} {0}", asked.username),
                 };
                 let remedy = "run `strongroom user list` or `strongroom user change-password`";
@@ -119,9 +136,10 @@ fn asked(new: &NewCluster) -> Result<Vec<Asked>, CliError> {
     if let Some(given) = &new.officer_password {
         asked.push((Role::Admin, UserName::first_officer(), Some(read(given)?)));
     }
-    for user in &new.crypto_users {
-        let password = user.password.as_ref().map(read).transpose()?;
-        asked.push((Role::CryptoUser, user.name.clone(), password));
+    for (role, users) in [(Role::Admin, &new.officers), (Role::CryptoUser, &new.crypto_users)] {
+        for user in users {
+            asked.push((role, user.name.clone(), user.password.as_ref().map(read).transpose()?));
+        }
     }
     Ok(asked)
 }

@@ -4,8 +4,9 @@ mod create;
 mod existing;
 pub(super) mod text;
 
+use std::env;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use strongroom_daemon_control::{
 };
 use strongroom_daemon_home::Home;
 use strongroom_daemon_machines::use_etcd;
-use strongroom_model::Role;
+use strongroom_model::{Profile, Role};
+use strongroom_os::files::canonical;
 use strongroom_os::process;
 
 use self::create::create;
@@ -27,6 +29,7 @@ use crate::args::{self, NewCluster};
 use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
+use crate::password::PORTABLE_PIN_LEN;
 use crate::secrets::{self, ClusterSecrets, Secrets};
 use crate::twin::{self, TwinFile};
 use crate::{client_config, module_path};
@@ -47,6 +50,12 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
         described["console"] = super::console::url(&status);
         described["metrics"] = super::console::metrics_url(&status);
     }
+    if let Some(warning) = other_config(&home)
+        && let Some(warnings) = described["warnings"].as_array_mut()
+    {
+        warnings.push(warning.into());
+    }
+
     let mut text = text::describe(&described);
     if arguments.new.own_ca && client_config::anchor_file(&home, &arguments.new.cluster)?.is_none() {
         text = text::with_certification(text, &arguments.new.cluster);
@@ -57,6 +66,15 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
     }
     printer.print(Ok(described));
     stay(&home)
+}
+
+/// Returns a warning if a variable leads the module to the clusters of another home directory.
+fn other_config(home: &Home) -> Option<String> {
+    let file = PathBuf::from(env::var_os("STRONGROOM_CONFIG")?);
+    let other = Home::new(file.parent()?);
+    let is_other_home = other.lock().exists() && canonical(other.path()).ok() != canonical(home.path()).ok();
+    is_other_home
+        .then(|| format!("Applications use {} until you change or unset STRONGROOM_CONFIG", file.display()))
 }
 
 /// Removes the PINs that must not be printed from the description of a cluster.
@@ -170,6 +188,7 @@ pub(super) fn bring_up_with(
     if let Some(cluster) = find(&status, &new.cluster) {
         existing::check_same(new, home, cluster, secrets.of(&new.cluster))?;
         client_config::update(home, &status.clusters, &new.cluster)?;
+        existing::check_quorum(new, home)?;
         existing::check_passwords(new, home, &mut secrets)?;
     } else {
         if let Some(plan) = &plan {
@@ -215,7 +234,7 @@ pub(super) fn activate(
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot_index, cluster, secrets, status.pid);
-    described["warnings"] = json!(warnings(&status, cluster, secrets));
+    described["warnings"] = json!(warnings(new, &status, cluster, secrets));
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
         described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
     }
@@ -236,8 +255,13 @@ pub(super) fn activate(
     Ok(described)
 }
 
-/// Returns what could make an application use another token or user than it means.
-fn warnings(status: &Status, cluster: &ClusterStatus, secrets: Option<&ClusterSecrets>) -> Vec<String> {
+/// Returns what could make an application use another token or user than it means, or fail to log in.
+fn warnings(
+    new: &NewCluster,
+    status: &Status,
+    cluster: &ClusterStatus,
+    secrets: Option<&ClusterSecrets>,
+) -> Vec<String> {
     let mut warnings = Vec::new();
 
     let same = status.clusters.iter().filter(|other| other.label == cluster.label);
@@ -250,6 +274,20 @@ fn warnings(status: &Status, cluster: &ClusterStatus, secrets: Option<&ClusterSe
         warnings.push(format!(
             "The first crypto user, {user}, has changed the password: add `--crypto-user {user}:-` to save it"
         ));
+    }
+
+    for user in secrets.iter().flat_map(|secrets| &secrets.crypto_users) {
+        if user.pin().len() > PORTABLE_PIN_LEN {
+            warnings.push(format!(
+                "Some clients read only {PORTABLE_PIN_LEN} bytes of a PIN, and that of {} is longer",
+                user.username
+            ));
+        }
+    }
+
+    let has_cloudhsm_options = !new.quirks.is_empty() || new.hsm_type.is_some() || new.mode.is_some();
+    if has_cloudhsm_options && cluster.profile != Profile::CloudHsm {
+        warnings.push("--hsm-type, --mode and --quirk change only clusters of --profile cloudhsm".to_owned());
     }
     warnings
 }
@@ -313,6 +351,7 @@ fn describe(
             "username": officer.username.as_str(),
             "password_file": home.secrets(),
         })),
+        "approvers": secrets.iter().flat_map(|secrets| secrets.approval_keys.keys()).collect::<Vec<_>>(),
         "crypto_users": crypto_users.iter().map(|user| json!({
             "username": user.username.as_str(),
             "pin": user.pin().as_str(),

@@ -25,6 +25,8 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     let officer = cluster["officer"]["password_file"]
         .as_str()
         .map(|file| format!("admin. All passwords are saved in {file}"));
+    let approvers: Vec<&str> = list("approvers").iter().filter_map(Value::as_str).collect();
+    let approvers = approvers.join(", ");
     let seed = &cluster["kms_seed"];
     let seeded = seed["account"].as_str().zip(seed["region"].as_str());
     let seeded = seeded.map(|(account, region)| format!("in account {account} and region {region}"));
@@ -33,6 +35,7 @@ pub(crate) fn describe(cluster: &Value) -> Text {
         vec![("module", member("module")), ("token label", member("token_label")), ("slot", &slot)];
     fields.extend(pins.iter().map(|pin| ("PIN", pin.as_str())));
     fields.push(("officer", officer.as_deref().unwrap_or_default()));
+    fields.push(("approvers", &approvers));
     fields.extend(addresses.iter().map(|address| ("address", address.as_str())));
     fields.extend([
         ("CA for TLS", member("hsm_ca_cert")),
@@ -100,7 +103,7 @@ fn trial(cluster: &Value) -> String {
     // Without the option, the tool asks for the PIN.
     let pin = user["pin"].as_str().map(|pin| format!(" --pin {}", quoted(pin))).unwrap_or_default();
     let login = format!("--slot {} --login{pin}", cluster["slot"]);
-    let generate = "--keypairgen --key-type EC:prime256v1 --label first";
+    let generate = "--keypairgen --key-type EC:prime256v1 --label first --id f1";
     match cluster["profile"].as_str() {
         // The key availability check needs two nodes.
         Some("cloudhsm") if cluster["nodes"][1].is_null() => format!("{login} --session-rw --list-objects"),

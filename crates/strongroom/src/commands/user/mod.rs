@@ -1,7 +1,7 @@
 //! `strongroom user ...`.
 
 mod mfa;
-mod register;
+pub(super) mod register;
 mod reset;
 
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ use crate::password::{self, PasswordArg, blob};
 use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager};
 use crate::tokens::read_approvals;
-use crate::views;
+use crate::{cloudhsm_cli, views};
 
 /// Manages users. The output is that of cloudhsm-cli.
 pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Output, CliError> {
@@ -58,7 +58,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Ou
 fn create(sessions: &SessionManager, arguments: &UserWithPassword) -> Result<Output, CliError> {
     let extras = approved(&arguments.approval)?;
     let session = sessions.login(&arguments.user.access, Role::Admin)?;
-    let password = new_password(arguments)?;
+    let password = new_password(&session, arguments)?;
     session.done(&extras, &Request::CreateUser(new_login(&arguments.user, &password)))?;
     Ok(described("Created", &arguments.user))
 }
@@ -92,7 +92,7 @@ fn change_password(
     let user = &arguments.user;
     let extras = approved(&arguments.approval)?;
     let session = sessions.login(&user.access, Role::Admin)?;
-    let password = new_password(arguments)?;
+    let password = new_password(&session, arguments)?;
     // The second factor and the approvals have the same key. A user without a second factor stays an approver unless the option
     // says otherwise.
     let has_factor = || Ok::<_, CliError>(known(&session, user)?.is_some_and(|known| known.mfa));
@@ -216,9 +216,16 @@ fn known(session: &Session, user: &User) -> Result<Option<UserInfo>, CliError> {
     Ok(users.into_iter().find(|known| (known.role, &known.name) == (user.role, &user.username)))
 }
 
-fn new_password(arguments: &UserWithPassword) -> Result<Zeroizing<String>, CliError> {
-    let what = format!("the new password of {}", arguments.user.username);
-    password::new(&what, arguments.password.as_ref())
+fn new_password(session: &Session, arguments: &UserWithPassword) -> Result<Zeroizing<String>, CliError> {
+    let UserWithPassword { user, password, approval } = arguments;
+
+    // AWS's tool asks first, and scripted dialogs wait for that.
+    let prompts = password.is_none() && !cloudhsm_cli::is_invoked();
+    if prompts && approval.approval.is_none() && session.require_login()?.user != user.username {
+        session.check_users_need_no_approval()?;
+    }
+
+    password::new(&format!("the new password of {}", user.username), password.as_ref())
 }
 
 fn approved(option: &ApprovalOption) -> Result<Extras, CliError> {

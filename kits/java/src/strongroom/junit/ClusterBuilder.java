@@ -26,6 +26,12 @@ public final class ClusterBuilder {
         for (String user : settings.cryptoUsers()) {
             builder.option("--crypto-user=" + user);
         }
+        for (String officer : settings.officers()) {
+            builder.officer(officer);
+        }
+        if (settings.quorum() != 1) {
+            builder.quorum(settings.quorum());
+        }
         for (String option : settings.options()) {
             builder.option(option);
         }
@@ -63,6 +69,19 @@ public final class ClusterBuilder {
     /** Sets the officer's password. The default is a random one. */
     public ClusterBuilder officerPassword(String password) {
         return option("--officer-password=" + password);
+    }
+
+    /**
+     * Adds an officer beside {@code admin}, as {@code name} or {@code name:password}. All officers then get approval
+     * keys.
+     */
+    public ClusterBuilder officer(String officer) {
+        return option("--officer=" + officer);
+    }
+
+    /** Sets how many officers must approve. The default is 1, which needs no approval. */
+    public ClusterBuilder quorum(int quorum) {
+        return option("--quorum=" + quorum);
     }
 
     /** Adds an option of {@code strongroom run}, such as {@code --quirk=certificate-storage=on}. */

@@ -39,6 +39,15 @@ public @interface Strongroom {
      */
     String[] cryptoUsers() default {};
 
+    /**
+     * Returns the officers beside {@code admin}, each as {@code name} or {@code name:password}. With any, all officers
+     * get approval keys.
+     */
+    String[] officers() default {};
+
+    /** Returns how many officers must approve. 1 needs no approval. */
+    int quorum() default 1;
+
     /** Returns more options of {@code strongroom run}, such as {@code --quirk=certificate-storage=on}. */
     String[] options() default {};
 

@@ -27,6 +27,13 @@ class ClusterTest {
         assertFalse(unknown.contains("1234-secret"), unknown);
     }
 
+    @Test
+    @Strongroom(officers = {"olga", "peter:peters-secret"}, quorum = 3)
+    void officersGetTheirQuorum(Cluster cluster) {
+        String values = cluster.strongroom("quorum", "token-sign", "list-quorum-values");
+        assertTrue(values.contains("\"user\":3"), values);
+    }
+
     private static String refused(ClusterBuilder settings) {
         return assertThrows(StrongroomException.class, settings::start).getMessage();
     }

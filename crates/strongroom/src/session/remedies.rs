@@ -1,0 +1,230 @@
+//! The commands that help after a cluster has refused a request. They work as printed.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use strongroom_model::{Error, Handle, ReturnCode, Role, Service};
+use strongroom_wire::{Ownership, Request, UserInfo};
+
+use super::Session;
+use crate::args::Access;
+use crate::error::{CliError, Remedy};
+use crate::files::quoted;
+use crate::secrets::Secrets;
+
+/// The parts of the user's command that an advised command repeats.
+#[derive(Debug, Default)]
+pub(super) struct Invocation {
+    access: Access,
+    needs_officer: bool,
+    is_interactive: bool,
+}
+
+/// What a quorum token is for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Protected {
+    service: Service,
+    key: Option<Handle>,
+    /// How many users must approve.
+    approvals: u8,
+}
+
+impl Invocation {
+    pub(super) fn new(access: &Access, usual: Role, is_interactive: bool) -> Self {
+        Self { access: access.clone(), needs_officer: usual == Role::Admin, is_interactive }
+    }
+
+    /// Returns a command line for the same cluster.
+    fn command(&self, words: &str) -> String {
+        let mut line = if self.is_interactive { words.to_owned() } else { format!("strongroom {words}") };
+
+        let selector = &self.access.selector;
+        if let Some(home) = &selector.home.home
+            && env::var_os("STRONGROOM_HOME").is_none_or(|named| named != home.as_os_str())
+        {
+            line += &format!(" --home {}", quoted(home));
+        }
+        if let Some(cluster) = &selector.cluster {
+            line += &format!(" --cluster {}", quoted(cluster));
+        }
+        line
+    }
+
+    /// Returns a command line for the same cluster and the same login.
+    fn command_with_login(&self, words: &str) -> String {
+        let mut line = self.command(words);
+        if let Some(user) = &self.access.login_username {
+            line += &format!(" --login-username {user}");
+        }
+        if let Some(role) = self.access.login_role {
+            line += &format!(" --login-role {role}");
+        }
+        line
+    }
+}
+
+impl Session {
+    /// Adds a remedy to a node's refusal, if there is one.
+    pub(super) fn with_remedy(&self, error: Error, request: &Request) -> CliError {
+        let lacks_approval = Service::ALL.iter().any(|service| error.message == service.refusal());
+        let remedy = if lacks_approval {
+            // The refusal is more useful than a failure to explain it.
+            let tokens = self.protecting(request).unwrap_or_default();
+            self.how_to_get_approval(&tokens).ok().filter(|remedy| !remedy.commands.is_empty())
+        } else if error.message.starts_with(Service::TOO_FEW_APPROVALS) {
+            let approve = self.0.invocation.borrow().command("quorum approve FILE --approver NAME");
+            Some(Remedy::of(format!("Each further approver runs `{approve}`.")))
+        } else if error.code == ReturnCode::USER_NOT_LOGGED_IN {
+            self.how_to_be_officer()
+        } else {
+            None
+        };
+
+        match remedy {
+            Some(remedy) => CliError::from(error).with_remedy(remedy),
+            None => error.into(),
+        }
+    }
+
+    /// Fails as a node would if changes to users need an approval. That saves the user typing a password twice.
+    pub(crate) fn check_users_need_no_approval(&self) -> Result<(), CliError> {
+        let users = self.protected(Service::User, None)?;
+        if self.require_login()?.role != Role::Admin || users.approvals <= 1 {
+            return Ok(());
+        }
+
+        let remedy = self.how_to_get_approval(&[("--approval", users)])?;
+        Err(CliError::verbatim(Service::User.refusal()).with_remedy(remedy))
+    }
+
+    /// Returns the commands with which enough users approve a request.
+    pub(crate) fn how_to_approve(&self, file: &Path, protected: Protected) -> Result<Vec<String>, CliError> {
+        let approvers = self.approvers(protected)?;
+        let secrets = Secrets::if_readable(self.home())?;
+        let invocation = self.0.invocation.borrow();
+
+        let mut commands = Vec::new();
+        for UserInfo { name, quorum: has_key, .. } in approvers.into_iter().take(protected.approvals.into()) {
+            let own_key = format!("--private-key {name}.pem");
+            if !has_key {
+                let login = format!("--login-username {name} --login-role {}", protected.service.approvers());
+                commands.push(invocation.command(&format!("quorum register {own_key} {login}")));
+            }
+
+            let approve = format!("quorum approve {} --approver {name}", quoted(file));
+            let is_saved = has_key && secrets.approval_key(self.cluster(), &name).is_some();
+            commands.push(invocation.command(&if is_saved {
+                approve
+            } else {
+                format!("{approve} {own_key}")
+            }));
+        }
+        Ok(commands)
+    }
+
+    fn how_to_get_approval(&self, tokens: &[(&str, Protected)]) -> Result<Remedy, CliError> {
+        let mut commands = Vec::new();
+        let mut options = Vec::new();
+        for (&(option, protected), file) in tokens.iter().zip(unused_files()) {
+            let mut request = format!("quorum request {} --service {}", quoted(&file), protected.service);
+            if let Some(key) = protected.key {
+                request += &format!(" --filter key-reference={}", key.reference());
+            }
+            commands.push(self.0.invocation.borrow().command_with_login(&request));
+            commands.extend(self.how_to_approve(&file, protected)?);
+            options.push(format!("{option} {}", quoted(&file)));
+        }
+
+        let sentence = format!(
+            "Request it as {}, have it approved, and repeat this command with `{}`:",
+            self.require_login()?.user,
+            options.join(" ")
+        );
+        Ok(Remedy { sentence, commands })
+    }
+
+    /// Returns the tokens that a request needs, each with the option that passes it.
+    fn protecting(&self, request: &Request) -> Result<Vec<(&'static str, Protected)>, CliError> {
+        let protected = match request {
+            Request::Wrap { wrapping, key, .. } => {
+                let both = [
+                    ("--payload-approval", self.for_wrapping(*key)?),
+                    ("--wrapping-approval", self.for_wrapping(*wrapping)?),
+                ];
+                return Ok(both.into_iter().filter(|(_, protected)| protected.approvals > 1).collect());
+            }
+            Request::Unwrap { unwrapping, .. } => self.for_wrapping(*unwrapping)?,
+            Request::Sign { operation, .. } => self.protected(Service::KeyUsage, Some(operation.key))?,
+            Request::Share { handle, .. } | Request::SetAttributes { handle, .. } => {
+                self.protected(Service::KeyManagement, Some(*handle))?
+            }
+            Request::SetQuorumValue { .. } => self.protected(Service::Quorum, None)?,
+            Request::RegisterTrustAnchor { .. }
+            | Request::DeregisterTrustAnchor { .. }
+            | Request::SetMtlsEnforcement { .. } => self.protected(Service::Cluster, None)?,
+            Request::CreateUser(_)
+            | Request::DeleteUser { .. }
+            | Request::ChangePassword(_)
+            | Request::ChangePasswordAndDeregister(_)
+            | Request::ChangeMfa { .. }
+            | Request::InsertMaskedUser { .. } => self.protected(Service::User, None)?,
+            _ => return Ok(Vec::new()),
+        };
+        Ok(vec![("--approval", protected)])
+    }
+
+    /// Returns how many approvals a service needs.
+    pub(crate) fn protected(&self, service: Service, key: Option<Handle>) -> Result<Protected, CliError> {
+        let approvals = match key {
+            Some(key) if service == Service::KeyUsage => self.ownership(key)?.terms.use_quorum,
+            Some(key) => self.ownership(key)?.terms.manage_quorum,
+            None => self.try_call(&Request::QuorumSettings)?.into_quorum_settings()?.of(service).unwrap_or(1),
+        };
+        Ok(Protected { service, key, approvals })
+    }
+
+    fn for_wrapping(&self, key: Handle) -> Result<Protected, CliError> {
+        let (service, approvals) = self.ownership(key)?.terms.wrap_quorum();
+        Ok(Protected { service, key: Some(key), approvals })
+    }
+
+    /// Returns the users who may approve. Those with an approval key come first.
+    fn approvers(&self, protected: Protected) -> Result<Vec<UserInfo>, CliError> {
+        let mut users = self.try_call(&Request::ListUsers)?.into_users()?;
+        users.retain(|user| user.role == protected.service.approvers());
+
+        if let Some(key) = protected.key {
+            let Ownership { owner, terms } = self.ownership(key)?;
+            users.retain(|user| owner.as_ref() == Some(&user.name) || terms.share_with.contains(&user.name));
+        }
+
+        users.sort_by_key(|user| !user.quorum);
+        Ok(users)
+    }
+
+    fn ownership(&self, handle: Handle) -> Result<Ownership, CliError> {
+        Ok(self.try_call_about(handle, &Request::Ownership { handle })?.into_ownership()?)
+    }
+
+    /// Helps a crypto user who has run a command for officers, as each command under `run` is.
+    fn how_to_be_officer(&self) -> Option<Remedy> {
+        if !self.0.invocation.borrow().needs_officer || self.logged_in_user()?.role != Role::CryptoUser {
+            return None;
+        }
+
+        let mut sentence = match Secrets::if_readable(self.home()).ok()?.first(self.cluster(), Role::Admin) {
+            Some(_) => "Add `--login-role admin`".to_owned(),
+            None => "Add `--login-role admin --login-username NAME`".to_owned(),
+        };
+        if env::var_os("STRONGROOM_OFFICER_PIN").is_some() {
+            sentence += ", or set `STRONGROOM_ROLE=admin STRONGROOM_PIN=$STRONGROOM_OFFICER_PIN`";
+        }
+        Some(Remedy::of(sentence + "."))
+    }
+}
+
+/// Returns names for requests that no file in the working directory has.
+fn unused_files() -> impl Iterator<Item = PathBuf> {
+    let numbered = (2_u32..).map(|number| PathBuf::from(format!("request-{number}.json")));
+    [PathBuf::from("request.json")].into_iter().chain(numbered).filter(|file| !file.exists())
+}

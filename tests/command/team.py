@@ -1,0 +1,200 @@
+"""The command's defaults and remedies with a second officer, user, key and cluster."""
+
+import json
+import re
+import sys
+import unittest
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "support"))
+from daemon import BIN, PIN, Daemon, main
+
+OFFICERS = ["--officer", "olga", "--officer", "peter:peters-secret", "--quorum", "2"]
+PAIR = "key generate-asymmetric-pair ec --curve secp256r1 --private-attributes sign=true"
+MODULE = BIN / "libstrongroom_pkcs11.so"
+
+
+class Case(unittest.TestCase):
+    options = ()
+
+    def setUp(self):
+        self.cluster = self.enterContext(Daemon(*self.options, profile="standard"))
+        self.env = self.cluster.plain | {"STRONGROOM_HOME": str(self.cluster.home)}
+
+    def shell(self, script, ok=True, **variables):
+        ended = self.cluster.run("sh", "-ec", script, env=self.env | variables, ok=ok)
+        return ended.stdout.decode() + ended.stderr
+
+    def strongroom(self, line, ok=True):
+        return json.loads(self.shell(f"strongroom {line}", ok=ok))
+
+    def follow_remedy(self, line):
+        """Types a refused command, the commands of its remedy, and the command again as the remedy says."""
+        sentence, *commands = self.strongroom(line, ok=False)["remedy"].splitlines()
+        self.shell("\n".join(commands))
+        self.strongroom(f"{line} {re.search('`(.*)`', sentence)[1]}")
+
+
+class Officers(Case):
+    options = OFFICERS
+
+    def test_remedy_works_as_printed_for_each_service(self):
+        self.shell("openssl req -x509 -newkey ec -pkeyopt group:P-256 -nodes -subj /CN=ca -keyout k.pem -out ca.pem")
+        self.strongroom(f"up --cluster second --profile cloudhsm {' '.join(OFFICERS)}")
+        elsewhere = f"--home {self.env.pop('STRONGROOM_HOME')}"
+
+        for place in elsewhere, f"{elsewhere} --cluster second --login-username peter":
+            self.follow_remedy(f"user create --username bob --role crypto-user --password bobs-secret {place}")
+            self.follow_remedy(f"cluster mtls register-trust-anchor --path ca.pem {place}")
+            self.follow_remedy(f"quorum token-sign set-quorum-value --service user --value 3 {place}")
+            self.follow_remedy(f"user delete --username bob --role crypto-user {place}")
+
+    def test_one_approval_is_too_few(self):
+        delete = "user delete --username web --role crypto-user --approval r.json"
+        self.strongroom("quorum request r.json")
+        self.assertIn("quorum approve r.json", self.strongroom(delete, ok=False)["remedy"])
+
+        self.strongroom("quorum approve r.json --approver olga")
+        refusal = self.strongroom(delete, ok=False)
+        self.assertIn("currently 1 approvals, but 2 approvals required", refusal["data"])
+        self.assertIn("quorum approve", refusal["remedy"])
+
+    def test_up_accepts_the_same_options_again_and_refuses_others(self):
+        for _ in range(2):
+            up = self.strongroom(f"up --cluster team {' '.join(OFFICERS)}")
+            self.assertEqual(up["data"]["approvers"], ["admin", "olga", "peter"])
+
+        for options, reason in [
+            ("--quorum 3", "quorum value for user is 2, not 3"),
+            ("--officer otto", "created no user otto"),
+            ("--officer peter:wrong-secret", "another password"),
+            ("--cluster new --quorum 2", "add --officer NAME"),
+            ("--cluster new --officer olga --quorum 0", "1 to 8"),
+            ("--cluster new --officer app", "more than one user app"),
+        ]:
+            self.assertIn(reason, self.strongroom(f"up {options}", ok=False)["data"])
+        self.assertNotIn("new", json.loads((self.cluster.home / "secrets.json").read_text()))
+
+    def test_restore_brings_back_the_approval_keys_of_its_time(self):
+        self.strongroom("backup create --to before.image")
+        self.strongroom("cluster delete --cluster default --yes")
+        self.strongroom(f"up {' '.join(OFFICERS)}")
+        self.strongroom("cluster delete --cluster default --yes")
+
+        self.strongroom("backup restore --file before.image --name default")
+        self.follow_remedy("user create --username bob --role crypto-user --password bobs-secret")
+
+    def test_crypto_user_of_run_is_told_how_to_be_the_officer(self):
+        create = "strongroom user create --username bob --role crypto-user --password bobs-secret"
+        del self.env["STRONGROOM_HOME"]
+        refusal = json.loads(self.shell(f"strongroom run -- {create}", ok=False).splitlines()[0])
+
+        option, variables = re.findall("`(.*?)`", refusal["remedy"])
+        self.shell(f"strongroom run -- {create} {option}")
+        self.shell(f"strongroom run -- sh -c '{variables} {create}'")
+
+
+class Keys(Case):
+    options = ("--crypto-user", "bob:bobs-secret")
+
+    def test_remedy_works_as_printed_for_protected_keys(self):
+        terms = "--share-crypto-users bob --manage-key-quorum-value 2"
+        for label in "data", "kek":
+            generate = f"key generate-symmetric aes --label {label} --key-length-bytes 32"
+            self.strongroom(f"{generate} --attributes wrap=true unwrap=true {terms}")
+        terms = "--share-crypto-users bob --use-private-key-quorum-value 2"
+        self.strongroom(f"{PAIR} --public-label root --private-label root {terms}")
+        # The first remedy also registers these keys.
+        self.shell("openssl genrsa -out web.pem 2048 && openssl genrsa -out bob.pem 2048")
+
+        self.follow_remedy("crypto sign ecdsa --key-filter attr.label=root --hash-function sha256 --data aGk=")
+        self.follow_remedy("key set-attribute --filter attr.label=data --name encrypt --value true")
+        for payload in "attr.label=data", "attr.label=root attr.class=private-key":
+            wrap = f"key wrap aes-zero-pad --payload-filter {payload} --wrapping-filter attr.label=kek"
+            self.follow_remedy(wrap)
+
+    def test_each_pair_gives_a_valid_request(self):
+        self.shell("openssl genpkey -algorithm EC -pkeyopt group:P-256 | tee k.pem | openssl pkey -pubout > k.pub")
+        for user in "web", "bob":
+            for label in "one", "two":
+                login = f"--login-username {user}"
+                self.strongroom(f"{PAIR} --public-label {label} --private-label {label} {login}")
+        self.strongroom("key import pem --path k.pem --label three --attributes sign=true")
+        self.strongroom("key import pem --path k.pub --label three")
+
+        request = "openssl req -engine pkcs11 -keyform engine -new -subj /CN=a -out a.csr"
+        for pin, labels in (PIN, ["one", "two", "three"]), ("bob:bobs-secret", ["one", "two"]):
+            for label in labels:
+                key = f"pkcs11:object={label}?pin-source=file:{self.cluster.file(pin)}"
+                self.shell(f"{request} -key '{key}'", PKCS11_MODULE_PATH=str(MODULE))
+                self.assertIn("verify OK", self.shell("openssl req -in a.csr -verify -noout"))
+
+    def test_new_keys_get_ids_unless_the_user_sets_one(self):
+        def id_of(line, half="key"):
+            return self.strongroom(line)["data"][half]["attributes"]["id"]
+
+        secret = "key generate-symmetric aes --key-length-bytes 32 --label"
+        kek = id_of(f"{secret} kek --attributes wrap=true unwrap=true encrypt=true")
+        self.assertRegex(kek, "^0x[0-9a-f]{16}$")
+        self.assertEqual(id_of(f"{secret} plain --attributes id=0x"), "0x")
+        half_given = f"{PAIR} id=0x07 --public-label a --private-label a"
+        self.assertEqual(id_of(half_given, "public_key"), "0x07")
+
+        self.shell("openssl genpkey -algorithm EC -pkeyopt group:P-256 | tee k.pem | openssl pkey -pubout > k.pub")
+        public = id_of("key import pem --path k.pub --label b")
+        self.assertEqual(id_of("key import pem --path k.pem --label c --wrapping-filter attr.label=kek"), public)
+        self.strongroom("key wrap aes-zero-pad --payload-filter attr.label=c --wrapping-filter attr.label=kek --path w")
+        unwrap = "key unwrap aes-zero-pad --filter attr.label=kek --data-path w --key-type-class ec-private --label d"
+        self.assertEqual(id_of(unwrap), public)
+        self.assertEqual(id_of(f"{unwrap} --attributes modifiable=false"), "0x")
+
+    def test_commands_choose_the_half_of_a_pair_that_they_can_use(self):
+        self.strongroom(f"{PAIR} --public-label tls --private-label tls")
+        self.strongroom("key share --filter attr.label=tls --username bob")
+        for encoding in "pem", "pkcs11-uri-pem":
+            self.strongroom(f"key generate-file --filter attr.label=tls --encoding {encoding} --path {encoding}")
+        self.assertIn("2 keys match", self.strongroom("key delete --filter attr.label=tls", ok=False)["data"])
+
+    def test_two_users_keep_their_key_stores_with_one_alias(self):
+        self.cluster.file(f"name = S\nlibrary = {MODULE}\nslotListIndex = 0\n", "s.cfg")
+        keytool = "keytool -J-XX:TieredStopAtLevel=1 -keystore NONE -storetype PKCS11 -addprovider SunPKCS11"
+        keytool += " -providerArg s.cfg -alias java -storepass:env PIN"
+        users = {"web": PIN, "bob": "bob:bobs-secret"}
+        for user, pin in users.items():
+            self.shell(f"{keytool} -genkeypair -keyalg EC -groupname secp256r1 -dname CN={user}", PIN=pin)
+        for user, pin in users.items():
+            self.assertRegex(self.shell(f"{keytool} -list -v", PIN=pin), f"(?s)PrivateKeyEntry.*Owner: CN={user}")
+
+
+class Settings(Case):
+    def test_daemon_and_module_agree_about_log_levels(self):
+        self.cluster.stop()
+        for value, is_known in ("warning", True), ("off", True), ("strongroom_node=debug", True), ("verbose", False):
+            self.env["STRONGROOM_HOME"] = str(home := self.cluster.file())
+            try:
+                self.shell("strongroom up --insecure-fast-password-hashes", STRONGROOM_LOG=value)
+                printed = self.shell(f"pkcs11-tool --module {MODULE} --list-slots", STRONGROOM_LOG=value)
+            finally:
+                self.shell("strongroom down")
+            for log in printed, (home / "daemon.log").read_text():
+                self.assertEqual("STRONGROOM_LOG" not in log, is_known, f"{value}: {log}")
+
+    def test_up_warns_of_what_would_fail_later(self):
+        def warnings(options, **variables):
+            return " ".join(json.loads(self.shell(f"strongroom up {options}", **variables))["data"]["warnings"])
+
+        self.assertEqual(warnings(f"--cluster a --crypto-user {'a' * 18}"), "")
+        self.assertIn("31 bytes", warnings(f"--cluster b --crypto-user {'b' * 19}"))
+        self.assertIn("--profile cloudhsm", warnings("--cluster c --profile standard --quirk zero-iv=off"))
+
+        self.assertEqual(warnings("--cluster a", STRONGROOM_CONFIG=str(self.cluster.config)), "")
+        with Daemon(profile="standard") as other:
+            self.assertIn("STRONGROOM_CONFIG", warnings("--cluster a", STRONGROOM_CONFIG=str(other.config)))
+
+    def test_unknown_command_gets_a_tip(self):
+        self.assertIn("try `strongroom fault node stop`", self.strongroom("node stop 1", ok=False)["data"])
+        self.assertIn("try `user create`", self.shell("echo user add | strongroom interactive", ok=False))
+
+
+if __name__ == "__main__":
+    main()

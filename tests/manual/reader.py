@@ -1,11 +1,15 @@
 """The base of the tests that follow a page as its reader does."""
 
+from __future__ import annotations
+
+import contextlib
 import os
 import re
 import shutil
 import sys
 import tempfile
 import unittest
+from collections.abc import Iterator
 from pathlib import Path
 
 import pages
@@ -27,15 +31,21 @@ class Reader(unittest.TestCase):
     """
 
     page: str
+    # Whether the shell is root in its namespaces, and can change their mounts and addresses.
+    as_root = True
 
     def follow(self) -> None:
         """Does what the prose asks for, and checks what it promises."""
         raise NotImplementedError
 
     def test_commands_do_what_the_page_says(self) -> None:
-        # The paths of sockets must be short, so TMPDIR won't do.
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(prefix="sr", dir="/tmp")))
-        self.home = self.folder / "h"
+        folder = self.enterContext(new_folder())
+        self.read(folder, {"STRONGROOM_HOME": str(folder / "h")})
+
+    def read(self, folder: Path, variables: dict[str, str], terminal: Terminal | None = None) -> None:
+        """Follows the page, in a new terminal or in the one of earlier pages."""
+        self.folder = folder
+        self.home = folder / "h"
         # What readers replace in the page's commands, such as an id that an earlier command has printed.
         self.placeholders: dict[str, str] = {}
         self.left = [command for command in pages.commands(self.page) if not is_untyped(self.page, command.text)]
@@ -43,13 +53,13 @@ class Reader(unittest.TestCase):
             "PATH": f"{BIN}:/usr/sbin:/usr/bin:/sbin:/bin:{os.environ['PATH']}",
             "HOME": str(self.folder),
             "TMPDIR": str(self.folder),
-            "STRONGROOM_HOME": str(self.home),
             "AWS_ENDPOINT_URL": "http://127.0.0.1:5556",
             "AWS_EC2_METADATA_DISABLED": "true",
             "PAGER": "cat",
+            **variables,
         }
-        self.terminal = Terminal(self.folder, self.environment)
-        self.addCleanup(self.terminal.close)
+        self.terminal = terminal or self._open_terminal()
+
         self.follow()
         while self.left:
             self.through(self.left[0].text)
@@ -82,6 +92,10 @@ class Reader(unittest.TestCase):
         # In any order, since nodes work at the same time.
         for line in command.shown:
             assert re.search(pages.pattern(line), printed), f"{self.page} shows {line!r}, but this came:\n{printed}"
+
+        if text.startswith('cd "$(mktemp -d)"'):
+            self.folder = Path(copy(r"^/.*", self.type("pwd")))
+            self.home = self.folder / "home"
         return printed
 
     def in_second_terminal(self, words: str) -> str:
@@ -89,8 +103,7 @@ class Reader(unittest.TestCase):
 
         Returns the empty answer with which the first one goes on.
         """
-        first, self.terminal = self.terminal, Terminal(self.folder, self.environment)
-        self.addCleanup(self.terminal.close)
+        first, self.terminal = self.terminal, self._open_terminal()
         self.through(words)
         self.terminal = first
         return ""
@@ -105,13 +118,15 @@ class Reader(unittest.TestCase):
         return [block for found, block in pages.blocks(self.page) if found == language]
 
     def save(self, name: str, content: str) -> None:
-        """Writes a file in the shell's first directory."""
+        """Writes a file in the shell's first directory, or in the one that the page has made."""
         path = self.folder / name
         path.parent.mkdir(mode=0o700, exist_ok=True)
         path.write_text(content)
 
     def check_out(self) -> None:
         """Makes the shell's first directory a built checkout, in which pip needs no network."""
+        if (self.folder / "target").exists():
+            return
         for name in ["Cargo.toml", "LICENSE", "pyproject.toml"]:
             shutil.copy(pages.ROOT / name, self.folder)
         for name in ["docs", "examples", "kits/python"]:
@@ -129,10 +144,22 @@ class Reader(unittest.TestCase):
         self.type(f"export PATH={Path(sys.executable).parent}:$PATH STRONGROOM_BIN_DIR={BIN} PYTHONPATH={path}")
         self.type('pytest() { python3 -m pytest -p strongroom.pytest_plugin "$@"; }')
 
+    def _open_terminal(self) -> Terminal:
+        terminal = Terminal(self.folder, self.environment, as_root=self.as_root)
+        self.addCleanup(terminal.close)
+        return terminal
+
     def _index(self, words: str) -> int:
         found = [index for index, command in enumerate(self.left) if words in command.text]
         assert found, f"{self.page} has no further command with {words!r}"
         return found[0]
+
+
+@contextlib.contextmanager
+def new_folder() -> Iterator[Path]:
+    """Yields a temporary directory. The paths of sockets must be short, so TMPDIR won't do."""
+    with tempfile.TemporaryDirectory(prefix="sr", dir="/tmp") as folder:
+        yield Path(folder)
 
 
 def copy(pattern: str, printed: str) -> str:

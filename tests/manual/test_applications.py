@@ -1,6 +1,7 @@
 """The pages that connect applications to a cluster."""
 
 import os
+import re
 import shutil
 import sys
 
@@ -14,7 +15,6 @@ class FirstKey(Reader):
     page = "docs/start/first-key.md"
 
     def follow(self):
-        self.check_out()
         self.through("strongroom up", "2 nodes", "token label +default", r"client\.toml")
         self.through("--list-objects", "Private Key Object", "label: +web")
         self.through("openssl dgst", "Verified OK")
@@ -26,7 +26,7 @@ class Clients(Reader):
     def follow(self):
         up = self.through("strongroom up", "token label +default")
         self.assertEqual(copy(r"^ *slot +(\d+)", up), "0")
-        self.placeholders["/path/to/libstrongroom_pkcs11.so"] = copy(r"^ *module +(\S+)", up)
+        self.type("echo $MODULE", re.escape(copy(r"^ *module +(\S+)", up)))
         self.openssl()
         self.through("ssh-keygen -D", "^ssh-rsa ")
         self.type('eval "$(ssh-agent -s -P $MODULE)"')
@@ -55,12 +55,11 @@ class Clients(Reader):
         self.through("certutil -K", "mail", answers=[("pin for", PIN)])
 
     def own_files(self):
-        self.through("> pin")
         self.type("stat -c %a pin", "^600$")
-        self.save("h/own.toml", self.blocks("toml")[0])
+        self.save("home/own.toml", self.blocks("toml")[0])
         key = '"pkcs11:token=default;object=web;type=private?pin-source=file:$PWD/pin"'
         sign = f"openssl dgst -engine pkcs11 -keyform engine -sign {key} data"
-        self.type(f"STRONGROOM_CONFIG=$PWD/h/own.toml {sign} | cmp - data.sig")
+        self.type(f"STRONGROOM_CONFIG=$PWD/home/own.toml {sign} | cmp - data.sig")
 
 
 class OpenSsl(Reader):

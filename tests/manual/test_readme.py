@@ -8,7 +8,7 @@ class Readme(Reader):
 
     def follow(self):
         self.check_out()
-        keys, kms = self.blocks("python")
+        [keys] = self.blocks("python")
         self.save("test_keys.py", keys)
         self.through("pytest -q", "assert 2 == 1", "1 failed", ok=False)
         marker = '@pytest.mark.strongroom(profile="cloudhsm")'
@@ -16,9 +16,8 @@ class Readme(Reader):
         self.type("pytest -q test_cloudhsm.py", "assert 2 == 1", "1 failed", ok=False)
         # The test passes once the application looks for the key instead of retrying.
         self.save("test_corrected.py", keys.replace("continue", 'return session.get_key(label="orders")'))
-        self.save("test_kms.py", kms)
-        self.provide_pytest()
-        self.type("pytest -q test_corrected.py test_kms.py", "2 passed")
+        self.type("pytest -q test_corrected.py", "1 passed")
+        self.through("strongroom up", r"module +\S+/target/env/lib/", r"PIN +app:\w+")
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
 import unittest
 
 import pages
-from reader import BIN, MODULE, Reader
+from reader import BIN, Reader
 
 TARGET = BIN.parent
 TEMPORARY = "".join(f"{kind}_temp_path {kind}; " for kind in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"])
@@ -28,7 +28,6 @@ class Recipe(Reader):
     page = "docs/guides/clients.md"
 
     def type_sections(self, *headings):
-        self.placeholders["/path/to/libstrongroom_pkcs11.so"] = str(MODULE)
         self.left = [command for heading in headings for command in pages.commands(self.page, heading)]
         while self.left:
             self.through(self.left[0].text)
@@ -66,6 +65,10 @@ class Recipe(Reader):
         self.save("Recipe.java", JAVA % self.blocks("java")[0])
         self.type("java Recipe.java")
 
+        keytool = pages.commands(self.page, "Java (SunPKCS11)")[1].text.replace("-alias java", "-alias rsa")
+        self.type(keytool.replace("EC -groupname secp256r1", "RSA -keysize 2048 -providerName SunPKCS11-Strongroom"))
+        self.type("strongroom key list --filter attr.id=0x727361 attr.local=true", "private-key")
+
 
 class Engine(Recipe):
     def follow(self):
@@ -95,7 +98,7 @@ class NewerProvider(Recipe):
 class NewerJava(Recipe):
     def follow(self):
         for version in (21, 25):
-            self.type(f"export PATH={TARGET}/java/{version}/bin:$PATH STRONGROOM_HOME=$PWD/{version}")
+            self.type(f"export PATH={TARGET}/java/{version}/bin:$PATH")
             self.type("javac --version", f"javac {version}")
             self.java()
 

@@ -1,7 +1,5 @@
 """The pages on users, their keys and their approvals."""
 
-import json
-
 from reader import OFFICER, Reader, main
 
 
@@ -10,26 +8,33 @@ class UsersAndQuorum(Reader):
 
     def follow(self):
         self.terminal.password = OFFICER
-        self.through("cluster activate", "Activated")
         self.through("user list", "app_user", "bob +crypto-user")
+        self.type("strongroom user reset-password --username admin --role admin", "quorum", ok=False)
+
+        self.through("quorum register")
+        self.type("strongroom quorum request next.json")
+        self.type("strongroom quorum approve next.json --approver olga", "--private-key", ok=False)
+        self.type("strongroom quorum approve next.json --approver olga --private-key olga.pem")
+        self.type("strongroom quorum approve next.json --approver peter")
+        self.type("strongroom user delete --username bob --role crypto-user --approval next.json")
+
+        self.through("cluster activate", "Activated")
+        values = self.through("list-quorum-values")
+        for service in ("user", "quorum"):
+            self.assertRegex(values, rf"(?m)^ *{service} +2\b")
+        refusal = self.type("user create --username mia --role crypto-user", "approval is required", ok=False)
+        self.assertNotIn("password", refusal)
+        self.assertNotIn("mia", self.type("user list"))
+        self.through("--approval token.json")
+        self.type("user list", "mia")
+        # The exit code of a session tells that one of its commands has failed.
+        self.through("quit", ok=False)
+        self.through("--dry-run", "olga")
 
         signed = ("file", lambda: self.in_second_terminal("token-sign sign"))
         self.through("user change-mfa", answers=[signed, ("public key", "mia.pub")])
         self.through("mfa-token-sign", "Logged in", answers=[signed])
-
-        values = self.through("list-quorum-values")
-        for service in ("user", "quorum"):
-            self.assertRegex(values, rf"(?m)^ *{service} +2\b")
-        self.through("user create", "Quorum approval is required for this operation", ok=False)
-        self.assertNotIn("bob", self.type("user list"))
-        self.through("--approval token.json")
-        self.type("user list", "bob")
-        self.through("--approval value.json")
-        self.type("quorum token-sign list-quorum-values", r"cluster +2\b")
-        # The exit code of a session tells that one of its commands has failed.
-        self.through("quit", ok=False)
-        self.through("--dry-run", "peter")
-        self.type("strongroom user reset-password --username admin --role admin", "quorum", ok=False)
+        self.through("reset-password", "Reset")
 
 
 class KeysAndSharing(Reader):
@@ -49,15 +54,13 @@ class KeysAndSharing(Reader):
         self.type("quit")
         self.type("strongroom key list", "draft")
 
-        secrets = json.loads((self.home / "secrets.json").read_text())
-        self.placeholders["PASSWORD"] = secrets["default"]["officer"]["password"]
         self.through("--name wrap-with-trusted")
         wrap = "strongroom key wrap aes-zero-pad --payload-filter attr.label=payments --wrapping-filter attr.label=kek"
         self.type(wrap, "(?i)trust", ok=False)
         self.through("--name trusted")
         self.type(wrap)
 
-        self.through("--approval use.json", '"signature":')
+        self.through("--approval use.json", "The signature in base64")
 
 
 if __name__ == "__main__":

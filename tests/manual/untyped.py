@@ -31,7 +31,6 @@ PLAYED = {
 # The reason why no test runs them as they stand.
 EXEMPT = {
     ("README.md", "cargo "): "It builds the workspace, or runs these very tests.",
-    ("docs/start/first-key.md", "cargo "): "It builds the workspace.",
     ("docs/start/install.md", "cargo install"): "It builds the workspace.",
     ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages starts the image without that.",
     ("docs/guides/junit.md", "mvn install:"): "Maven downloads its plugins.",

@@ -164,7 +164,7 @@ fn systemd_service_of_rpm_runs_until_removal() {
 /// Runs the scripts about the service in a real systemd. `more` has lines whose result doesn't depend on the format.
 #[track_caller]
 fn try_service(package: &Path, more: &str) {
-    let [lost, damaged, store] = recoveries("/var/lib/strongroom");
+    let [lost, damaged, store] = recoveries();
     let quoted = [store, lost, damaged].map(|lines| format!("'{}'", lines.trim().replace('\'', r"'\''")));
     System::with(package).boot(&format!(
         "package=/tmp/{}

@@ -11,8 +11,7 @@ from installation import NO_SCHEDULE, PIN, Case, files_of, flip, main, section, 
 def typed(home, heading):
     """Types the commands of a section of docs/guides/backups.md, which the README links to."""
     script = "".join(re.findall(r"```sh\n(.*?)```", section("docs/guides/backups.md", heading), re.DOTALL))
-    script = script.replace("strongroom backup create", "id=$(strongroom backup create | jq -r .data.id)")
-    home.shell(script.replace("backup-ax3qyx2kzt7mfo4b", "$id"))
+    home.shell(script)
 
 
 def create_key_store(home):

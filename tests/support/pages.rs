@@ -32,24 +32,22 @@ pub fn blocks(text: &str, heading: &str, language: &str) -> Vec<String> {
     section.split(&fence).skip(1).filter_map(|rest| rest.split("```").next()).map(str::to_string).collect()
 }
 
-/// The commands of `docs/guides/backups.md` after the loss of a disk, for a damaged cluster, and before both. They use the ids that they print,
-/// and this home directory.
+/// The commands of `docs/guides/backups.md` after the loss of a disk, for a damaged cluster, and before both. They
+/// use the IDs that they print.
 ///
 /// # Panics
 ///
 /// When the page lacks one.
 #[track_caller]
-pub fn recoveries(home: &str) -> [String; 3] {
+pub fn recoveries() -> [String; 3] {
     let page = page("docs/guides/backups.md");
     ["## If you have lost the disk", "## If a cluster is damaged", "## What to store elsewhere"].map(
         |heading| {
             let mut lines = blocks(&page, heading, "sh").concat();
             assert!(lines.contains("safe") || lines.contains("strongroom status"), "{heading}: {lines}");
-            for printing in ["strongroom backup create", "strongroom status --human"] {
-                lines = lines.replace(printing, &format!("{printing} | tee printed"));
-            }
+            lines = lines.replace("strongroom status --human\n", "strongroom status --human | tee printed\n");
             let id = "$(grep --only-matching 'backup-[a-z0-9]*' printed | head -1)";
-            lines.replace("backup-ax3qyx2kzt7mfo4b", id).replace("/var/lib/strongroom", home)
+            lines.replace("backup-ax3qyx2kzt7mfo4b", id)
         },
     )
 }

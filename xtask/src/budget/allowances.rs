@@ -49,6 +49,7 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("explore::mistaken::Mistaken", 46),
     ("jce::services::Services", 17),
     ("manual::readme::Readme", 26),
+    ("manual::team::Team", 8),
     ("pkcs11::functions::client::a_client_in_c_calls_every_function_well_and_badly", 6),
     ("recovery::crashes::Crashes", 12),
     ("recovery::damage::Damage", 12),

@@ -188,6 +188,15 @@ pub(super) const ONLY_FULL: &[Row] = &[
         ],
     },
     Row {
+        tests: &["manual::in_order"],
+        needs: &[],
+        paths: &[
+            "README.md", "crates/strongroom/src/commands/up/", "docs/guides/clients.md",
+            "docs/guides/keys-and-sharing.md", "docs/guides/users-and-quorum.md", "docs/start/",
+            "*/test_in_order.py",
+        ],
+    },
+    Row {
         tests: &["manual::pictures"],
         needs: &[Debian(crate::docs::TOOLS)],
         paths: &["crates/explore/src/report/html/", "crates/monitor/src/page/", "xtask/docs/"],

@@ -59,7 +59,7 @@ async function load({ count, ...filters }, signal) {
 function row(object) {
   return h("tr", { key: object.handle },
     h("td.label", null, link({ tab: "keys", key: object.handle }, {}, label(object.label))),
-    h("td.id.code.quiet", null, h("bdi", null, object.id)),
+    h("td.id.code.quiet", object.id && { "data-name": "ID" }, h("bdi", null, object.id)),
     h("td.kind", null, object.kind),
     h("td.owner", { "data-name": "owner" }, object.owner, " ", object.is_shared && h("span.tag", null, "shared")),
     h("td.handle.code.quiet", null, object.handle),

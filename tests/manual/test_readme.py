@@ -17,7 +17,9 @@ class Readme(Reader):
         # The test passes once the application looks for the key instead of retrying.
         self.save("test_corrected.py", keys.replace("continue", 'return session.get_key(label="orders")'))
         self.type("pytest -q test_corrected.py", "1 passed")
-        self.through("strongroom up", r"module +\S+/target/env/lib/", r"PIN +app:\w+")
+        up = self.through("strongroom up", r"module +\S+/target/env/lib/", r"PIN +app:\w+")
+        for line in up.split("Try it:")[1].strip().splitlines():
+            self.type(line)
 
 
 if __name__ == "__main__":

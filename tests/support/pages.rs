@@ -32,8 +32,8 @@ pub fn blocks(text: &str, heading: &str, language: &str) -> Vec<String> {
     section.split(&fence).skip(1).filter_map(|rest| rest.split("```").next()).map(str::to_string).collect()
 }
 
-/// The commands of `docs/guides/backups.md` after the loss of a disk, for a damaged cluster, and before both. They
-/// use the IDs that they print.
+/// The commands of `docs/guides/backups.md` after the loss of a disk, for a damaged cluster, and before both.
+/// They use the IDs that they print.
 ///
 /// # Panics
 ///

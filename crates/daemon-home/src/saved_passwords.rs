@@ -26,7 +26,8 @@ pub struct ClusterSecrets {
     /// The other officers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_officers: Vec<UserSecret>,
-    /// The approval keys of officers. They are apart from the passwords, which are removed when they're wrong.
+    /// The approval keys of officers. They are apart from the passwords, which are removed when they're
+    /// wrong.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub approval_keys: BTreeMap<UserName, ApprovalKey>,
     /// The crypto users.

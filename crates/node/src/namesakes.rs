@@ -1,7 +1,7 @@
 //! Hides other users' public objects from a search if clients would take them for the user's own.
 //!
-//! PKCS#11 has only one user, so clients assume that a label names one object of a class, and that an ID joins
-//! a private key with its public key and its certificate. Two crypto users can choose the same ones.
+//! PKCS#11 has only one user, so clients assume that a label names one object of a class, and that an ID
+//! joins a private key with its public key and its certificate. Two crypto users can choose the same ones.
 
 use std::collections::{BTreeSet, HashMap};
 

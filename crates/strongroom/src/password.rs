@@ -80,8 +80,8 @@ impl PasswordArg {
     }
 }
 
-/// Generates a password of letters and digits. The user's PIN fits [`PORTABLE_PIN_LEN`], unless that would make
-/// the password weak.
+/// Generates a password of letters and digits. The user's PIN fits [`PORTABLE_PIN_LEN`], unless that would
+/// make the password weak.
 pub(crate) fn generate(user: &UserName) -> Zeroizing<String> {
     let room = PORTABLE_PIN_LEN.saturating_sub(user.as_str().len() + 1);
     let length =

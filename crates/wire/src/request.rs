@@ -409,8 +409,8 @@ pub enum Request {
     /// Changes a user's password as [`Request::ChangePassword`] does, and removes their second factor and approval
     /// key in the same change, so that one approval is enough.
     ChangePasswordAndDeregister(Login),
-    /// Generates a quorum token as [`Request::QuorumToken`] does, which outlasts the login. Any process of the
-    /// same user can use it.
+    /// Generates a quorum token as [`Request::QuorumToken`] does, which outlasts the login. Any process of
+    /// the same user can use it.
     DetachedQuorumToken {
         /// The service whose operation it allows.
         service: Service,

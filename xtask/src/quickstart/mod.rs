@@ -213,7 +213,7 @@ impl Cluster {
             "
 The cluster keeps running. In this shell:
 
-  export STRONGROOM_CONFIG={config}
+  export STRONGROOM_HOME={home}
   export PKCS11_MODULE_PATH={module}
 
 Then, for example:
@@ -224,9 +224,8 @@ Then, for example:
   {strongroom} status --human --home {home}
   {strongroom} down --home {home}
 
-docs/start/tutorial.md tests a real application. docs/guides/clients.md has setups for Java, OpenSSH, Python and others.
+docs/start/tutorial.md tests a real application. docs/start/team.md goes on with a quorum, Java and a backup.
 This build optimizes only the cryptography and the path of a call. `cargo build --release` optimizes everything.",
-            config = quoted(&self.config),
             module = quoted(&self.module),
             openssl_conf = quoted(&self.openssl_conf),
             configuration = quoted(folder.join("nginx.conf")),

@@ -46,9 +46,9 @@ impl Change {
 impl Caller<'_> {
     /// Decides whether at least `needed` users have approved the use of a service, for one key if the service is for keys.
     ///
-    /// The token must be the caller's own, detached or requested by the same process, for the same service and
-    /// key, unused and not expired. Each signer must still be able to approve. Each public key counts once,
-    /// and the caller's own approval counts
+    /// The token must be the caller's own, detached or requested by the same process, for the same service
+    /// and key, unused and not expired. Each signer must still be able to approve. Each public key counts
+    /// once, and the caller's own approval counts
     /// (AWS CloudHSM User Guide, "Using CloudHSM CLI to manage quorum authentication (M of N access control)":
     /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli.html>).
     ///

@@ -27,8 +27,8 @@ impl QuorumToken {
         self.instance == DETACHED || self.instance == instance
     }
 
-    /// Returns whether the token ends when a process logs out or disconnects. A client chooses its own ID, and
-    /// must not end the detached tokens with it.
+    /// Returns whether the token ends when a process logs out or disconnects. A client chooses its own ID,
+    /// and must not end the detached tokens with it.
     pub(crate) fn ends_with(&self, instance: InstanceId) -> bool {
         self.instance != DETACHED && self.instance == instance
     }

@@ -14,8 +14,8 @@ use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, 
 use crate::users::permissions::Permission;
 
 impl Caller<'_> {
-    /// Creates a token for the caller in a process, or a [detached](super::DETACHED) one. Also deletes expired
-    /// tokens.
+    /// Creates a token for the caller in a process, or a [detached](super::DETACHED) one. Also deletes
+    /// expired tokens.
     pub(crate) fn quorum_token(
         &self,
         service: Service,

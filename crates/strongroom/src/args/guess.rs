@@ -62,7 +62,8 @@ fn tips(top: &Command, group: &str, word: &str) -> Vec<String> {
         }
     }
 
-    // The first of these that finds something wins: a synonym in the group, a command below another group, a typo.
+    // The first of these that finds something wins: a synonym in the group, a command below another group, a
+    // typo.
     let all = paths(top);
     let rules: [Rule<'_>; 3] = [
         &|parent, name| parent == group && verbs.contains(&name),

@@ -48,8 +48,8 @@ In `strongroom interactive`, because a token ends with the login that generated 
 pub(crate) enum QuorumCommand {
     /// Request approval for one operation
     ///
-    /// The request is a quorum token that outlasts this command. The same user passes it to a later command with
-    /// --approval. It expires after ten minutes by default.
+    /// The request is a quorum token that outlasts this command. The same user passes it to a later command
+    /// with --approval. It expires after ten minutes by default.
     Request {
         #[command(flatten)]
         access: Access,

@@ -86,7 +86,8 @@ impl Session {
         }
     }
 
-    /// Fails as a node would if changes to users need an approval. That saves the user typing a password twice.
+    /// Fails as a node would if changes to users need an approval. That saves the user typing a password
+    /// twice.
     pub(crate) fn check_users_need_no_approval(&self) -> Result<(), CliError> {
         let users = self.protected(Service::User, None)?;
         if self.require_login()?.role != Role::Admin || users.approvals <= 1 {

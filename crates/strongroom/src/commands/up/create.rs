@@ -1,5 +1,7 @@
 //! `up` for a cluster that doesn't exist yet.
 
+use std::thread;
+
 use strongroom_daemon_control::{ControlError, ControlRequest, CreateCluster, Officers, call};
 use strongroom_daemon_home::Home;
 use strongroom_model::{Blob, Profile, UserName};
@@ -48,8 +50,13 @@ fn with_approval_keys(
     let mut officers =
         Officers { others: logins(&users.other_officers), quorum: new.quorum, ..Officers::default() };
     let names: Vec<UserName> = users.officers().map(|officer| officer.username.clone()).collect();
-    for name in names {
-        let key = SigningKey::generate()?;
+    let keys: Vec<_> = thread::scope(|scope| {
+        let threads: Vec<_> = names.iter().map(|_| scope.spawn(SigningKey::generate)).collect();
+        threads.into_iter().map(|thread| thread.join().expect("generating a key doesn't panic")).collect()
+    });
+
+    for (name, key) in names.into_iter().zip(keys) {
+        let key = key?;
         officers.approval_keys.insert(name.clone(), SigningKey::saved(home, &key)?.public_key()?);
         users.approval_keys.insert(name, key);
     }

@@ -1,5 +1,7 @@
 //! What `up` prints on a terminal: what a person needs next.
 
+use std::env;
+
 use serde_json::Value;
 use strongroom_explore::report::count;
 use strongroom_os::terminal::command_to_export;
@@ -64,11 +66,17 @@ pub(crate) fn describe(cluster: &Value) -> Text {
         text =
             text.warn(format!("{alias} keeps another target than the seed file's. UpdateAlias changes it."));
     }
+
+    // STRONGROOM_CONFIG would also override the STRONGROOM_HOME of the reader's next cluster.
+    let export = match env::var_os("STRONGROOM_CONFIG") {
+        Some(_) => command_to_export("STRONGROOM_CONFIG", member("config")),
+        None => command_to_export("STRONGROOM_HOME", member("home")),
+    };
     text.gap()
         .fields(fields)
         .gap()
         .say("Try it:")
-        .copyable(format!("  {}", command_to_export("STRONGROOM_CONFIG", member("config"))))
+        .copyable(format!("  {export}"))
         .copyable(format!("  pkcs11-tool --module {module} {trial}"))
 }
 

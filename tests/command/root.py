@@ -43,6 +43,7 @@ USES = {
     "key unwrap aes-gcm": [f"--filter attr.label=a --key-type-class aes --label b --data AAAA --iv {'00' * 12}"],
     "login": ["--username web --role crypto-user", "--username web --role crypto-user mfa-token-sign --token file"],
     "login mfa-token-sign": [],
+    "quorum approve": ["file --approver olga"],
 }
 # Of some options one is required, by the start of the command.
 CHOICES = {
@@ -72,7 +73,7 @@ class Root(unittest.TestCase):
         self.env = {"PATH": f"{self.folder}:{os.environ['PATH']}", "HOME": str(self.folder)}
         self.env |= {"STRONGROOM_HOME": str(self.home), "STRONGROOM_ROLE": "crypto-user", "STRONGROOM_PIN": PIN}
         self.addCleanup(self.execute, "strongroom down")
-        self.succeed(f"strongroom up --crypto-user {PIN} {FAST_HASHES}")
+        self.succeed(f"strongroom up --crypto-user {PIN} --officer olga {FAST_HASHES}")
         self.backup = re.search(r"backup-\w+", self.succeed("strongroom backup create"))[0]
 
     def execute(self, line):

@@ -33,8 +33,12 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     let seeded = seed["account"].as_str().zip(seed["region"].as_str());
     let seeded = seeded.map(|(account, region)| format!("in account {account} and region {region}"));
 
-    let mut fields =
-        vec![("module", member("module")), ("token label", member("token_label")), ("slot", &slot)];
+    let mut fields = vec![
+        ("module", member("module")),
+        ("token label", member("token_label")),
+        ("slot", &slot),
+        ("config", member("config")),
+    ];
     fields.extend(pins.iter().map(|pin| ("PIN", pin.as_str())));
     fields.push(("officer", officer.as_deref().unwrap_or_default()));
     fields.push(("approvers", &approvers));

@@ -32,7 +32,7 @@ class Case(unittest.TestCase):
         """Types a refused command, the commands of its remedy, and the command again as the remedy says."""
         sentence, *commands = self.strongroom(line, ok=False)["remedy"].splitlines()
         self.shell("\n".join(commands))
-        self.strongroom(f"{line} {re.search('`(.*)`', sentence)[1]}")
+        self.strongroom(" ".join([line, *re.findall("`(.*)`", sentence)]))
 
 
 class Officers(Case):
@@ -52,12 +52,25 @@ class Officers(Case):
     def test_one_approval_is_too_few(self):
         delete = "user delete --username web --role crypto-user --approval r.json"
         self.strongroom("quorum request r.json")
-        self.assertIn("quorum approve r.json", self.strongroom(delete, ok=False)["remedy"])
+        refusal = self.strongroom(delete, ok=False)
+        self.assertEqual(refusal["data"], "No token signatures provided")
+        self.assertEqual(re.findall("--approver (.*)", refusal["remedy"]), ["admin", "olga"])
 
-        self.strongroom("quorum approve r.json --approver olga")
+        self.strongroom("quorum approve r.json --approver admin")
         refusal = self.strongroom(delete, ok=False)
         self.assertIn("currently 1 approvals, but 2 approvals required", refusal["data"])
-        self.assertIn("quorum approve", refusal["remedy"])
+        self.assertEqual(re.findall("--approver (.*)", refusal["remedy"]), ["olga"])
+
+    def test_remedy_for_missing_approvals_works_as_printed(self):
+        self.strongroom(f"up --cluster second {' '.join(OFFICERS)}")
+        place = f"--home {self.env.pop('STRONGROOM_HOME')} --cluster second"
+
+        for user, approvers in ("ann", []), ("bob", ["peter"]):
+            request = f"'for {user}.json' {place}"
+            self.strongroom(f"quorum request {request}")
+            for approver in approvers:
+                self.strongroom(f"quorum approve {request} --approver {approver}")
+            self.follow_remedy(f"user create --username {user} --role crypto-user --password a-secret --approval {request}")
 
     def test_up_accepts_the_same_options_again_and_refuses_others(self):
         for _ in range(2):
@@ -112,6 +125,13 @@ class Keys(Case):
         for payload in "attr.label=data", "attr.label=root attr.class=private-key":
             wrap = f"key wrap aes-zero-pad --payload-filter {payload} --wrapping-filter attr.label=kek"
             self.follow_remedy(wrap)
+
+        # Each of two tokens lacks another approval.
+        for label, approver in ("data", "web"), ("kek", "bob"):
+            self.strongroom(f"quorum request {label}.json --service key-management --filter attr.label={label}")
+            self.strongroom(f"quorum approve {label}.json --approver {approver} --private-key {approver}.pem")
+        wrap = "key wrap aes-zero-pad --payload-filter attr.label=data --wrapping-filter attr.label=kek"
+        self.follow_remedy(f"{wrap} --payload-approval data.json --wrapping-approval kek.json")
 
     def test_each_pair_gives_a_valid_request(self):
         self.shell("openssl genpkey -algorithm EC -pkeyopt group:P-256 | tee k.pem | openssl pkey -pubout > k.pub")

@@ -171,9 +171,9 @@ impl CliError {
         self.remedy.as_deref()
     }
 
-    /// Adds a remedy, and leaves the message as it is.
-    pub(crate) fn with_remedy(self, remedy: Remedy) -> Self {
-        Self { remedy: Some(Box::new(remedy)), ..self }
+    /// Adds a remedy if there is one, and leaves the message as it is.
+    pub(crate) fn with_remedy(self, remedy: impl Into<Option<Remedy>>) -> Self {
+        Self { remedy: remedy.into().map(Box::new), ..self }
     }
 
     /// Returns whether the failure has this code.

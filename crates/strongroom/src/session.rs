@@ -20,10 +20,11 @@ use strongroom_wire::{Extras, Login, Request, Response, SignedChallenge};
 use self::identity::{Identity, Password};
 use self::remedies::Invocation;
 use self::selector::{find, load, pick};
-use crate::args::{Access, ClusterSelector, ReplicationClusters};
+use crate::args::{Access, ApprovalOption, ClusterSelector, ReplicationClusters};
 use crate::error::{CliError, ErrorCode};
 use crate::password::{self, blob};
 use crate::secrets::Secrets;
+use crate::tokens::read_tokens;
 use crate::{cloudhsm_cli, daemon};
 
 /// The number of the only PKCS#11 session of this process.
@@ -103,6 +104,19 @@ impl SessionManager {
         let session = self.logged_in_session(access, usual)?;
         session.0.invocation.replace(Invocation::new(access, usual, self.is_interactive()));
         Ok(session)
+    }
+
+    /// Logs in as [`Self::login`] does, and returns the approval too. A bad file fails before the login.
+    pub(crate) fn login_with_approval(
+        &self,
+        access: &Access,
+        usual: Role,
+        option: &ApprovalOption,
+    ) -> Result<(Session, Extras), CliError> {
+        let tokens = read_tokens([&option.approval])?;
+        let session = self.login(access, usual)?;
+        let extras = session.approved_by(tokens)?;
+        Ok((session, extras))
     }
 
     fn logged_in_session(&self, access: &Access, usual: Role) -> Result<Session, CliError> {

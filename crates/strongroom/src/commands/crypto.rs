@@ -7,7 +7,7 @@ use strongroom_model::{
     Algorithm, AttributeType, Blob, Error, Handle, Hash, KeyType, MECHANISMS, Mechanism, MechanismType,
     ObjectClass, ObjectInfo, Params, ReturnCode, Role, limits,
 };
-use strongroom_wire::{Extras, Operation, Request};
+use strongroom_wire::{Operation, Request};
 
 use super::key::find_one;
 use crate::args::{
@@ -18,7 +18,7 @@ use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use crate::session::SessionManager;
-use crate::tokens::{from_base64, meanings, read_approvals, to_base64};
+use crate::tokens::{from_base64, meanings, to_base64};
 
 /// Signs data and verifies signatures. The output is that of cloudhsm-cli.
 pub(crate) fn run(sessions: &SessionManager, command: &CryptoCommand) -> Result<Output, CliError> {
@@ -103,11 +103,9 @@ fn signed(
     made: SignatureInput,
 ) -> Result<Output, CliError> {
     let SignatureInput { filter, mechanism, data, digested } = made;
-    let approvals = read_approvals([&approval.approval])?;
-    let session = sessions.login(access, Role::CryptoUser)?;
+    let (session, extras) = sessions.login_with_approval(access, Role::CryptoUser, approval)?;
     let key = usable(find_one(&session, &filter, "so nothing was signed")?, &mechanism)?;
     let request = Request::Sign { operation: Operation { key, mechanism, data }, digested };
-    let extras = Extras { approvals, ..Extras::default() };
     let signature = session.call_with(Some(key), &extras, &request)?.into_bytes()?;
     let (key, signature) = (key.reference(), to_base64(&signature));
     let text = say(format!("Signed with the key {key} {}. The signature in base64:", session.as_whom()))

@@ -6,14 +6,13 @@ use std::path::Path;
 use pem_rfc7468::LineEnding;
 use serde_json::{Value, json};
 use strongroom_model::{Blob, MtlsEnforcement, Quirk, Role};
-use strongroom_wire::{Extras, Request, Response, TrustAnchorInfo, UnexpectedResponse};
+use strongroom_wire::{Request, Response, TrustAnchorInfo, UnexpectedResponse};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
 use crate::error::{CliError, ErrorCode};
 use crate::key_file::KeyFile;
 use crate::output::{Output, Text, plain, say};
 use crate::session::{Session, SessionManager};
-use crate::tokens::read_approvals;
 use crate::views::{self, coverage};
 
 const LABEL: &str = "CERTIFICATE";
@@ -27,7 +26,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Ou
         }
         MtlsCommand::DeregisterTrustAnchor { access, certificate_reference, approval } => {
             let reference = certificate_reference.0;
-            let (session, extras) = officer(sessions, access, approval)?;
+            let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
             session.done(&extras, &Request::DeregisterTrustAnchor { reference })?;
             let message = format!("Trust anchor with reference {reference:#04x} deregistered successfully");
             Ok(say(format!("Deregistered the trust anchor {reference:#04x} {}.", session.as_whom()))
@@ -35,7 +34,7 @@ pub(crate) fn run(sessions: &SessionManager, command: &MtlsCommand) -> Result<Ou
         }
         MtlsCommand::ListTrustAnchors { selector } => list(sessions, selector),
         MtlsCommand::SetEnforcement { access, level, approval } => {
-            let (session, extras) = officer(sessions, access, approval)?;
+            let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
             session.done(&extras, &Request::SetMtlsEnforcement { level: *level })?;
             let name = match level {
                 MtlsEnforcement::None => "None",
@@ -60,7 +59,7 @@ fn register(
 ) -> Result<Output, CliError> {
     let file = KeyFile::read(path)?;
     let certificate = Blob::from(file.certificate()?.der());
-    let (session, extras) = officer(sessions, access, approval)?;
+    let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
     if file.is_der() && session.is_like_cloudhsm_cli()? {
         let message = format!(
             "cloudhsm-cli takes trust anchors only as PEM: convert it with `openssl x509 -inform DER -in {}`; {}",
@@ -104,15 +103,6 @@ fn enforced(level: MtlsEnforcement) -> Text {
             "The level of enforcement is cluster: clients need a certificate from a trust anchor."
         }
     })
-}
-
-fn officer(
-    sessions: &SessionManager,
-    access: &Access,
-    approval: &ApprovalOption,
-) -> Result<(Session, Extras), CliError> {
-    let approvals = read_approvals([&approval.approval])?;
-    Ok((sessions.login(access, Role::Admin)?, Extras { approvals, ..Extras::default() }))
 }
 
 /// Returns the trust anchors by reference, each with true if every node has it.

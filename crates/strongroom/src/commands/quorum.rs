@@ -1,5 +1,6 @@
 //! `strongroom quorum ...`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -16,7 +17,7 @@ use crate::files::quoted;
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::session::{Session, SessionManager};
-use crate::tokens::{Form, read_approvals, write_challenges, write_token};
+use crate::tokens::{Form, write_challenges, write_token};
 use crate::views::{self, INCONSISTENT, Views, coverage};
 
 /// Manages quorum tokens, quorum values and approval keys.
@@ -55,9 +56,7 @@ fn token_sign(sessions: &SessionManager, command: &TokenSignCommand) -> Result<O
         TokenSignCommand::ListQuorumValues { selector } => list_values(sessions, selector),
         TokenSignCommand::ListTimeouts { selector } => list_timeouts(sessions, selector),
         TokenSignCommand::SetQuorumValue { access, service, value, approval } => {
-            let approvals = read_approvals([&approval.approval])?;
-            let session = sessions.login(access, Role::Admin)?;
-            let extras = Extras { approvals, ..Extras::default() };
+            let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
             session.done(&extras, &Request::SetQuorumValue { service: *service, value: *value })?;
             let text =
                 say(format!("The service {service} needs {} now.", count(usize::from(*value), "approval")));
@@ -83,7 +82,7 @@ fn request(
     check_is_new(token)?;
     let session = sessions.login(access, service.approvers())?;
     let key = protected_key(&session, service, filter)?;
-    let commands = session.how_to_approve(token, session.protected(service, key)?)?;
+    let commands = session.how_to_approve(token, session.protected(service, key)?, &BTreeSet::new())?;
 
     let data = session.call(&Request::DetachedQuorumToken { service, key })?.into_bytes()?;
     write_token(token, &data, key.map(|key| (service, key)))?;

@@ -1,16 +1,18 @@
 //! The commands that help after a cluster has refused a request. They work as printed.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::path::{Path, PathBuf};
 
-use strongroom_model::{Error, Handle, ReturnCode, Role, Service};
-use strongroom_wire::{Ownership, Request, UserInfo};
+use strongroom_model::{Error, Handle, ReturnCode, Role, Service, UserName};
+use strongroom_wire::{Extras, Ownership, Request, UserInfo};
 
 use super::Session;
 use crate::args::Access;
 use crate::error::{CliError, Remedy};
 use crate::files::quoted;
 use crate::secrets::Secrets;
+use crate::tokens::QuorumToken;
 
 /// The parts of the user's command that an advised command repeats.
 #[derive(Debug, Default)]
@@ -18,6 +20,7 @@ pub(super) struct Invocation {
     access: Access,
     needs_officer: bool,
     is_interactive: bool,
+    tokens: Vec<QuorumToken>,
 }
 
 /// What a quorum token is for.
@@ -31,7 +34,12 @@ pub(crate) struct Protected {
 
 impl Invocation {
     pub(super) fn new(access: &Access, usual: Role, is_interactive: bool) -> Self {
-        Self { access: access.clone(), needs_officer: usual == Role::Admin, is_interactive }
+        Self {
+            access: access.clone(),
+            needs_officer: usual == Role::Admin,
+            is_interactive,
+            tokens: Vec::new(),
+        }
     }
 
     /// Returns a command line for the same cluster.
@@ -67,23 +75,31 @@ impl Session {
     /// Adds a remedy to a node's refusal, if there is one.
     pub(super) fn with_remedy(&self, error: Error, request: &Request) -> CliError {
         let lacks_approval = Service::ALL.iter().any(|service| error.message == service.refusal());
+        // The refusal is more useful than a failure to explain it.
         let remedy = if lacks_approval {
-            // The refusal is more useful than a failure to explain it.
             let tokens = self.protecting(request).unwrap_or_default();
             self.how_to_get_approval(&tokens).ok().filter(|remedy| !remedy.commands.is_empty())
         } else if error.message.starts_with(Service::TOO_FEW_APPROVALS) {
-            let approve = self.0.invocation.borrow().command("quorum approve FILE --approver NAME");
-            Some(Remedy::of(format!("Each further approver runs `{approve}`.")))
+            self.how_to_complete_approval()
         } else if error.code == ReturnCode::USER_NOT_LOGGED_IN {
             self.how_to_be_officer()
         } else {
             None
         };
 
-        match remedy {
-            Some(remedy) => CliError::from(error).with_remedy(remedy),
-            None => error.into(),
+        CliError::from(error).with_remedy(remedy)
+    }
+
+    /// Returns what passes the tokens with a request, and keeps their files for the remedy of a refusal.
+    pub(crate) fn approved_by(&self, tokens: Vec<QuorumToken>) -> Result<Extras, CliError> {
+        let approvals: Vec<_> = tokens.iter().map(|token| token.approval.clone()).collect();
+        self.0.invocation.borrow_mut().tokens = tokens;
+
+        if approvals.iter().any(|approval| approval.signatures.is_empty()) {
+            let error = CliError::verbatim("No token signatures provided");
+            return Err(error.with_remedy(self.how_to_complete_approval()));
         }
+        Ok(Extras { approvals, ..Extras::default() })
     }
 
     /// Fails as a node would if changes to users need an approval. That saves the user typing a password
@@ -98,14 +114,22 @@ impl Session {
         Err(CliError::verbatim(Service::User.refusal()).with_remedy(remedy))
     }
 
-    /// Returns the commands with which enough users approve a request.
-    pub(crate) fn how_to_approve(&self, file: &Path, protected: Protected) -> Result<Vec<String>, CliError> {
-        let approvers = self.approvers(protected)?;
+    /// Returns the commands with which enough users approve a request, besides those who have signed it.
+    pub(crate) fn how_to_approve(
+        &self,
+        file: &Path,
+        protected: Protected,
+        signers: &BTreeSet<&UserName>,
+    ) -> Result<Vec<String>, CliError> {
+        let mut approvers = self.approvers(protected)?;
+        approvers.retain(|user| !signers.contains(&user.name));
+        approvers.truncate(usize::from(protected.approvals).saturating_sub(signers.len()));
+
         let secrets = Secrets::if_readable(self.home())?;
         let invocation = self.0.invocation.borrow();
 
         let mut commands = Vec::new();
-        for UserInfo { name, quorum: has_key, .. } in approvers.into_iter().take(protected.approvals.into()) {
+        for UserInfo { name, quorum: has_key, .. } in approvers {
             let own_key = format!("--private-key {name}.pem");
             if !has_key {
                 let login = format!("--login-username {name} --login-role {}", protected.service.approvers());
@@ -132,7 +156,7 @@ impl Session {
                 request += &format!(" --filter key-reference={}", key.reference());
             }
             commands.push(self.0.invocation.borrow().command_with_login(&request));
-            commands.extend(self.how_to_approve(&file, protected)?);
+            commands.extend(self.how_to_approve(&file, protected, &BTreeSet::new())?);
             options.push(format!("{option} {}", quoted(&file)));
         }
 
@@ -142,6 +166,19 @@ impl Session {
             options.join(" ")
         );
         Ok(Remedy { sentence, commands })
+    }
+
+    /// Returns the commands that add the approvals which the command's tokens lack.
+    fn how_to_complete_approval(&self) -> Option<Remedy> {
+        let mut commands = Vec::new();
+        for token in &self.0.invocation.borrow().tokens {
+            let (service, key) = token.subject()?;
+            let protected = self.protected(service, key).ok()?;
+            commands.extend(self.how_to_approve(&token.path, protected, &token.signers()).ok()?);
+        }
+
+        let sentence = "Add the missing approvals, and repeat this command:".to_owned();
+        (!commands.is_empty()).then_some(Remedy { sentence, commands })
     }
 
     /// Returns the tokens that a request needs, each with the option that passes it.

@@ -1,5 +1,6 @@
 //! Quorum tokens and their approvals.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -12,11 +13,19 @@ use strongroom_wire::{Approval, Signature};
 use super::challenges::SIGNATURE;
 use super::encoding::{from_base64, to_base64, to_json, write_new};
 use super::signing::SigningKey;
-use super::subject::{self, PART};
-use crate::error::{CliError, ErrorCode, Remedy};
-use crate::files::{quoted, read_text};
+use super::subject::{self, PART, Subject};
+use crate::args::Purpose;
+use crate::error::{CliError, ErrorCode};
+use crate::files::read_text;
 
 const VERSION: &str = "2.0";
+
+/// A token that a command passes to the cluster, with the signatures that its file has so far.
+#[derive(Debug)]
+pub(crate) struct QuorumToken {
+    pub(crate) path: PathBuf,
+    pub(crate) approval: Approval,
+}
 
 /// The file. Unknown members have no effect, and stay when it's signed.
 #[derive(Debug, Serialize, Deserialize)]
@@ -41,6 +50,22 @@ struct Signed {
     signature: String,
     #[serde(flatten)]
     unknown: Map<String, Value>,
+}
+
+impl QuorumToken {
+    /// Returns the service and the key that the token is for, or `None` if its data is malformed.
+    pub(crate) fn subject(&self) -> Option<(Service, Option<Handle>)> {
+        let subject = Subject::of(self.approval.data.chunks(PART))?;
+        match subject.purpose {
+            Purpose::Service(service) => Some((service, subject.key)),
+            Purpose::Registration => None,
+        }
+    }
+
+    /// Returns the users who have signed.
+    pub(crate) fn signers(&self) -> BTreeSet<&UserName> {
+        self.approval.signatures.iter().map(|signature| &signature.user).collect()
+    }
 }
 
 impl File {
@@ -92,21 +117,17 @@ pub(crate) fn write_token(
     write_new(path, PRIVATE, &to_json(&file)?)
 }
 
-/// Reads the approvals in files of signed tokens.
-pub(crate) fn read_approvals<'a>(
+/// Reads the files that the options for approvals name.
+pub(crate) fn read_tokens<'a>(
     paths: impl IntoIterator<Item = &'a Option<PathBuf>>,
-) -> Result<Vec<Approval>, CliError> {
-    paths.into_iter().flatten().map(|path| read_approval(path)).collect()
+) -> Result<Vec<QuorumToken>, CliError> {
+    let read = |path: &PathBuf| Ok(QuorumToken { path: path.clone(), approval: read_approval(path)? });
+    paths.into_iter().flatten().map(read).collect()
 }
 
 /// Checks a file as far as possible without the cluster. The nodes check the signatures.
 fn read_approval(path: &Path) -> Result<Approval, CliError> {
     let (file, data) = parse(path, &read_text(path)?)?;
-    if file.signatures.is_empty() {
-        let sentence =
-            format!("Each approver runs `strongroom quorum approve {} --approver NAME`.", quoted(path));
-        return Err(CliError::verbatim("No token signatures provided").with_remedy(Remedy::of(sentence)));
-    }
     let signatures =
         file.signatures.iter().map(|signed| signature(path, signed)).collect::<Result<_, _>>()?;
     Ok(Approval { data, signatures })
@@ -243,7 +264,6 @@ mod tests {
     #[test]
     fn malformed_token_is_refused_with_reason() {
         let said = |edit: fn(&mut Value)| after(edit).unwrap_err();
-        assert_eq!(said(|file| file["signatures"] = json!([])), "No token signatures provided");
         assert!(
             said(|file| file["signatures"][0]["signature"] = "AQID".into())
                 .starts_with("InvalidQuorumSignature")

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use strongroom_model::{AttributeType, Attributes, Role, Value};
-use strongroom_wire::{Extras, Request};
+use strongroom_wire::Request;
 
 use super::find_one;
 use crate::args::{ApprovalOption, OneKey};
@@ -10,7 +10,6 @@ use crate::attributes::{self, Filter};
 use crate::error::CliError;
 use crate::output::{Output, say};
 use crate::session::SessionManager;
-use crate::tokens::read_approvals;
 
 /// Changes an attribute of a key. Officers set `trusted`, the key's owner all others.
 pub(super) fn set(
@@ -22,9 +21,8 @@ pub(super) fn set(
 ) -> Result<Output, CliError> {
     let (attribute, value) = attributes::parse(name, value)?;
     let filter = Filter::parse(filter)?;
-    let approvals = read_approvals([&approval.approval])?;
     let usual = if attribute == AttributeType::TRUSTED { Role::Admin } else { Role::CryptoUser };
-    let session = sessions.login(access, usual)?;
+    let (session, extras) = sessions.login_with_approval(access, usual, approval)?;
     let key = find_one(&session, &filter, "so none was changed")?;
     let handle = key.handle;
     let request = if attribute == AttributeType::TOKEN && value == Value::Bool(true) && !key.token {
@@ -34,9 +32,7 @@ pub(super) fn set(
         template.set(attribute, value);
         Request::SetAttributes { handle, template }
     };
-    let changed = session
-        .call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)?
-        .into_object()?;
+    let changed = session.call_with(Some(handle), &extras, &request)?.into_object()?;
 
     let text = say(format!("Set the attribute {name} of the key {}.", changed.handle.reference()));
     Ok(text.with(json!({"message": "Attribute set successfully"})))

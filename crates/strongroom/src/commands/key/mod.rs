@@ -13,14 +13,13 @@ mod wrap;
 
 use serde_json::json;
 use strongroom_model::{Handle, ObjectClass, ObjectInfo, Role, limits};
-use strongroom_wire::{Extras, Request, Response};
+use strongroom_wire::{Request, Response};
 
 use crate::args::{KeyCommand, OneKey, ReplicationClusters, Share};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text, say};
 use crate::session::{Session, SessionManager};
-use crate::tokens::read_approvals;
 use crate::views;
 
 /// Manages keys. The output is that of cloudhsm-cli.
@@ -168,12 +167,11 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
         ));
     }
     let filter = Filter::parse(filter)?;
-    let approvals = read_approvals([&approval.approval])?;
-    let session = sessions.login(access, Role::CryptoUser)?;
+    let (session, extras) = sessions.login_with_approval(access, Role::CryptoUser, approval)?;
     let consequence = if shared { "so none was shared" } else { "so none was unshared" };
     let handle = find_half(&session, &filter, ObjectClass::PrivateKey, consequence)?.handle;
     let request = Request::Share { handle, user: username.clone(), shared };
-    session.call_with(Some(handle), &Extras { approvals, ..Extras::default() }, &request)?.into_done()?;
+    session.call_with(Some(handle), &extras, &request)?.into_done()?;
     let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
     let state = if shared { "now" } else { "no longer" };
     let text = say(format!("The key {} is {state} shared with {username}.", handle.reference()));

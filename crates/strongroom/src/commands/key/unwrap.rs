@@ -12,7 +12,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::files::read_output;
 use crate::output::Output;
 use crate::session::SessionManager;
-use crate::tokens::{from_base64, meanings, read_approvals};
+use crate::tokens::{from_base64, meanings, read_tokens};
 
 /// Unwraps a key.
 pub(super) fn run(sessions: &SessionManager, command: &UnwrapCommand) -> Result<Output, CliError> {
@@ -75,13 +75,13 @@ fn with(
     }
     let template = template::of(sessions, &arguments.new_key, class, key_type, KeyOrigin::Unwrap)?;
     let filter = Filter::parse(&arguments.filter)?;
-    let approvals = read_approvals([&arguments.approval])?;
+    let tokens = read_tokens([&arguments.approval])?;
     let session = sessions.login(&arguments.new_key.access, Role::CryptoUser)?;
 
     let mut template =
         template.for_session(&session)?.with(A::CLASS, class.to_ck()).with(A::KEY_TYPE, key_type.to_ck());
     let mut extras = template::terms(&session, &arguments.terms)?;
-    extras.approvals = approvals;
+    extras.approvals = session.approved_by(tokens)?.approvals;
     // Giving such a key an ID later would need approvals.
     if extras.terms.manage_quorum > 1 {
         id::for_generated(&session, &mut [&mut template])?;

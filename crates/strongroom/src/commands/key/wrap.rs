@@ -3,7 +3,7 @@
 use serde_json::json;
 use strongroom_daemon_home::files::PRIVATE;
 use strongroom_model::{Blob, Mechanism, MechanismType, ObjectLocation, Params, Role};
-use strongroom_wire::{Extras, Request, UnexpectedResponse};
+use strongroom_wire::{Request, UnexpectedResponse};
 
 use super::find_one;
 use crate::args::{Gcm, Oaep, Wrap, WrapCommand};
@@ -11,7 +11,7 @@ use crate::attributes::{Filter, hex, parse_hex};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, plain, say};
 use crate::session::SessionManager;
-use crate::tokens::{read_approvals, to_base64, write_new};
+use crate::tokens::{read_tokens, to_base64, write_new};
 
 /// The length of the IV that a node generates for AES-GCM (SP 800-38D, section 8.2.2).
 const IV: usize = 12;
@@ -88,14 +88,15 @@ fn with(
 ) -> Result<Output, CliError> {
     let (payload, wrapping) =
         (Filter::parse(&arguments.payload_filter)?, Filter::parse(&arguments.wrapping_filter)?);
-    let approvals = read_approvals([&arguments.payload_approval, &arguments.wrapping_approval])?;
+    let tokens = read_tokens([&arguments.payload_approval, &arguments.wrapping_approval])?;
     let session = sessions.login(&arguments.access, Role::CryptoUser)?;
+    let extras = session.approved_by(tokens)?;
+
     let payload = find_one(&session, &payload, "so there is nothing to wrap")?.handle;
     let wrapping = find_one(&session, &wrapping, "so there is nothing to wrap with")?.handle;
     let request = Request::Wrap { mechanism, wrapping, key: payload };
     // If one of the keys is a session key, only its node can wrap.
     let at = if payload.location() == ObjectLocation::Cluster { wrapping } else { payload };
-    let extras = Extras { approvals, ..Extras::default() };
     let mut wrapped = session.call_with(Some(at), &extras, &request)?.into_bytes()?;
     let mut data = json!({
         "payload_key_reference": payload.reference(),

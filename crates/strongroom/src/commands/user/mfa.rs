@@ -5,7 +5,7 @@ use std::path::Path;
 use strongroom_model::Role;
 use strongroom_wire::{ChallengeKind, Extras, OwnKey, Request};
 
-use super::{approved, described, is_registered, name_and_role, named, set_password, with_saved};
+use super::{described, is_registered, name_and_role, named, set_password, with_saved};
 use crate::args::{ApprovalOption, User};
 use crate::commands::second_factor;
 use crate::error::{CliError, ErrorCode};
@@ -64,8 +64,7 @@ pub(crate) fn deregister(
     user: &User,
     approval: &ApprovalOption,
 ) -> Result<Output, CliError> {
-    let extras = approved(approval)?;
-    let session = sessions.login(&user.access, Role::Admin)?;
+    let (session, extras) = sessions.login_with_approval(&user.access, Role::Admin, approval)?;
     let request = Request::ChangeMfa { role: user.role, user: user.username.clone(), key: None };
     session.done(&extras, &request)?;
     Ok(described("Removed the second factor of", user))

@@ -22,7 +22,7 @@ use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, PasswordArg, blob};
 use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager};
-use crate::tokens::read_approvals;
+use crate::tokens::read_tokens;
 use crate::{cloudhsm_cli, views};
 
 /// Manages users. The output is that of cloudhsm-cli.
@@ -56,16 +56,15 @@ pub(crate) fn run(sessions: &SessionManager, command: &UserCommand) -> Result<Ou
 }
 
 fn create(sessions: &SessionManager, arguments: &UserWithPassword) -> Result<Output, CliError> {
-    let extras = approved(&arguments.approval)?;
-    let session = sessions.login(&arguments.user.access, Role::Admin)?;
+    let (session, extras) =
+        sessions.login_with_approval(&arguments.user.access, Role::Admin, &arguments.approval)?;
     let password = new_password(&session, arguments)?;
     session.done(&extras, &Request::CreateUser(new_login(&arguments.user, &password)))?;
     Ok(described("Created", &arguments.user))
 }
 
 fn delete(sessions: &SessionManager, user: &User, approval: &ApprovalOption) -> Result<Output, CliError> {
-    let extras = approved(approval)?;
-    let session = sessions.login(&user.access, Role::Admin)?;
+    let (session, extras) = sessions.login_with_approval(&user.access, Role::Admin, approval)?;
     session.done(&extras, &Request::DeleteUser { role: user.role, user: user.username.clone() })?;
 
     let firsts = Secrets::update(session.home(), |secrets| {
@@ -90,8 +89,7 @@ fn change_password(
     deregister_quorum: bool,
 ) -> Result<Output, CliError> {
     let user = &arguments.user;
-    let extras = approved(&arguments.approval)?;
-    let session = sessions.login(&user.access, Role::Admin)?;
+    let (session, extras) = sessions.login_with_approval(&user.access, Role::Admin, &arguments.approval)?;
     let password = new_password(&session, arguments)?;
     // The second factor and the approvals have the same key. A user without a second factor stays an approver unless the option
     // says otherwise.
@@ -186,7 +184,7 @@ fn replicate(
     clusters: &ReplicationClusters,
     approval: &ApprovalOption,
 ) -> Result<Output, CliError> {
-    let extras = approved(approval)?;
+    let tokens = read_tokens([&approval.approval])?;
     let (role, name) = (user.role, user.username.clone());
     match sessions.two(&user.access, clusters)? {
         None => {
@@ -198,7 +196,7 @@ fn replicate(
             let (_, serial) = to.token()?;
             let request = Request::ExtractMaskedUser { role, user: name.clone(), to: serial };
             let masked = from.call(&request)?.into_bytes()?;
-            to.done(&extras, &Request::InsertMaskedUser { role, user: name, masked })?;
+            to.done(&to.approved_by(tokens)?, &Request::InsertMaskedUser { role, user: name, masked })?;
         }
     }
     Ok(say(format!("Replicated {}.", named(role, &user.username)))
@@ -226,10 +224,6 @@ fn new_password(session: &Session, arguments: &UserWithPassword) -> Result<Zeroi
     }
 
     password::new(&format!("the new password of {}", user.username), password.as_ref())
-}
-
-fn approved(option: &ApprovalOption) -> Result<Extras, CliError> {
-    Ok(Extras { approvals: read_approvals([&option.approval])?, ..Extras::default() })
 }
 
 fn new_login(user: &User, password: &str) -> Login {

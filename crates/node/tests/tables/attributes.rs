@@ -6,6 +6,7 @@ use strongroom_model::ObjectClass;
 use strongroom_node::rules::{Fallback, Kind, Motion, RULES, Supply, UNLIKE_WRAPPING};
 
 use crate::cloudhsm_attributes;
+use crate::rows::{Row, merged};
 
 /// The headings of the tables for `standard`.
 const SECTIONS: [&str; 8] = [
@@ -47,17 +48,18 @@ pub(crate) fn page() -> String {
         let _ = writeln!(
             page,
             "\n### {heading}\n\n\
-             | attribute | objects | create | generate | unwrap | derive | set | copy | default |\n\
+             | attributes | objects | create | generate | unwrap | derive | set | copy | default |\n\
              |---|---|---|---|---|---|---|---|---|"
         );
-        for rule in RULES.iter().filter(|rule| section(rule.classes, rule.keys) == heading) {
+        let rules = RULES.iter().filter(|rule| section(rule.classes, rule.keys) == heading);
+        page += &merged(rules.map(|rule| {
             let supplies = [rule.create, rule.generate, rule.unwrap, rule.derive].map(supply);
             let motions = [rule.set, rule.copy].map(movement);
             let objects = objects(rule.classes, rule.keys);
             let default = fallback(rule.fallback);
             let cells = [&supplies[..], &motions[..]].concat().join(" | ");
-            let _ = writeln!(page, "| `{}` | {objects} | {cells} | {default} |", rule.attribute);
-        }
+            Row { name: format!("`{}`", rule.attribute), cells: format!("{objects} | {cells} | {default}") }
+        }));
     }
     page += "\n### Special defaults\n\n\
              Unwrapped, encapsulated and decapsulated keys have `CKA_EXTRACTABLE` true by default. Session objects that are created\n\
@@ -89,9 +91,8 @@ pub(crate) fn page() -> String {
              unwrapping determines the type and the usages of a secret key. To constrain them, give the unwrapping key a\n\
              `CKA_UNWRAP_TEMPLATE` with `CKA_KEY_TYPE` and the usages. Nobody can change it later.\n\n\
              ## Under `cloudhsm`\n\n\
-             `strongroom up --profile cloudhsm` emulates an `hsm2m.medium` in FIPS mode. Choose others with `--hsm-type hsm1.medium` and\n\
-             `--mode NON_FIPS`. A cluster has keys of the kinds below, certificates with the option `certificate_storage`, and no other\n\
-             objects.\n";
+             Depending on its [type and mode](../guides/profiles.md#hsm-type-and-mode), a cluster has keys of the kinds below, certificates\n\
+             with the option `certificate_storage`, and no other objects.\n";
     page += "\n`CKA_PRIVATE`, `CKA_SENSITIVE` and `CKA_EXTRACTABLE` are true by default. So are `CKA_SIGN` and `CKA_VERIFY` of generated secret keys.\n\
              Observations [override some cells](../reference/fidelity.md#cells-of-awss-attribute-tables) below: secret keys are always sensitive, public keys\n\
              never have `CKA_DERIVE` but accept `CKA_EXTRACTABLE`, and private EC keys have `CKA_EC_POINT`.\n\

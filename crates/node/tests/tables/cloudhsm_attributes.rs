@@ -8,6 +8,7 @@ use strongroom_model::{
 use strongroom_node::rules::{COLUMNS, letters, motion};
 
 use crate::attributes::movement;
+use crate::rows::{Row, merged};
 
 /// The name in [`COLUMNS`], the class and the type of each kind of key.
 const KINDS: [(&str, ObjectClass, KeyType); COLUMNS.len()] = [
@@ -55,15 +56,16 @@ fn table(column: usize, class: ObjectClass, key: KeyType) -> String {
         .filter(|operation| rows.iter().any(|(_, letters)| letters[*operation] != UNSUPPORTED))
         .collect();
     let names: Vec<_> = supported.iter().map(|operation| OPERATIONS[*operation]).collect();
-    let mut table =
-        format!("| attribute | {} | get | set |\n|{}\n", names.join(" | "), "---|".repeat(names.len() + 3));
-    for (attribute, letters) in rows {
+    let header =
+        format!("| attributes | {} | get | set |\n|{}\n", names.join(" | "), "---|".repeat(names.len() + 3));
+
+    let rows = rows.into_iter().map(|(attribute, letters)| {
         let cells: Vec<_> = supported.iter().map(|operation| in_template(letters[*operation])).collect();
         let get = readability(attribute, letters[OPERATIONS.len()]);
         let set = mutability(attribute, class, key);
-        let _ = writeln!(table, "| `{attribute}` | {} | {get} | {set} |", cells.join(" | "));
-    }
-    table
+        Row { name: format!("`{attribute}`"), cells: format!("{} | {get} | {set}", cells.join(" | ")) }
+    });
+    header + &merged(rows)
 }
 
 fn in_template(letter: u8) -> &'static str {

@@ -5,17 +5,19 @@ mod cloudhsm_attributes;
 #[path = "../../../../tests/support/generated.rs"]
 mod generated;
 mod limits;
+mod rows;
 
 use std::fmt::Write as _;
 
 use strongroom_model::{
-    CloudHsmOptions, MechanismType, Mode, Profile, ProfileSettings, Purposes, Quirk, ck,
+    CloudHsmOptions, MechanismSpec, MechanismType, Mode, Profile, ProfileSettings, Purposes, Quirk, ck,
     mechanisms_and_aliases,
 };
 use strongroom_node::audit::{LogType, opcode};
 use strongroom_node::rules::allowed;
 
 use generated::assert_current;
+use rows::{Row, merged};
 
 #[test]
 fn the_page_on_attributes_is_current() {
@@ -64,33 +66,14 @@ fn mechanisms() -> String {
          `standard`. Sizes are those of `C_GetMechanismInfo` under `standard`: in bits for RSA, EC and finite-field keys, else in\n\
          bytes. `CKM_GENERIC_SECRET_KEY_GEN`, `CKM_CHACHA20` and `CKM_SSL3_*_MAC` use bits, too. Under\n\
          `cloudhsm` RSA keys have 2,048 to 4,096 bits in steps of 256, and generic secrets 1 to 800 bytes.\n\n\
-         | mechanism | number | keys | sizes | standard | strict | cloudhsm, FIPS | cloudhsm, NON_FIPS | maximum bytes per call under cloudhsm |\n\
-         |---|---|---|---|---|---|---|---|---|\n",
+         | mechanisms and their numbers | keys | sizes | standard | strict | cloudhsm, FIPS | cloudhsm, NON_FIPS | maximum bytes per call under cloudhsm |\n\
+         |---|---|---|---|---|---|---|---|\n",
     );
-    let cloudhsm = |mode| {
-        ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { mode, ..CloudHsmOptions::default() })
-    };
-    for spec in mechanisms_and_aliases() {
-        let standard = if spec.kind.is_cloudhsm_alias() { "-".to_owned() } else { uses(spec.purposes) };
-        let under = |profile_settings| match allowed(profile_settings, spec.kind) {
-            None => "-".to_owned(),
-            Some(allowed) if uses(allowed.purposes) == standard => "=".to_owned(),
-            Some(allowed) => uses(allowed.purposes),
-        };
-        let most = allowed(cloudhsm(Mode::NonFips), spec.kind).and_then(|allowed| allowed.max_data);
-        let _ = writeln!(
-            page,
-            "| `{}` | {:#x} | {} | {} | {standard} | {} | {} | {} | {} |",
-            spec.name,
-            spec.kind.0,
-            spec.key_type.map_or("-".to_owned(), |key| format!("{key:?}")),
-            sizes(spec.kind),
-            under(ProfileSettings::of(Profile::Strict)),
-            under(cloudhsm(Mode::Fips)),
-            under(cloudhsm(Mode::NonFips)),
-            most.map_or(String::new(), |most| most.to_string()),
-        );
+    let specs: Vec<_> = mechanisms_and_aliases().collect();
+    for family in specs.chunk_by(|one, next| one.key_type == next.key_type) {
+        page += &merged(family.iter().copied().map(mechanism_row));
     }
+
     page += "\nThe [Java provider](../guides/java-provider.md#profiles) supports a few more mechanisms under `cloudhsm`.\n";
     page += "\n`CKM_EDDSA` with an empty context and without `phFlag` is pure Ed25519, since Ed25519ctx needs a context.\n";
     page += "\nUnder `cloudhsm` only `hsm2m.medium` has EdDSA and ML-DSA, and the module accepts them only by AWS's numbers. It generates\n\
@@ -119,6 +102,30 @@ fn mechanisms() -> String {
         let _ = writeln!(page, "| {which} | {what} | {why} |");
     }
     page
+}
+
+fn mechanism_row(spec: &MechanismSpec) -> Row {
+    let cloudhsm = |mode| {
+        ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { mode, ..CloudHsmOptions::default() })
+    };
+    let standard = if spec.kind.is_cloudhsm_alias() { "-".to_owned() } else { uses(spec.purposes) };
+    let under = |profile_settings| match allowed(profile_settings, spec.kind) {
+        None => "-".to_owned(),
+        Some(allowed) if uses(allowed.purposes) == standard => "=".to_owned(),
+        Some(allowed) => uses(allowed.purposes),
+    };
+    let most = allowed(cloudhsm(Mode::NonFips), spec.kind).and_then(|allowed| allowed.max_data);
+
+    let cells = format!(
+        "{} | {} | {standard} | {} | {} | {} | {}",
+        spec.key_type.map_or("-".to_owned(), |key| format!("{key:?}")),
+        sizes(spec.kind),
+        under(ProfileSettings::of(Profile::Strict)),
+        under(cloudhsm(Mode::Fips)),
+        under(cloudhsm(Mode::NonFips)),
+        most.map_or(String::new(), |most| most.to_string()),
+    );
+    Row { name: format!("`{}` {:#x}", spec.name, spec.kind.0), cells }
 }
 
 /// Operations of mechanisms that other tokens support and nodes don't.

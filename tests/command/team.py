@@ -117,14 +117,16 @@ class Keys(Case):
             self.strongroom(f"{generate} --attributes wrap=true unwrap=true {terms}")
         terms = "--share-crypto-users bob --use-private-key-quorum-value 2"
         self.strongroom(f"{PAIR} --public-label root --private-label root {terms}")
-        # The first remedy also registers these keys.
-        self.shell("openssl genrsa -out web.pem 2048 && openssl genrsa -out bob.pem 2048")
 
-        self.follow_remedy("crypto sign ecdsa --key-filter attr.label=root --hash-function sha256 --data aGk=")
-        self.follow_remedy("key set-attribute --filter attr.label=data --name encrypt --value true")
+        # The first remedy needs two tokens. It also registers web's key, and creates one for bob.
+        self.shell("openssl genrsa -out web.pem 2048 && cp web.pem before.pem")
         for payload in "attr.label=data", "attr.label=root attr.class=private-key":
             wrap = f"key wrap aes-zero-pad --payload-filter {payload} --wrapping-filter attr.label=kek"
             self.follow_remedy(wrap)
+        self.shell("cmp web.pem before.pem")
+
+        self.follow_remedy("crypto sign ecdsa --key-filter attr.label=root --hash-function sha256 --data aGk=")
+        self.follow_remedy("key set-attribute --filter attr.label=data --name encrypt --value true")
 
         # Each of two tokens lacks another approval.
         for label, approver in ("data", "web"), ("kek", "bob"):

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::env;
 use std::path::{Path, PathBuf};
 
+use strongroom_crypto::ApproverKey;
 use strongroom_model::{Error, Handle, ReturnCode, Role, Service, UserName};
 use strongroom_wire::{Extras, Ownership, Request, UserInfo};
 
@@ -130,8 +131,12 @@ impl Session {
 
         let mut commands = Vec::new();
         for UserInfo { name, quorum: has_key, .. } in approvers {
-            let own_key = format!("--private-key {name}.pem");
+            let key_file = format!("{name}.pem");
+            let own_key = format!("--private-key {key_file}");
             if !has_key {
+                if !Path::new(&key_file).exists() {
+                    commands.push(format!("openssl genrsa -out {key_file} {}", ApproverKey::BITS));
+                }
                 let login = format!("--login-username {name} --login-role {}", protected.service.approvers());
                 commands.push(invocation.command(&format!("quorum register {own_key} {login}")));
             }
@@ -165,7 +170,7 @@ impl Session {
             self.require_login()?.user,
             options.join(" ")
         );
-        Ok(Remedy { sentence, commands })
+        Ok(Remedy { sentence, commands: without_repetitions(commands) })
     }
 
     /// Returns the commands that add the approvals which the command's tokens lack.
@@ -178,7 +183,7 @@ impl Session {
         }
 
         let sentence = "Add the missing approvals, and repeat this command:".to_owned();
-        (!commands.is_empty()).then_some(Remedy { sentence, commands })
+        (!commands.is_empty()).then(|| Remedy { sentence, commands: without_repetitions(commands) })
     }
 
     /// Returns the tokens that a request needs, each with the option that passes it.
@@ -259,6 +264,13 @@ impl Session {
         }
         Some(Remedy::of(sentence + "."))
     }
+}
+
+/// Keeps the first of equal commands. A user who approves two tokens must create and register only one key.
+fn without_repetitions(mut commands: Vec<String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    commands.retain(|command| seen.insert(command.clone()));
+    commands
 }
 
 /// Returns names for requests that no file in the working directory has.

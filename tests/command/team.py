@@ -70,7 +70,9 @@ class Officers(Case):
             self.strongroom(f"quorum request {request}")
             for approver in approvers:
                 self.strongroom(f"quorum approve {request} --approver {approver}")
-            self.follow_remedy(f"user create --username {user} --role crypto-user --password a-secret --approval {request}")
+            self.follow_remedy(
+                f"user create --username {user} --role crypto-user --password a-secret --approval {request}"
+            )
 
     def test_up_accepts_the_same_options_again_and_refuses_others(self):
         for _ in range(2):

@@ -14,7 +14,7 @@ use strongroom_wire::{Destination, Request, Response};
 
 use crate::abi::{Call, Dest, narrow};
 use crate::device::{Deferred, Device, Target, notes};
-use crate::objects::{Answered, Search};
+use crate::objects::Search;
 use crate::operations::{Operations, RandomBlock};
 use crate::slot::Slot;
 use crate::sync::lock;
@@ -32,8 +32,6 @@ pub(crate) struct Session {
     pub(crate) search: Mutex<Option<Search>>,
     /// The key that the user authenticated to use once, and the node that knows it.
     authenticated: Mutex<Option<(Handle, NodeId)>>,
-    /// The attributes whose lengths the application has asked for. It will ask for their values next.
-    pub(crate) answered: Mutex<Option<Answered>>,
     /// What the device will refuse in the active operations.
     pub(crate) deferred: Mutex<Deferred>,
     /// Random bytes for the next calls.
@@ -91,7 +89,6 @@ impl Session {
             ops: Mutex::new(ops),
             search: Mutex::default(),
             authenticated: Mutex::default(),
-            answered: Mutex::default(),
             deferred: Mutex::default(),
             random: Mutex::default(),
             has_node_state: AtomicBool::new(false),

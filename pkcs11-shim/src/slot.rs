@@ -3,7 +3,6 @@
 mod objects;
 
 use std::path::Path;
-use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 use strongroom_client::process_log::tell_user;
@@ -48,8 +47,6 @@ pub(crate) struct Slot {
     /// The presence of the cluster that the application knows.
     pub(crate) reported: ReportedPresence,
     mechanisms: RwLock<Option<Mechanisms>>,
-    /// Counts events that may change objects without a new revision of the cluster's state.
-    edition: AtomicU64,
 }
 
 /// The mechanisms of a cluster.
@@ -118,7 +115,6 @@ impl Slot {
             login_lock: Mutex::default(),
             reported: ReportedPresence::default(),
             mechanisms: RwLock::default(),
-            edition: AtomicU64::new(0),
         }
     }
 

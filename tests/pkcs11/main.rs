@@ -1,6 +1,7 @@
 //! The PKCS#11 module, by raw calls.
 
 mod bad_input;
+mod caches;
 mod drawn_iv;
 mod exit;
 mod fork;

@@ -17,7 +17,8 @@ const ADDITIONS: &str = concat!(
     include_str!("protocol-14/messages.txt"),
     include_str!("protocol-15/messages.txt"),
     include_str!("protocol-16/messages.txt"),
-    include_str!("protocol-17/messages.txt")
+    include_str!("protocol-17/messages.txt"),
+    include_str!("protocol-18/messages.txt")
 );
 const CONVERSATION: &str = include_str!("protocol-13/conversation.txt");
 

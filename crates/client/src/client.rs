@@ -23,6 +23,8 @@ use crate::watch::Watch;
 
 /// The value of `renew_at` without a ticket.
 const NEVER: u64 = u64::MAX;
+/// How long caches may rely on a revision before the client asks a node again, in milliseconds.
+const MAX_REVISION_AGE_MS: u64 = 1000;
 
 /// The client of one cluster. It has the connections to the nodes and the login of this process.
 ///
@@ -43,6 +45,8 @@ pub struct Client {
     renew_at: AtomicU64,
     /// The highest revision of the cluster's state in an answer, plus `earlier`.
     pub(crate) revision: AtomicU64,
+    /// When the client last asked a node for the revision, in milliseconds since `created`.
+    revision_checked_at: AtomicU64,
     /// Added to the revisions of nodes, so that they keep growing if another cluster replaces this one.
     pub(crate) earlier: AtomicU64,
     /// The number of the last change of members that the client knows.
@@ -88,6 +92,7 @@ impl Client {
             generations: AtomicU64::new(NOBODY),
             renew_at: AtomicU64::new(NEVER),
             revision: AtomicU64::new(0),
+            revision_checked_at: AtomicU64::new(0),
             earlier: AtomicU64::new(0),
             epoch: AtomicU64::new(0),
             turn: OwnCacheLine(AtomicUsize::new(first_turn(instance))),
@@ -158,6 +163,19 @@ impl Client {
     /// replaces this one.
     pub fn revision(&self) -> u64 {
         self.revision.load(Ordering::Acquire)
+    }
+
+    /// Returns the revision as [`Self::revision`] does, after asking a node if the last check is a second old.
+    /// A cache that compares revisions thereby notices changes by other processes.
+    pub fn recent_revision(&self) -> u64 {
+        let now = self.now_ms();
+        if now.saturating_sub(self.revision_checked_at.load(Ordering::Acquire)) >= MAX_REVISION_AGE_MS {
+            // If no node responds, the operation that needs the cache reports that with its own request.
+            let options = SendOptions { patience: Patience::TryOnce, ..SendOptions::default() };
+            let _ = self.send(&Request::Ping, options);
+            self.revision_checked_at.store(now, Ordering::Release);
+        }
+        self.revision()
     }
 
     /// Returns the nodes on which a session created objects or began multi-part operations.

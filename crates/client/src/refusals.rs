@@ -17,8 +17,8 @@ pub(crate) fn note_failure(request: &Request, error: &Error) {
     match request {
         // The daemon leaves a key that wasn't found to the module, which knows the function that needed it.
         Request::Object { .. } if error.code == ReturnCode::OBJECT_HANDLE_INVALID => {}
-        // No call fails by a report.
-        Request::Record(_) => {}
+        // The failure of these requests fails no call.
+        Request::Record(_) | Request::Ping => {}
         _ => HAS_FAILED.set(true),
     }
 }

@@ -330,7 +330,7 @@ impl Connection {
             }
             Request::Announce(call) => Ok(caller.names_in(&call)),
             // The daemon reads it.
-            Request::Record(_) => Ok(Response::Done),
+            Request::Record(_) | Request::Ping => Ok(Response::Done),
             Request::Share { handle, user, shared } => caller.share(handle, &user, shared),
             Request::Ownership { handle } => caller.ownership(handle),
             Request::Persist { handle } => caller.persist(handle),

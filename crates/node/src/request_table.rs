@@ -50,6 +50,7 @@ impl RequestProperties {
             Request::Mechanisms => (P::ReadClusterInfo, Nothing, None),
             Request::CloseSession => (P::ReadClusterInfo, Nothing, None),
             Request::Announce(_) => (P::ReadClusterInfo, Nothing, None),
+            Request::Ping => (P::ReadClusterInfo, Nothing, None),
             Request::Record(_) => (P::ReadClusterInfo, Nothing, None),
             Request::Random { .. } => (P::ReadClusterInfo, NamedObjects, None),
             Request::Abandon { .. } => (P::ReadClusterInfo, NamedObjects, None),

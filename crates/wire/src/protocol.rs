@@ -15,8 +15,9 @@ use crate::{ClusterInfo, Extras, PREVIOUS_PROTOCOL, Rejection, Request, Response
 pub const BASE_PROTOCOL: u16 = 13;
 /// The highest protocol of this version. 14 adds [`QuirkNames`], the option for ECDH without a KDF, and
 /// rehearsals that return responses. 15 adds the option for certificate storage, 16
-/// [`CallVerdict::Answers`](crate::CallVerdict::Answers), and 17 [`Request::DetachedQuorumToken`].
-pub const PROTOCOL: u16 = 17;
+/// [`CallVerdict::Answers`](crate::CallVerdict::Answers), 17 [`Request::DetachedQuorumToken`], and 18 the
+/// requests from [`Request::Ping`] on.
+pub const PROTOCOL: u16 = 18;
 
 /// Returns the protocol at the start of a [`Hello`](crate::Hello), whose other members differ in old ones.
 pub fn offered_protocol(hello: &[u8]) -> Option<u16> {
@@ -148,6 +149,7 @@ impl Request {
             | ExtractMaskedUser { .. } | InsertMaskedUser { .. } | ChangePasswordAndDeregister(_)
             => BASE_PROTOCOL,
             DetachedQuorumToken { .. } => 17,
+            Ping => 18,
         }
     }
 }

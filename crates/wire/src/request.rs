@@ -417,6 +417,9 @@ pub enum Request {
         /// The key, if the service protects keys.
         key: Option<Handle>,
     },
+    /// Does nothing. The client only needs the revision in the reply, to check its caches. Injected faults don't
+    /// apply to this request.
+    Ping,
 }
 
 /// A key, a mechanism, and data.

@@ -97,6 +97,7 @@ impl Request {
             // kind                                  idempotent, session state, batching, work, mechanism, error if
             // the node is gone
             Self::Info                               => (YES, Nothing, Never, Work::Records, None, DEVICE),
+            Self::Ping                               => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Mechanisms                         => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Login(_)                           => (YES, Nothing, Never, Work::Password, None, DEVICE),
             Self::LoginWithKey { .. }                => (NO, Nothing, Never, Work::Password, None, DEVICE),

@@ -25,7 +25,7 @@ impl Request {
         let with = |function, handle: &Handle| Subject { handle: Some(*handle), ..call(function) };
         let auxiliary = |subject| Subject { is_auxiliary: true, ..subject };
         match self {
-            Self::Info                                => auxiliary(call("C_GetTokenInfo")),
+            Self::Info | Self::Ping                   => auxiliary(call("C_GetTokenInfo")),
             Self::Mechanisms                          => auxiliary(call("C_GetMechanismList")),
             Self::Login(login)
             | Self::LoginWithKey { login, .. }        => Subject { login: login.user.as_ref(), ..call("C_Login") },

@@ -52,7 +52,6 @@ pub fn template(input: &[u8]) {
         // SAFETY: as above, and all of it can be written to.
         let query = unsafe { AttributeQuery::new(start, count) };
         if query.types().is_ok() {
-            black_box(query.asks_for_sizes());
             let pick = input.byte();
             let _ = query.answer(|kind| answer(kind, pick));
         }

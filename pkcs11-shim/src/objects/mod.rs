@@ -14,7 +14,7 @@ use crate::abi::{Dest, narrow};
 use crate::handles::is_unknown;
 use crate::session::Session;
 
-pub(crate) use read::{Answered, get_attributes};
+pub(crate) use read::get_attributes;
 pub(crate) use search::{Search, find, find_final, find_init};
 
 /// `C_CreateObject`.

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_client::{Route, SendOptions};
@@ -14,13 +13,13 @@ use crate::abi::{narrow, widen};
 use crate::handles::Marked;
 
 impl Slot {
-    /// Returns a key's information, from the cache or from a node.
+    /// Returns a key's information, from a node or from the cache, which is at most a second behind.
     ///
     /// # Errors
     ///
     /// `KEY_HANDLE_INVALID` if the object doesn't exist or isn't a key, and those of the client.
     pub(crate) fn key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
-        match self.object_cache.get(handle, self.client()?.revision()) {
+        match self.object_cache.get(handle, self.client()?.recent_revision()) {
             Some(info) => as_key(info),
             None => self.key_info_anew(handle),
         }
@@ -152,7 +151,6 @@ impl Slot {
     /// Removes an object that was changed or deleted from the cache.
     pub(crate) fn forget(&self, handle: Handle) {
         self.object_cache.remove(handle);
-        self.edition.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Removes a deleted object from the cache and from the table of handles.
@@ -163,25 +161,17 @@ impl Slot {
         }
     }
 
-    /// Returns numbers that change if this process knows that objects may have changed.
-    pub(crate) fn edition(&self) -> (u64, u64) {
-        let revision = self.client.get().map_or(0, |client| client.revision());
-        (self.edition.load(Ordering::Acquire), revision)
-    }
-
     /// Removes the session objects from the cache, since some ended with this session, and these from the table of handles.
     pub(crate) fn forget_session_objects(&self, session: u64) {
         if let Some(handles) = &self.handles {
             handles.end_session(session);
         }
         self.object_cache.retain(|handle| handle.location() == ObjectLocation::Cluster);
-        self.edition.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Empties the cache.
     pub(crate) fn forget_all(&self) {
         self.object_cache.retain(|_| false);
-        self.edition.fetch_add(1, Ordering::AcqRel);
     }
 }
 

@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import subprocess
+import time
 import uuid
 
 FOLDER, PORT = os.environ["CERTIFICATES"], os.environ["OWN"]
@@ -112,3 +113,11 @@ os.environ["STRONGROOM_PIN"] = "app:other-password"
 strongroom(*change, "app-password")
 assert call("/health", {})[1]["ekmFleetDetails"][0]["healthStatus"] == "ACTIVE"
 assert call("/keys/both/encrypt", request)[0] == 200
+
+# The proxy follows a label that has moved to another key.
+os.environ["STRONGROOM_PIN"] = "app:app-password"
+strongroom("key", "set-attribute", "--filter", "attr.label=both", "--name", "label", "--value", "retired")
+strongroom("key", "set-attribute", "--filter", "attr.label=one", "--name", "label", "--value", "both")
+time.sleep(1.1)
+refused("InvalidKeyUsageException", 400, "/keys/both/decrypt", opening)
+assert call("/keys/retired/decrypt", opening) == (200, {"plaintext": text(plain)})

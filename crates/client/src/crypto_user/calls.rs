@@ -6,7 +6,7 @@ use strongroom_model::{AttributeType, Attributes, Blob, Handle, Mechanism, Objec
 use strongroom_wire::{AttributeResult, Operation, Request, Response, UnexpectedResponse};
 
 use super::trust::KeyIdentifier;
-use super::{Attempt, CallError, CryptoUser};
+use super::{Attempt, CallError, CryptoUser, FoundKey};
 use crate::{Call, Route, Search, SendOptions};
 
 /// The most trusted keys that a search compares.
@@ -116,7 +116,8 @@ impl CryptoUser {
         self.with_login(|attempt| attempt.find(key))
     }
 
-    /// Returns the handle of a key. It searches the cluster only once for each login.
+    /// Returns the handle of a key. The search is repeated after a new login, and for a label also after
+    /// a change in the cluster.
     pub fn handle(&self, key: &KeyQuery) -> Result<Handle, CallError> {
         self.with_login(|attempt| attempt.handle(key))
     }
@@ -158,12 +159,22 @@ impl Attempt<'_> {
     fn handle(&self, key: &KeyQuery) -> Result<Handle, CallError> {
         let known = self.user.handles.read().unwrap_or_else(PoisonError::into_inner).get(key).copied();
         match known {
-            Some((login, handle)) if login == self.login => Ok(handle),
+            Some(known) if self.is_current(key, known) => Ok(known.handle),
             _ => Ok(self.find(key)?.handle),
         }
     }
 
+    fn is_current(&self, key: &KeyQuery, known: FoundKey) -> bool {
+        if known.login != self.login {
+            return false;
+        }
+
+        // A user can move a label to another key. The other identifiers always mean the same key material.
+        key.identifier != KeyIdentifier::Label || known.revision == self.user.client.recent_revision()
+    }
+
     fn find(&self, key: &KeyQuery) -> Result<ObjectInfo, CallError> {
+        let revision = self.user.client.revision();
         let candidates = self.candidates(key)?;
         if key.identifier == KeyIdentifier::Label && candidates.len() > 1 {
             return Err(CallError::AmbiguousKey);
@@ -174,7 +185,9 @@ impl Attempt<'_> {
         });
         let mut handles = self.user.handles.write().unwrap_or_else(PoisonError::into_inner);
         match &best {
-            Some(best) => handles.insert(key.clone(), (self.login, best.handle)),
+            Some(best) => {
+                handles.insert(key.clone(), FoundKey { handle: best.handle, login: self.login, revision })
+            }
             None => handles.remove(key),
         };
         best.ok_or(CallError::NoKey)

@@ -32,9 +32,18 @@ pub struct CryptoUser {
     gate: LoginGate,
     /// The number of the last attempt to log in.
     logins: AtomicU64,
-    /// The keys that were found, each with the number of the login that found it. A later login may be at a
-    /// restored cluster, where the same handle means another key.
-    handles: RwLock<HashMap<KeyQuery, (u64, Handle)>>,
+    handles: RwLock<HashMap<KeyQuery, FoundKey>>,
+}
+
+/// The cached result of a search for a key.
+#[derive(Clone, Copy)]
+struct FoundKey {
+    handle: Handle,
+    /// The number of the login that found the key. A later login may be at a restored cluster, where the same
+    /// handle means another key.
+    login: u64,
+    /// The cluster's revision before the search.
+    revision: u64,
 }
 
 /// The ways in which the users of a [`CryptoUser`] differ.

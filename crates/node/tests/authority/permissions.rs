@@ -28,6 +28,7 @@ fn table() -> Vec<(&'static str, Request)> {
     vec![
         // Anybody can read information about the cluster, its users, quorum values and timeouts.
         ("YYY", Request::Info),
+        ("YYY", Request::Ping),
         ("YYY", Request::Mechanisms),
         ("YYY", Request::ListUsers),
         ("YYY", Request::QuorumSettings),

@@ -43,11 +43,6 @@ impl AttributeQuery {
         Ok(self.slots().map(|slot| AttributeType(widen(slot.read().type_))).collect())
     }
 
-    /// Reports whether the application asks only for the length of a value. It may then ask for the value next.
-    pub(crate) fn asks_for_sizes(&self) -> bool {
-        self.slots().any(|slot| slot.read().pValue.is_null())
-    }
-
     /// Writes the values or their lengths. An attribute without a readable value gets the length -1
     /// (PKCS#11 3.2, section 5.7.5).
     ///

@@ -135,7 +135,6 @@ fn answers_fill_what_they_can() {
     // SAFETY: the entries' pointers are null or to arrays of their lengths.
     let query = unsafe { AttributeQuery::new(entries.as_mut_ptr(), 6) };
     assert_eq!(query.types().unwrap()[3], AttributeType::TOKEN);
-    assert!(query.asks_for_sizes());
     let answer = |kind| match kind {
         AttributeType::LABEL => Some(AttributeResult::Value(b"name".as_slice().into())),
         AttributeType::TOKEN => Some(AttributeResult::Value(true.into())),

@@ -290,6 +290,9 @@ impl Connection {
             Request::ChangePasswordAndDeregister(login) => caller.change_password(&login, true),
             Request::ListUsers => Ok(caller.list_users()),
             Request::Find { template, after, limit } => caller.find(&template, after, limit),
+            Request::FindNamesakes { template, after, limit } => {
+                caller.find_namesakes(&template, after, limit)
+            }
             Request::Object { handle } => caller.object_info(handle),
             Request::GetAttributes { handle, types } => caller.get_attributes(handle, &types),
             Request::SetAttributes { handle, template } => caller.set_attributes(handle, &template),

@@ -28,6 +28,10 @@ struct Group<'a> {
     key_owners: BTreeSet<&'a UserName>,
     /// The owners of the private keys that the user can use.
     usable_key_owners: BTreeSet<&'a UserName>,
+    /// Those of `usable_key_owners` whose key has no ID.
+    usable_key_owners_without_id: BTreeSet<&'a UserName>,
+    /// Whether the search may be meant for one of the private keys that the user can use.
+    means_usable_key: bool,
 }
 
 impl<'a> Namesakes<'a> {
@@ -48,19 +52,24 @@ impl<'a> Namesakes<'a> {
                 return false;
             }
 
-            let is_of_other_key = !same_id.usable_key_owners.is_empty() && same_id.key_owners.contains(owner);
+            let is_of_other_key = same_id.means_usable_key && same_id.key_owners.contains(owner);
             if is_of_other_key || same_id.own_classes.contains(&object.class()) {
                 return true;
             }
         }
 
-        self.group(object, A::LABEL)
-            .is_some_and(|same_label| same_label.own_classes.contains(&object.class()))
+        let Some(same_label) = self.group(object, A::LABEL) else { return false };
+
+        // Without IDs, only the owner and the label show that an object belongs to a shared key.
+        if name_of(object, A::ID).is_none() && same_label.usable_key_owners_without_id.contains(owner) {
+            return false;
+        }
+        same_label.own_classes.contains(&object.class())
     }
 
     /// Returns the objects that have the same value of an attribute as this one, unless it's empty.
     fn group(&mut self, object: &'a StoredObject, attribute: A) -> Option<&Group<'a>> {
-        let value = object.attributes.bytes(attribute).filter(|value| !value.is_empty())?;
+        let value = name_of(object, attribute)?;
         if !self.groups.contains_key(&(attribute, value)) {
             let group = self.read_group(&Attributes::new().with(attribute, value));
             self.groups.insert((attribute, value), group);
@@ -70,8 +79,7 @@ impl<'a> Namesakes<'a> {
 
     fn read_group(&self, name: &Attributes) -> Group<'a> {
         let mut group = Group::default();
-        for handle in self.replica.candidates(name, None) {
-            let object = &self.replica.object(handle).expect("the index has only existing objects").value;
+        for (_, object) in self.replica.candidate_objects(name, None) {
             let Some(owner) = &object.owner else { continue };
 
             let class = object.class();
@@ -79,13 +87,35 @@ impl<'a> Namesakes<'a> {
                 group.own_classes.push(class);
             }
 
-            if class == ObjectClass::PrivateKey {
-                group.key_owners.insert(owner);
-                if object.is_of(self.user) {
-                    group.usable_key_owners.insert(owner);
+            if class != ObjectClass::PrivateKey {
+                continue;
+            }
+            group.key_owners.insert(owner);
+
+            if object.is_of(self.user) {
+                group.usable_key_owners.insert(owner);
+                group.means_usable_key |= self.may_mean(object);
+                if name_of(object, A::ID).is_none() {
+                    group.usable_key_owners_without_id.insert(owner);
                 }
             }
         }
         group
     }
+
+    /// Returns whether the search may be for the public key or the certificate of this private key. A client that
+    /// names a subject, an issuer or another label wants somebody else's, for example to build a chain.
+    fn may_mean(&self, private_key: &StoredObject) -> bool {
+        if self.template.contains(A::SUBJECT) || self.template.contains(A::ISSUER) {
+            return false;
+        }
+        self.template
+            .bytes(A::LABEL)
+            .is_none_or(|label| private_key.attributes.bytes(A::LABEL) == Some(label))
+    }
+}
+
+/// Returns an object's label or ID, unless it's empty.
+fn name_of(object: &StoredObject, attribute: A) -> Option<&[u8]> {
+    object.attributes.bytes(attribute).filter(|value| !value.is_empty())
 }

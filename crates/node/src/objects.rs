@@ -1,16 +1,15 @@
-//! Creates, finds, reads, changes, copies and destroys objects.
+//! Creates, reads, changes, copies and destroys objects.
 
 use std::sync::Arc;
 
 use strongroom_crypto::Key;
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Profile, Quirk, Result,
-    ReturnCode, Service, ck, limits,
+    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Quirk, Result, ReturnCode,
+    Service, ck, limits,
 };
-use strongroom_wire::{Found, Response};
+use strongroom_wire::Response;
 
 use crate::access::Caller;
-use crate::namesakes::Namesakes;
 use crate::object::{StoredObject, class_of, key_type_of};
 use crate::rules::{self, Origin, softhsm};
 use crate::state::{Change, Expect, Record, RecordKey};
@@ -193,77 +192,6 @@ impl Caller<'_> {
     pub(crate) fn object_size(&self, handle: Handle) -> Result<Response> {
         let size = self.locate(handle)?.object.size() as u64;
         Ok(Response::Size(if self.node.imitates_softhsm() { ck::CK_UNAVAILABLE_INFORMATION } else { size }))
-    }
-
-    /// Finds objects in the order of their handles: token objects, then this node's session objects.
-    pub(crate) fn find(&self, template: &Attributes, after: Option<Handle>, limit: u32) -> Result<Response> {
-        let limit = (limit as usize).clamp(1, limits::MAX_FOUND);
-        let class = template.ulong(A::CLASS).and_then(ObjectClass::from_ck);
-        if class.is_some_and(ObjectClass::is_built_in) {
-            return Ok(Response::Found(self.find_built_in(template, after, limit)));
-        }
-        let mut objects = Vec::new();
-        let only_session =
-            after.is_some_and(|after| after.0 >= Handle::MAX_TOKEN) || template.bool(A::TOKEN) == Some(false);
-        if !only_session {
-            self.must_serve_cluster_state()?;
-            let replica = self.node.replica.read();
-            // CloudHSM finds the public objects of all users.
-            let user = self.crypto_user().filter(|_| self.profile != Profile::CloudHsm);
-            let mut namesakes = user.map(|user| Namesakes::new(&replica, user, template));
-
-            for handle in replica.candidates(template, after) {
-                let record = replica.object(handle).expect("the index has only existing objects");
-                if self.is_found(&record.value, template)
-                    && !namesakes.as_mut().is_some_and(|namesakes| namesakes.hide(&record.value))
-                {
-                    objects.push(record.value.info(handle));
-                    if objects.len() > limit {
-                        break;
-                    }
-                }
-            }
-        }
-        if objects.len() <= limit {
-            self.process_group.search(template, after, |handle, object| {
-                if self.is_found(object, template) {
-                    objects.push(object.info(handle));
-                }
-                objects.len() <= limit
-            });
-        }
-        let more = objects.len() > limit;
-        objects.truncate(limit);
-        Ok(Response::Found(Found { objects, more }))
-    }
-}
-
-impl Caller<'_> {
-    /// Returns whether a search finds an object. SoftHSM also compares key material.
-    fn is_found(&self, object: &StoredObject, template: &Attributes) -> bool {
-        let compares_secrets = self.node.imitates_softhsm()
-            && template.iter().any(|(attribute, _)| attribute.is_key_material())
-            && self.manages(object);
-
-        let matches = if compares_secrets {
-            object.unseal(&self.node.masking).is_ok_and(|all| object.with_attributes(all).matches(template))
-        } else {
-            object.matches(template)
-        };
-        matches && self.finds(object)
-    }
-
-    /// Finds objects that describe the token.
-    fn find_built_in(&self, template: &Attributes, after: Option<Handle>, limit: usize) -> Found {
-        let mut objects: Vec<_> = self
-            .built_in()
-            .into_iter()
-            .filter(|(handle, object)| after.is_none_or(|after| *handle > after) && object.matches(template))
-            .map(|(handle, object)| object.info(handle))
-            .collect();
-        let more = objects.len() > limit;
-        objects.truncate(limit);
-        Found { objects, more }
     }
 }
 

@@ -138,6 +138,7 @@ impl RequestProperties {
 
             // Objects.
             Request::Find { .. } => (P::FindObjects, NamedObjects, None),
+            Request::FindNamesakes { .. } => (P::FindObjects, NamedObjects, None),
             Request::Object { .. } => (P::FindObjects, NamedObjects, None),
             Request::GetAttributes { .. } => (P::FindObjects, NamedObjects, None),
             Request::ObjectSize { .. } => (P::FindObjects, NamedObjects, None),

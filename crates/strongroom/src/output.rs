@@ -119,6 +119,12 @@ impl Printer {
     }
 }
 
+/// Prints a warning on standard error, where it doesn't disturb programs that read the result.
+pub(crate) fn warn(message: impl AsRef<str>) {
+    let text = Text::on(Screen::of(&io::stderr())).say(format!("warning: {}", message.as_ref()));
+    let _ = io::stderr().write_all(text.lines.as_bytes());
+}
+
 /// Prints an error and further lines on standard error. Returns false.
 fn complain<'d>(message: &str, details: impl IntoIterator<Item = &'d str>, remedy: Option<&Remedy>) -> bool {
     let text = Text::on(Screen::of(&io::stderr())).warn(format!("error: {message}"));

@@ -2,18 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, Write};
 use std::path::Path;
 
 use serde_json::{Value, json};
 use strongroom_client::{ClusterConfig, Config};
 use strongroom_daemon_home::{Home, HomeError};
 use strongroom_model::{Blob, CloudHsmOptions};
-use strongroom_text::visible;
 use strongroom_twin::{Answers, Twin};
 
 use crate::args::NewCluster;
 use crate::error::{CliError, ErrorCode};
+use crate::output::warn;
 use crate::{client_config, files};
 
 /// The descriptions of twins, by the names of their clusters.
@@ -103,8 +102,7 @@ pub(crate) fn load(path: &Path, weak_defaults: bool) -> Result<Twin, CliError> {
 /// Names the rules that no call can meet, on standard error.
 pub(crate) fn warn_of_ineffective_rules(path: &Path, twin: &Twin) {
     for (line, message) in twin.ineffective_rules() {
-        let _ =
-            writeln!(io::stderr(), "warning: {}, line {line}: {message}", visible(&path.to_string_lossy()));
+        warn(format!("{}, line {line}: {message}", path.display()));
     }
 }
 

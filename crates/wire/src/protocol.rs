@@ -149,7 +149,7 @@ impl Request {
             | ExtractMaskedUser { .. } | InsertMaskedUser { .. } | ChangePasswordAndDeregister(_)
             => BASE_PROTOCOL,
             DetachedQuorumToken { .. } => 17,
-            Ping => 18,
+            Ping | FindNamesakes { .. } => 18,
         }
     }
 }

@@ -420,6 +420,16 @@ pub enum Request {
     /// Does nothing. The client only needs the revision in the reply, to check its caches. Injected faults don't
     /// apply to this request.
     Ping,
+    /// The other users' objects that [`Request::Find`] hides from a crypto user, because the user has an object with
+    /// the same label or ID: [`Response::Found`](crate::Response::Found).
+    FindNamesakes {
+        /// The attributes.
+        template: Attributes,
+        /// Only objects with higher handles than this one.
+        after: Option<Handle>,
+        /// The most objects in the response.
+        limit: u32,
+    },
 }
 
 /// A key, a mechanism, and data.

@@ -113,6 +113,7 @@ impl Request {
             Self::SetPin { .. }                      => (NO, Nothing, Never, Work::Password, None, DEVICE),
 
             Self::Find { .. }                        => (YES, Nothing, Never, Work::Records, None, DEVICE),
+            Self::FindNamesakes { .. }               => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Object { .. }                      => (YES, Nothing, IfSmall(0), Work::Records, None, OBJECT),
             Self::GetAttributes { .. }               => (YES, Nothing, Never, Work::Records, None, OBJECT),
             Self::SetAttributes { .. }               => (NO, Nothing, Never, Work::Records, None, OBJECT),

@@ -39,6 +39,7 @@ impl Request {
             Self::SetPin { login, .. }                => Subject { login: login.user.as_ref(), ..call("C_SetPIN") },
 
             Self::Find { .. }                         => call("C_FindObjects"),
+            Self::FindNamesakes { .. }                => auxiliary(call("key list")),
             Self::Object { handle }                   => auxiliary(with("C_GetAttributeValue", handle)),
             Self::GetAttributes { handle, .. }        => with("C_GetAttributeValue", handle),
             Self::SetAttributes { handle, .. }        => with("C_SetAttributeValue", handle),

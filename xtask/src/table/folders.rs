@@ -67,7 +67,7 @@ pub(crate) const FOLDERS: &[Row] = &[
     },
     Row {
         tests: &["command"],
-        needs: &[BASICS, JAVA, Python, SOFTHSM, Debian(&["uidmap"])],
+        needs: &[BASICS, JAVA, Python, SOFTHSM, Debian(&["gnutls-bin", "uidmap"])],
         paths: &["crates/crypto/", "crates/os/", "crates/strongroom/"],
     },
     Row {

@@ -7,7 +7,7 @@ use strongroom_model::{Error, Handle, Library, MechanismType, NodeId, ReturnCode
 use strongroom_monitor::{ListedCall, Moment, short, short_reason};
 use strongroom_node::Connection;
 use strongroom_node::audit::is_failed_login;
-use strongroom_wire::{CallRecord, Envelope, Readiness, Reply, Request, Response, Work};
+use strongroom_wire::{Attach, CallRecord, Envelope, Readiness, Reply, Request, Response, Work};
 
 use super::Conversation;
 
@@ -15,6 +15,8 @@ use super::Conversation;
 const LABEL_BYTES: usize = 1024;
 /// The most characters of a function's name.
 const MAX_FUNCTION: usize = 40;
+const AMBIGUOUS_SEARCH: &str =
+    "objects were left out, because several users have this label or ID: log in before the search";
 
 /// What the timeline needs of a request, which the node consumes.
 #[derive(Clone, Debug)]
@@ -26,6 +28,8 @@ pub(super) struct Asked {
     is_auxiliary: bool,
     /// Whether the module looks a key up for one of its functions.
     is_lookup: bool,
+    /// Whether it's a search that hides objects unless a user is logged in.
+    is_ambiguous_search: bool,
     /// The user who logs in or out: by name, or as the default user of a role.
     login: Option<Result<UserName, Role>>,
     /// The label of an object that the request is about to destroy.
@@ -51,7 +55,12 @@ impl Asked {
         let request = &envelope.request;
         let (subject, properties) = (request.subject(), request.properties());
         let (mut login, mut doomed, mut is_lookup) = (subject.login.cloned().map(Ok), None, false);
+        let mut is_ambiguous_search = false;
         match request {
+            Request::Find { template, .. } => {
+                is_ambiguous_search =
+                    !will_have_login(connection, envelope) && connection.is_ambiguous_search(template);
+            }
             Request::Login(given) if login.is_none() => login = Some(Err(given.role)),
             Request::Logout => login = connection.user().map(Ok),
             Request::Destroy { handle } => doomed = label(connection, *handle),
@@ -67,6 +76,7 @@ impl Asked {
             work: properties.work,
             is_auxiliary: subject.is_auxiliary,
             is_lookup,
+            is_ambiguous_search,
             login,
             doomed,
             begun,
@@ -81,7 +91,7 @@ impl Conversation<'_> {
         if let (Some(handle), Some(label), Ok(_)) = (asked.handle, &asked.doomed, &reply.result) {
             self.interceptor.cluster.note_destroyed(handle, label.clone(), connection.user());
         }
-        if asked.begun.is_none() && reply.result.is_ok() {
+        if asked.begun.is_none() && reply.result.is_ok() && !asked.is_ambiguous_search {
             return None;
         }
         match reply.readiness {
@@ -126,6 +136,7 @@ impl Conversation<'_> {
                 fault,
                 user,
                 key: doomed,
+                message: if asked.is_ambiguous_search { Some(AMBIGUOUS_SEARCH.to_owned()) } else { None },
                 ..ListedCall::of(function, Some(self.node.id()))
             };
             self.explained(connection, call, error)
@@ -172,7 +183,7 @@ impl Conversation<'_> {
     }
 
     fn list(&self, call: ListedCall, now: Instant, took: Option<Duration>) {
-        if call.is_error() || self.common.is_measured() {
+        if call.needs_attention() || self.common.is_measured() {
             self.interceptor.cluster.timeline.add(call, Moment::of(now), took);
         }
     }
@@ -211,4 +222,13 @@ pub(super) fn named(function: &str, node: Option<NodeId>) -> ListedCall {
 
 fn label(connection: &Connection, handle: Handle) -> Option<String> {
     connection.named_object(handle).map(|object| short(&object.label(LABEL_BYTES)))
+}
+
+/// Returns whether the node will carry out a request for a user. The request itself can change the login.
+fn will_have_login(connection: &Connection, envelope: &Envelope) -> bool {
+    match envelope.attach {
+        Some(Attach::Ticket(_)) => true,
+        Some(Attach::Nobody) => false,
+        None => connection.is_authenticated(),
+    }
 }

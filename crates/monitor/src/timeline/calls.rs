@@ -71,6 +71,12 @@ impl ListedCall {
         }
     }
 
+    /// Returns whether the call is listed with the errors. A call that has succeeded is, if it has a warning.
+    pub fn needs_attention(&self) -> bool {
+        self.is_error()
+            || (self.result == ReturnCode::OK && self.aws_result.is_none() && self.message.is_some())
+    }
+
     /// Returns the name of its return code or exception.
     pub fn result_name(&self) -> Cow<'static, str> {
         self.aws_result.or(self.result.name()).map_or_else(|| self.result.to_string().into(), Cow::Borrowed)

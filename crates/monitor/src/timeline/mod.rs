@@ -99,7 +99,7 @@ impl Timeline {
             let counted = error.map(|code| if has_room(&code) { code } else { ReturnCode::GENERAL_ERROR });
             totals.count(counted, took);
         }
-        if error.is_some() { &mut calls.errors } else { &mut calls.others }.add(call, now, took);
+        if call.needs_attention() { &mut calls.errors } else { &mut calls.others }.add(call, now, took);
     }
 
     /// Adds a mark.
@@ -148,7 +148,8 @@ impl Timeline {
     pub fn errors(&self, now: Moment) -> Vec<Errors> {
         let lines = self.calls_at(now).errors.clone();
         let mut by_code: BTreeMap<u64, Errors> = BTreeMap::new();
-        for line in lines.newest_first().filter(|line| line.call.aws_result.is_none()) {
+        for line in lines.newest_first().filter(|line| line.call.aws_result.is_none() && line.call.is_error())
+        {
             let (moment, is_new) = (line.moment, now.since(line.moment) <= TROUBLES_FOR);
             if is_new {
                 let first = || Errors { latest: line.call.clone(), last: moment, since: moment, count: 0 };

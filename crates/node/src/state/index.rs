@@ -41,6 +41,17 @@ impl Index {
         self.by_value.get(&(attribute, value.into())).map_or(0, BTreeSet::len)
     }
 
+    /// Returns each label and each ID that several objects have, with the handles of those objects.
+    pub(crate) fn repeated_names(&self) -> impl Iterator<Item = (AttributeType, &[u8], &BTreeSet<Handle>)> {
+        // Of the indexed attributes, only labels and IDs are bytes.
+        self.by_value.iter().filter_map(|((attribute, value), handles)| match value {
+            Value::Bytes(name) if !name.is_empty() && handles.len() > 1 => {
+                Some((*attribute, &name[..], handles))
+            }
+            _ => None,
+        })
+    }
+
     /// Returns the handles after `after` of the `objects` that may match a template, in ascending order.
     pub(crate) fn candidates<'a, T>(
         &'a self,

@@ -268,6 +268,22 @@ impl Replica {
         self.index.candidates(&self.objects, template, after)
     }
 
+    /// Returns the objects of [`Self::candidates`].
+    pub(crate) fn candidate_objects<'a>(
+        &'a self,
+        template: &Attributes,
+        after: Option<Handle>,
+    ) -> impl Iterator<Item = (Handle, &'a StoredObject)> + use<'a> {
+        self.candidates(template, after).map(|handle| (handle, &*self.objects[&handle].value))
+    }
+
+    /// Returns each label and each ID that several token objects have, with those objects.
+    pub(crate) fn repeated_names(&self) -> impl Iterator<Item = (AttributeType, &[u8], Vec<&StoredObject>)> {
+        self.index.repeated_names().map(|(attribute, name, handles)| {
+            (attribute, name, handles.iter().map(|handle| &*self.objects[handle].value).collect())
+        })
+    }
+
     pub(super) fn put(&mut self, key: RecordKey, version: Revision, record: Record) {
         match (key, record) {
             (RecordKey::Policy, Record::Policy(value)) => self.policy = Some(Versioned { version, value }),

@@ -245,7 +245,8 @@ impl Session {
         Ok(users)
     }
 
-    fn ownership(&self, handle: Handle) -> Result<Ownership, CliError> {
+    /// Returns the owner of a key, and the users with whom it's shared.
+    pub(crate) fn ownership(&self, handle: Handle) -> Result<Ownership, CliError> {
         Ok(self.try_call_about(handle, &Request::Ownership { handle })?.into_ownership()?)
     }
 

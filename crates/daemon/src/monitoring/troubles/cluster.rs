@@ -10,7 +10,7 @@ use strongroom_monitor::{Errors, Moment, short};
 use strongroom_node::state::Replica;
 
 use super::clients::{refusals, with_failed_logins};
-use super::{MAX_OF_KIND, STILL_FAILS, apis, begun, certificates, counted, plain};
+use super::{MAX_OF_KIND, STILL_FAILS, apis, begun, certificates, counted, labels, plain};
 use crate::cluster::{ClusterService, Condition};
 use crate::manager::{ClusterManager, expiry};
 
@@ -76,6 +76,7 @@ pub(super) fn troubles(
         troubles.push(if is_login { with_failed_logins(trouble, clients, None) } else { trouble });
     }
     troubles.extend(refusals(clients));
+    troubles.extend(labels::of_objects(service));
 
     let today = epoch.time(now) as u64 / 1000;
     troubles.extend(

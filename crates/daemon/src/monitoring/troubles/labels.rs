@@ -1,9 +1,15 @@
-//! Reports tokens that applications can't tell apart by their labels.
+//! Reports tokens and objects that applications can't tell apart by their labels or IDs.
 
 use std::collections::BTreeMap;
 
-use strongroom_daemon_control::{Severity, Trouble, ambiguous_label};
+use strongroom_daemon_control::{About, Severity, Trouble, ambiguous_label};
+use strongroom_model::{AttributeType, ObjectClass, UserName, hex};
+use strongroom_monitor::short;
+use strongroom_node::NameCollision;
+use strongroom_node::state::Replica;
 
+use super::plain;
+use crate::cluster::ClusterService;
 use crate::manager::ClusterManager;
 
 /// Compares the clusters that have a slot in the home directory's `client.toml`.
@@ -18,4 +24,34 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
 
     let ambiguous = by_label.iter().filter_map(|(label, clusters)| ambiguous_label(label, clusters));
     ambiguous.map(|(problem, remedy)| Trouble::of_daemon(Severity::Warning, problem, remedy)).collect()
+}
+
+/// Reports the labels and IDs that mean different objects of different users. The trouble describes the first.
+pub(super) fn of_objects(service: &ClusterService) -> Option<Trouble> {
+    let collisions = service.cluster().read(Replica::name_collisions);
+    let NameCollision { attribute, name, class, owners } = collisions.first()?;
+
+    let owners: Vec<_> = owners.iter().map(UserName::as_str).collect();
+    let objects = match class {
+        ObjectClass::PublicKey => "public keys",
+        ObjectClass::PrivateKey => "private keys",
+        ObjectClass::SecretKey => "secret keys",
+        ObjectClass::Certificate => "certificates",
+        _ => "objects",
+    };
+    let name = if *attribute == AttributeType::LABEL {
+        format!("label {:?}", plain(&short(&String::from_utf8_lossy(name))))
+    } else {
+        format!("ID 0x{}", short(&hex(name)))
+    };
+    let text = format!("{} have different {objects} with the {name}", owners.join(" and "));
+
+    let mut cause =
+        "A client that searches by it may get the wrong one, or none. One of the owners should change it \
+                     with `strongroom key set-attribute`"
+            .to_owned();
+    if collisions.len() > 1 {
+        cause += &format!(". The cluster has {} such collisions", collisions.len());
+    }
+    Some(Trouble::new(Severity::Warning, text, About::Cluster).because(cause))
 }

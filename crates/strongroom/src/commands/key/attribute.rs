@@ -4,7 +4,7 @@ use serde_json::json;
 use strongroom_model::{AttributeType, Attributes, Role, Value};
 use strongroom_wire::Request;
 
-use super::find_one;
+use super::{find_one, namesakes};
 use crate::args::{ApprovalOption, OneKey};
 use crate::attributes::{self, Filter};
 use crate::error::CliError;
@@ -33,6 +33,9 @@ pub(super) fn set(
         Request::SetAttributes { handle, template }
     };
     let changed = session.call_with(Some(handle), &extras, &request)?.into_object()?;
+    if [AttributeType::LABEL, AttributeType::ID].contains(&attribute) {
+        namesakes::warn_of_collisions(&session, &changed, None);
+    }
 
     let text = say(format!("Set the attribute {name} of the key {}.", changed.handle.reference()));
     Ok(text.with(json!({"message": "Attribute set successfully"})))

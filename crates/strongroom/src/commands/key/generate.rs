@@ -8,7 +8,7 @@ use strongroom_model::{
 use strongroom_wire::Request;
 
 use super::template::{self, KeyOrigin};
-use super::{describe, id};
+use super::{describe, id, namesakes};
 use crate::args::{Pair, PairCommand, Symmetric, SymmetricCommand};
 use crate::error::CliError;
 use crate::output::{Output, Text};
@@ -87,6 +87,7 @@ fn make_pair(
     let extras = template::terms_of_parts(&session, &pair.share_crypto_users, quorums)?;
     let request = Request::GeneratePair { mechanism: Mechanism::plain(mechanism), public, private };
     let (public, private) = session.call_with(None, &extras, &request)?.into_pair()?;
+    namesakes::warn_of_collisions(&session, &public, None);
     let (public, private) = (views::key(&session, &public)?, views::key(&session, &private)?);
 
     let mut text =

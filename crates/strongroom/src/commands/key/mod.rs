@@ -7,14 +7,17 @@ mod generate;
 mod id;
 mod import;
 mod list;
+mod namesakes;
+mod search;
 mod template;
 mod unwrap;
 mod wrap;
 
 use serde_json::json;
-use strongroom_model::{Handle, ObjectClass, ObjectInfo, Role, limits};
-use strongroom_wire::{Request, Response};
+use strongroom_model::{ObjectClass, ObjectInfo, Role};
+use strongroom_wire::Request;
 
+pub(crate) use self::search::{find, find_half, find_one};
 use crate::args::{KeyCommand, OneKey, ReplicationClusters, Share};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
@@ -52,95 +55,9 @@ pub(crate) fn run(
     }
 }
 
-/// Returns all keys that match, ordered by reference. Other processes don't see session keys.
-pub(crate) fn find(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>, CliError> {
-    // One node returns the token keys and its own session keys. The others can have more session keys.
-    let mut keys = find_by(filter, |request| session.call(request))?;
-    for node in session.nodes_of_session() {
-        keys.extend(find_by(filter, |request| Ok(session.ask(node, request)?))?);
-    }
-    keys.sort_by_key(|key| key.handle);
-    keys.dedup_by_key(|key| key.handle);
-    Ok(keys)
-}
-
-fn find_by(
-    filter: &Filter,
-    ask: impl Fn(&Request) -> Result<Response, CliError>,
-) -> Result<Vec<ObjectInfo>, CliError> {
-    let mut keys = Vec::new();
-    // Searches begin after a handle.
-    let mut after = filter.reference.map(|reference| Handle(reference.saturating_sub(1)));
-    loop {
-        let limit = match filter.reference {
-            Some(_) => 1,
-            None => u32::try_from(limits::MAX_FOUND).unwrap_or(u32::MAX),
-        };
-        let found = ask(&Request::Find { template: filter.template.clone(), after, limit })?.into_found()?;
-        after = found.objects.last().map(|object| object.handle);
-        let wanted = |object: &ObjectInfo| {
-            object.class.is_key() && filter.reference.is_none_or(|reference| object.handle.0 == reference)
-        };
-        keys.extend(found.objects.into_iter().filter(wanted));
-        if !found.more || after.is_none() || filter.reference.is_some() {
-            return Ok(keys);
-        }
-    }
-}
-
-/// Returns the only key that matches. `consequence` says in the message what the command didn't do.
-pub(crate) fn find_one(
-    session: &Session,
-    filter: &Filter,
-    consequence: &str,
-) -> Result<ObjectInfo, CliError> {
-    only_one(session, find(session, filter)?, consequence)
-}
-
-/// Does the same as [`find_one`] for a command that can use only one half of a pair. Both often have the same
-/// label and ID.
-pub(crate) fn find_half(
-    session: &Session,
-    filter: &Filter,
-    class: ObjectClass,
-    consequence: &str,
-) -> Result<ObjectInfo, CliError> {
-    let other =
-        if class == ObjectClass::PublicKey { ObjectClass::PrivateKey } else { ObjectClass::PublicKey };
-    let mut keys = find(session, filter)?;
-    if keys.iter().any(|key| key.class == class) && !session.is_like_cloudhsm_cli()? {
-        keys.retain(|key| key.class != other);
-    }
-    only_one(session, keys, consequence)
-}
-
-fn only_one(session: &Session, mut keys: Vec<ObjectInfo>, consequence: &str) -> Result<ObjectInfo, CliError> {
-    match keys.len() {
-        0 => Err(CliError::new(
-            ErrorCode::KeyFilter,
-            format!("no key matches the filter, {consequence}: run `strongroom key list`"),
-        )),
-        1 => Ok(keys.remove(0)),
-        several if session.is_like_cloudhsm_cli()? => Err(CliError::verbatim(format!(
-            "Key selection criteria matched {several} keys. Refine selection criteria to select a single key."
-        ))),
-        several => {
-            let references: Vec<String> = keys.iter().take(5).map(|key| key.handle.reference()).collect();
-            Err(CliError::new(
-                ErrorCode::KeyFilter,
-                format!(
-                    "{several} keys match the filter, {consequence}: add attr.class=... or \
-                     key-reference=... to it: {}{}",
-                    references.join(", "),
-                    if several > references.len() { ", ..." } else { "" }
-                ),
-            ))
-        }
-    }
-}
-
 /// Describes a new key with all attributes. `verb` says how it came to be.
 fn made(verb: &str, session: &Session, key: &ObjectInfo) -> Result<Output, CliError> {
+    namesakes::warn_of_collisions(session, key, None);
     let key = views::key(session, key)?;
     let mut data = json!({"key": key});
     if verb == import::VERB {
@@ -169,9 +86,14 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
     let filter = Filter::parse(filter)?;
     let (session, extras) = sessions.login_with_approval(access, Role::CryptoUser, approval)?;
     let consequence = if shared { "so none was shared" } else { "so none was unshared" };
-    let handle = find_half(&session, &filter, ObjectClass::PrivateKey, consequence)?.handle;
+    let key = find_half(&session, &filter, ObjectClass::PrivateKey, consequence)?;
+    let handle = key.handle;
     let request = Request::Share { handle, user: username.clone(), shared };
     session.call_with(Some(handle), &extras, &request)?.into_done()?;
+    if shared {
+        namesakes::warn_of_collisions(&session, &key, Some(username));
+    }
+
     let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
     let state = if shared { "now" } else { "no longer" };
     let text = say(format!("The key {} is {state} shared with {username}.", handle.reference()));

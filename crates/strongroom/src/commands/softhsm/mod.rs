@@ -12,7 +12,7 @@ mod tokens;
 pub(super) mod unseen;
 
 use std::fmt::Display;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
@@ -22,7 +22,7 @@ use self::switch::State;
 use crate::args::{SoftHsmCommand, SoftHsmLibrary};
 use crate::error::{CliError, ErrorCode};
 use crate::files::quoted;
-use crate::output::{Output, Text, visible};
+use crate::output::{self, Output, Text};
 
 /// Runs one of the commands.
 pub(crate) fn run(command: &SoftHsmCommand) -> Result<Output, CliError> {
@@ -175,7 +175,7 @@ fn warn(text: Text, warnings: &[String]) -> Text {
     }
 
     for warning in warnings {
-        let _ = writeln!(io::stderr(), "warning: {}", visible(warning));
+        output::warn(warning);
     }
     text
 }

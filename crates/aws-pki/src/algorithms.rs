@@ -3,6 +3,7 @@
 use der::Any;
 use strongroom_aws::choices;
 use strongroom_aws::key_generation::{P256, P384, P521, ec, ml_dsa, rsa};
+use strongroom_crypto::x509::{SignatureAlgorithm, SignatureScheme as Scheme};
 use strongroom_model::{Attributes, Hash, Mechanism, MechanismType, Params};
 
 use crate::asn1::{AlgorithmIdentifier, RsassaPssParams};
@@ -64,40 +65,6 @@ choices! {
         MlDsa87 = "ML_DSA_87",
     }
 }
-
-/// A family of signature algorithms that sign a digest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Scheme {
-    Pkcs1,
-    Pss,
-    Ecdsa,
-}
-
-/// The algorithms that sign a digest (RFC 3279, RFC 4055, RFC 5758). AWS documents no least strength for CSRs
-/// and imported chains, so those can have SHA-1. DSA is missing, because the check of one key would take a
-/// tenth of a second.
-pub(crate) const DIGESTING: [(Oid, Scheme, Hash, MechanismType); 15] = {
-    use Hash::{Sha1, Sha224, Sha256, Sha384, Sha512};
-    use MechanismType as M;
-    use Scheme::{Ecdsa, Pkcs1, Pss};
-    [
-        (oid::known!("1.2.840.113549.1.1.5"), Pkcs1, Sha1, M::SHA1_RSA_PKCS),
-        (oid::known!("1.2.840.113549.1.1.14"), Pkcs1, Sha224, M::SHA224_RSA_PKCS),
-        (oid::known!("1.2.840.113549.1.1.11"), Pkcs1, Sha256, M::SHA256_RSA_PKCS),
-        (oid::known!("1.2.840.113549.1.1.12"), Pkcs1, Sha384, M::SHA384_RSA_PKCS),
-        (oid::known!("1.2.840.113549.1.1.13"), Pkcs1, Sha512, M::SHA512_RSA_PKCS),
-        (oid::PSS, Pss, Sha1, M::SHA1_RSA_PKCS_PSS),
-        (oid::PSS, Pss, Sha224, M::SHA224_RSA_PKCS_PSS),
-        (oid::PSS, Pss, Sha256, M::SHA256_RSA_PKCS_PSS),
-        (oid::PSS, Pss, Sha384, M::SHA384_RSA_PKCS_PSS),
-        (oid::PSS, Pss, Sha512, M::SHA512_RSA_PKCS_PSS),
-        (oid::known!("1.2.840.10045.4.1"), Ecdsa, Sha1, M::ECDSA_SHA1),
-        (oid::known!("1.2.840.10045.4.3.1"), Ecdsa, Sha224, M::ECDSA_SHA224),
-        (oid::known!("1.2.840.10045.4.3.2"), Ecdsa, Sha256, M::ECDSA_SHA256),
-        (oid::known!("1.2.840.10045.4.3.3"), Ecdsa, Sha384, M::ECDSA_SHA384),
-        (oid::known!("1.2.840.10045.4.3.4"), Ecdsa, Sha512, M::ECDSA_SHA512),
-    ]
-};
 
 /// The hashes in the parameters of PSS and in OCSP requests (RFC 4055 section 2.1).
 const HASHES: [(Oid, Hash); 5] = [
@@ -196,8 +163,9 @@ impl SigningAlgorithm {
 
 impl Signing {
     fn digesting(scheme: Scheme, hash: Hash) -> Result<Self> {
-        let row = DIGESTING.into_iter().find(|row| (row.1, row.2) == (scheme, hash));
-        let (oid, _, _, kind) = row.expect("the table has each signing algorithm");
+        let algorithm = SignatureAlgorithm::of(scheme, hash).expect("the table has each signing algorithm");
+        let oid = Oid(algorithm.oid.as_bytes().into());
+        let kind = algorithm.mechanism;
         let (parameters, mechanism) = match scheme {
             Scheme::Pkcs1 => (Some(Any::null()), Mechanism::plain(kind)),
             Scheme::Ecdsa => (None, Mechanism::plain(kind)),

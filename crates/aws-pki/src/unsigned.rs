@@ -5,10 +5,10 @@ use der::{AnyRef, Decode, Encode};
 use shake::Shake256;
 use shake::digest::{ExtendableOutput, Update};
 use strongroom_crypto::digest::digest;
-use strongroom_crypto::x509::ecdsa_der;
+use strongroom_crypto::x509::{SignatureScheme as Scheme, ecdsa_der};
 use strongroom_model::Mechanism;
 
-use crate::algorithms::{Scheme, Signing};
+use crate::algorithms::Signing;
 use crate::asn1::{Signed, SubjectPublicKeyInfo};
 use crate::{PkiError, Result, ocsp};
 

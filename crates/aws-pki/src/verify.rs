@@ -1,11 +1,11 @@
 //! Verifies the signatures of CSRs and imported certificates.
 
 use der::Encode;
-use strongroom_crypto::x509::ecdsa_numbers;
+use strongroom_crypto::x509::{SignatureAlgorithm, SignatureScheme as Scheme, ecdsa_numbers};
 use strongroom_crypto::{Input, Key, from_public_key_info, verify};
 use strongroom_model::{Hash, Mechanism, MechanismType, ObjectClass, Params};
 
-use crate::algorithms::{DIGESTING, Scheme, hash_named};
+use crate::algorithms::hash_named;
 use crate::asn1::{AlgorithmIdentifier, RsassaPssParams, Signed, SubjectPublicKeyInfo};
 use crate::oid;
 
@@ -61,7 +61,8 @@ fn for_any_use(key: &SubjectPublicKeyInfo) -> Vec<u8> {
     encoded.unwrap_or_default()
 }
 
-/// Returns the mechanism of an algorithm, and its scheme if it signs a digest.
+/// Returns the mechanism of an algorithm, and its scheme if it signs a digest. AWS documents no minimum
+/// strength for CSRs and imported chains, so those can have SHA-1.
 fn mechanism(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mechanism)> {
     if algorithm.oid == oid::PSS {
         return Some((Some(Scheme::Pss), pss(&algorithm.parameters.as_ref()?.decode_as().ok()?)?));
@@ -69,8 +70,8 @@ fn mechanism(algorithm: &AlgorithmIdentifier) -> Option<(Option<Scheme>, Mechani
     if !algorithm.is_plain() {
         return None;
     }
-    if let Some((_, scheme, _, kind)) = DIGESTING.into_iter().find(|row| row.0 == algorithm.oid) {
-        return Some((Some(scheme), Mechanism::plain(kind)));
+    if let Some(known) = SignatureAlgorithm::with_oid(&algorithm.oid.0) {
+        return Some((Some(known.scheme), Mechanism::plain(known.mechanism)));
     }
     // 1.3.101.N (RFC 8410), and 2.16.840.1.101.3.4.3.N (RFC 9881, RFC 9909).
     let kind = match *algorithm.oid.0 {
@@ -92,7 +93,7 @@ fn pss(parameters: &RsassaPssParams) -> Option<Mechanism> {
         }
         Some(_) => return None,
     };
-    let (.., kind) = DIGESTING.into_iter().find(|row| (row.1, row.2) == (Scheme::Pss, hash))?;
+    let kind = SignatureAlgorithm::of(Scheme::Pss, hash)?.mechanism;
     let params = Params::Pss { hash, mgf, salt: parameters.salt.unwrap_or(20) };
     parameters.trailer.is_none_or(|trailer| trailer == 1).then_some(Mechanism { kind, params })
 }

@@ -5,22 +5,14 @@
 
 use std::sync::Arc;
 
-use strongroom_crypto::Key;
-use strongroom_crypto::x509::Certificate;
+use strongroom_crypto::x509::{Certificate, check_authority};
 use strongroom_model::{
-    Blob, Error, FIRST_OFFICER, HsmType, KeyType, MtlsEnforcement, Profile, Result, ReturnCode, Service,
-    limits,
+    Blob, Error, FIRST_OFFICER, HsmType, MtlsEnforcement, Profile, Result, ReturnCode, Service, limits,
 };
 use strongroom_wire::{Response, TrustAnchorInfo};
 
 use crate::access::Caller;
 use crate::state::{Change, ClientTrust, Expect, Record, RecordKey, Replica, TrustAnchor};
-
-/// The sizes of RSA keys of trust anchors, in bits (AWS CloudHSM User Guide, "Register a trust anchor with CloudHSM CLI":
-/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-cluster-mtls-register-trust-anchor.html>).
-const RSA_BITS: [u32; 3] = [2048, 3072, 4096];
-/// The curves of EC keys of trust anchors.
-const CURVES: [&str; 3] = ["P-256", "P-384", "P-521"];
 
 impl Caller<'_> {
     pub(crate) fn trust_anchors(&self) -> Response {
@@ -133,31 +125,16 @@ impl Caller<'_> {
 fn check(der: &[u8], now: u64) -> Result<()> {
     let refused = |why: &str| bad(format!("Invalid Certificate: it {why}"));
     let anchor = Certificate::from_der(der).map_err(|error| refused(&error.message))?;
-    let (key_type, key) =
-        anchor.public_key().map_err(|error| refused(&format!("has a key that can't be used: {error}")))?;
-    let fits = match (key_type, &key) {
-        (KeyType::Rsa, key) => RSA_BITS.contains(&key.size()),
-        (KeyType::Ec, Key::EcPublic(key)) => CURVES.contains(&key.curve().name),
-        _ => false,
-    };
-    if !fits {
-        return Err(refused(
-            "has a key of another kind than RSA of 2048, 3072 or 4096 bits or EC on P-256, P-384 or P-521",
-        ));
-    }
-    if anchor.has_extensions() && anchor.is_authority() != Some(true) {
-        return Err(refused("isn't a CA certificate: BasicConstraints must say CA:TRUE"));
-    }
-    if !anchor.may_sign_certificates() {
-        return Err(refused("has a KeyUsage without keyCertSign, so it may not sign certificates"));
-    }
+
+    // An anchor needn't be a root, and then its issuer is unknown.
+    let issuer = if anchor.names_as_issuer(&anchor) { Some(&anchor) } else { None };
+    check_authority(&anchor, issuer).map_err(|error| refused(&error.to_string()))?;
     if now < anchor.not_before() || now > anchor.not_after() {
         return Err(refused(&format!("isn't valid now, but {}", anchor.validity())));
     }
-    if anchor.names_as_issuer(&anchor) {
-        anchor.check_signature(&anchor).map_err(|error| refused(&error.message))?;
-    }
-    Ok(())
+
+    strongroom_tls::check_trust_anchor(der)
+        .map_err(|error| refused(&format!("can't be used for TLS: {error}")))
 }
 
 fn trust(replica: &Replica) -> ClientTrust {

@@ -4,7 +4,8 @@
 //! extensions, which makes a certificate of version 1 before OpenSSL 3.2.
 
 use x509_cert::certificate::{CertificateInner, Raw};
-use x509_cert::der::asn1::{AnyRef, BitStringRef};
+use x509_cert::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier};
+use x509_cert::der::oid::db::DB;
 use x509_cert::der::{Decode, Encode, Reader, SliceReader};
 
 /// A certificate. All fields are in DER. Like those of rustls, they have neither tag nor length, unless their comment
@@ -65,6 +66,15 @@ impl<'a> PublicKey<'a> {
         let key: BitStringRef<'a> = reader.decode().ok()?;
         Some(Self { algorithm: algorithm.value(), key: key.as_bytes()? })
     }
+}
+
+/// Returns the name of the algorithm in the content of an AlgorithmIdentifier, or else its object identifier.
+pub(crate) fn algorithm_name(identifier: &[u8]) -> String {
+    let Ok(oid) = SliceReader::new(identifier).and_then(|mut reader| reader.decode::<ObjectIdentifier>())
+    else {
+        return "a malformed one".to_owned();
+    };
+    DB.by_oid(&oid).map_or_else(|| oid.to_string(), str::to_owned)
 }
 
 /// Encodes a value without its tag and length.

@@ -17,7 +17,10 @@ use crate::provider;
 #[derive(Clone, Debug)]
 pub(crate) struct Anchors {
     anchors: Vec<TrustAnchor<'static>>,
+    /// The algorithms for the signatures of handshakes.
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
+    /// The algorithms for the signatures of certificates. The first that matches a signature is used.
+    certificate_algorithms: Vec<&'static dyn SignatureVerificationAlgorithm>,
 }
 
 impl Anchors {
@@ -30,7 +33,18 @@ impl Anchors {
         let anchors = certificates.iter().map(anchor).collect::<Result<_, _>>().map_err(|error| {
             TlsError::Unusable(format!("a trusted certificate isn't a valid X.509 certificate ({error:?})"))
         })?;
-        Ok(Self { anchors, algorithms: provider().signature_verification_algorithms })
+
+        let algorithms = provider().signature_verification_algorithms;
+        Ok(Self { anchors, algorithms, certificate_algorithms: algorithms.all.to_vec() })
+    }
+
+    /// Adds algorithms for the signatures of certificates. They take precedence over the provider's.
+    pub(crate) fn with_algorithms(
+        mut self,
+        algorithms: &[&'static dyn SignatureVerificationAlgorithm],
+    ) -> Self {
+        self.certificate_algorithms.splice(..0, algorithms.iter().copied());
+        self
     }
 
     /// Checks that a certificate chains to a trusted one and is valid now.
@@ -43,7 +57,15 @@ impl Anchors {
     ) -> Result<(), Error> {
         match EndEntityCert::try_from(certificate) {
             Ok(read) => read
-                .verify_for_usage(self.algorithms.all, &self.anchors, intermediates, now, usage, None, None)
+                .verify_for_usage(
+                    &self.certificate_algorithms,
+                    &self.anchors,
+                    intermediates,
+                    now,
+                    usage,
+                    None,
+                    None,
+                )
                 .map(drop)
                 .map_err(|error| wrong(&error)),
             Err(webpki::Error::UnsupportedCertVersion) => self.verify_v1(certificate, now),
@@ -54,10 +76,17 @@ impl Anchors {
     /// Checks a certificate of version 1. A trusted certificate must have signed it directly.
     fn verify_v1(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
         let read = Certificate::read(certificate).ok_or(CertificateError::BadEncoding)?;
+        let is_known = |known: &&dyn SignatureVerificationAlgorithm| {
+            is(known.signature_alg_id(), &read.signature_algorithm)
+        };
+        if !self.certificate_algorithms.iter().any(is_known) {
+            return Err(unsupported_algorithm(&read.signature_algorithm).into());
+        }
+
         let signed_by = |anchor: &&TrustAnchor<'_>| {
             anchor.subject.as_ref() == read.issuer
                 && PublicKey::read(anchor.subject_public_key_info.as_ref())
-                    .is_some_and(|key| is_signed(self.algorithms.all, &key, &read))
+                    .is_some_and(|key| is_signed(&self.certificate_algorithms, &key, &read))
         };
         if !self.anchors.iter().any(|anchor| signed_by(&anchor)) {
             return Err(CertificateError::UnknownIssuer.into());
@@ -123,6 +152,14 @@ fn is(known: AlgorithmIdentifier, found: &[u8]) -> bool {
     known.as_ref() == found
 }
 
+/// Returns the error for the content of an AlgorithmIdentifier.
+fn unsupported_algorithm(identifier: &[u8]) -> CertificateError {
+    CertificateError::UnsupportedSignatureAlgorithmContext {
+        signature_algorithm_id: identifier.to_vec(),
+        supported_algorithms: Vec::new(),
+    }
+}
+
 /// Converts an error of webpki, so that rustls sends the right alert.
 fn wrong(error: &webpki::Error) -> Error {
     use webpki::Error as Wrong;
@@ -133,6 +170,13 @@ fn wrong(error: &webpki::Error) -> Error {
         // The second is a CA with the name of a trusted one, and another key. `verify_v1` says the same.
         Wrong::UnknownIssuer | Wrong::InvalidSignatureForPublicKey => CertificateError::UnknownIssuer,
         Wrong::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
+        Wrong::UnsupportedSignatureAlgorithmContext(context) => {
+            unsupported_algorithm(&context.signature_algorithm_id)
+        }
+        Wrong::UnsupportedSignatureAlgorithmForPublicKeyContext(context) => {
+            unsupported_algorithm(&context.signature_algorithm_id)
+        }
+        Wrong::UnsupportedCriticalExtension => CertificateError::UnhandledCriticalExtension,
         other => CertificateError::Other(rustls::OtherError(std::sync::Arc::new(other.clone()))),
     }
     .into()

@@ -10,15 +10,18 @@
 
 mod certificate;
 mod chain;
+mod check;
 mod client;
 mod error;
 mod keys;
 mod server;
 mod session;
 
+pub use check::{check_node_certificate, check_trust_anchor};
 pub use client::ClientTls;
 pub use error::TlsError;
 pub use keys::{Pair, certificates, trust_store};
+pub use rustls::pki_types;
 pub use server::{ClientTrust, ServerTls};
 pub use session::{HandshakeError, Session};
 

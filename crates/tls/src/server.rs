@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ServerConfig, ServerConnection};
 use rustls::sign::SingleCertAndKey;
@@ -14,12 +14,14 @@ use crate::chain::{Anchors, verify_tls12, verify_tls13};
 use crate::{Pair, Session, TlsError, provider, versions};
 
 /// The clients that a node accepts.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct ClientTrust {
     /// The trusted certificates (DER) that a client's certificate must chain to.
     pub anchors: Vec<Vec<u8>>,
     /// True if the node rejects a client without such a certificate.
     pub enforced: bool,
+    /// Algorithms for the signatures of those certificates, besides *ring*'s. The daemon has more than the libraries.
+    pub algorithms: &'static [&'static dyn SignatureVerificationAlgorithm],
 }
 
 /// The settings of a node: its certificate, and the clients that it accepts.
@@ -34,8 +36,8 @@ impl ServerTls {
     ///
     /// [`TlsError::Unusable`] for a malformed certificate.
     pub fn new(own: Pair, trust: &ClientTrust, tls12: bool) -> Result<Self, TlsError> {
-        let verifier =
-            Arc::new(ClientVerifier { anchors: Anchors::new(&trust.anchors)?, enforced: trust.enforced });
+        let anchors = Anchors::new(&trust.anchors)?.with_algorithms(trust.algorithms);
+        let verifier = Arc::new(ClientVerifier { anchors, enforced: trust.enforced });
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(versions(tls12))
             .map_err(|error| TlsError::Unusable(error.to_string()))?

@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use rustls::{AlertDescription, CertificateError, Connection, Error};
 use strongroom_os::socket::Stream;
 
+use crate::certificate::algorithm_name;
+
 /// The TLS state of a connection. Dropping it sends nothing, so a forked child can drop an inherited one.
 pub struct Session(Connection);
 
@@ -161,7 +163,7 @@ impl Write for Ready<'_> {
 }
 
 /// Explains an error of TLS to a person.
-fn why(error: &Error) -> HandshakeError {
+pub(crate) fn why(error: &Error) -> HandshakeError {
     let refused = |why: &str| HandshakeError::Refused(why.to_owned());
     match error {
         Error::AlertReceived(alert) => HandshakeError::RefusedByPeer(match alert {
@@ -172,6 +174,9 @@ fn why(error: &Error) -> HandshakeError {
             | AlertDescription::BadCertificate
             | AlertDescription::CertificateUnknown => {
                 "refused the certificate, which doesn't chain to one that it trusts".to_owned()
+            }
+            AlertDescription::DecryptError | AlertDescription::UnsupportedCertificate => {
+                "refused the certificate for its signature algorithm, usage or extensions".to_owned()
             }
             AlertDescription::CertificateExpired => {
                 "refused the certificate, which isn't valid now".to_owned()
@@ -191,6 +196,16 @@ fn why(error: &Error) -> HandshakeError {
         Error::InvalidCertificate(
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. },
         ) => refused("has a certificate for another purpose (its extended key usage)"),
+        Error::InvalidCertificate(CertificateError::UnsupportedSignatureAlgorithmContext {
+            signature_algorithm_id,
+            ..
+        }) => HandshakeError::Refused(format!(
+            "has a certificate whose signature algorithm, {}, isn't supported with its issuer's key",
+            algorithm_name(signature_algorithm_id)
+        )),
+        Error::InvalidCertificate(CertificateError::UnhandledCriticalExtension) => {
+            refused("has a certificate with an unknown critical extension")
+        }
         Error::InvalidCertificate(other) => {
             HandshakeError::Refused(format!("has an invalid certificate ({other:?})"))
         }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::macro_metavars_in_unsafe, reason = "`call!` is for calls that only tests make")]
 
+mod algorithms;
 mod configure;
 mod hostile;
 mod mutual;

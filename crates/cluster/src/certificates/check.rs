@@ -5,19 +5,15 @@
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>). That page also has the
 //! keys and the length of a chain. The other checks are Strongroom's.
 
-use strongroom_crypto::x509::{Certificate, PemKind, all_from_pem};
-use strongroom_model::{AttributeType, KeyType, MechanismType, ReturnCode, hex};
+use strongroom_crypto::x509::{AuthorityError, Certificate, PemKind, all_from_pem, check_authority};
+use strongroom_model::ReturnCode;
+use strongroom_tls::check_node_certificate;
 
 /// The greatest length of a certificate as PEM, in characters, as in the API's model (AWS CloudHSM API Reference,
 /// "Certificates": <https://docs.aws.amazon.com/cloudhsm/latest/APIReference/API_Certificates.html>).
 const MAX_TEXT: usize = 20_000;
 /// The most certificates in a trust anchor.
 const MAX_CHAIN: usize = 4;
-/// The sizes of a customer's RSA key, in bits.
-const RSA_BITS: [u32; 3] = [2048, 3072, 4096];
-/// The object identifiers of P-256, P-384 and P-521, in DER.
-const CURVES: [&str; 3] = ["06082a8648ce3d030107", "06052b81040022", P_521];
-const P_521: &str = "06052b81040023";
 
 /// Checks that the anchor has signed the other certificate, and that this has one of the cluster's keys.
 /// Returns that certificate and its issuer's. Errors are messages for users.
@@ -50,16 +46,6 @@ pub(super) fn check(
             error.message
         ),
     })?;
-    // The libraries use *ring* for TLS, which has neither.
-    if curve(&anchor).is_some_and(|curve| curve == P_521)
-        || signed.signature_mechanism() == Some(MechanismType::ECDSA_SHA512)
-    {
-        return Err(
-            "Strongroom's clients can't verify ECDSA with P-521 or SHA-512: sign the cluster's request with \
-                    P-256 or P-384, and SHA-256 or SHA-384"
-                .to_owned(),
-        );
-    }
     if !public_keys.contains(&signed.public_key_info().map_err(|error| error.message)?.as_slice()) {
         return Err(
             "the signed certificate has another key than the cluster: sign the request that the cluster shows now"
@@ -75,6 +61,14 @@ pub(super) fn check(
     within("the signed certificate", &signed, now)?;
     within("the trust anchor", &anchor, now)?;
     chain.iter().try_for_each(|above| within("a CA in the trust anchor", above, now))?;
+
+    // Clients verify with *ring*, which has fewer algorithms than the daemon.
+    check_node_certificate(signed.der(), anchor.der(), now).map_err(|error| {
+        format!(
+            "Strongroom's clients would refuse the signed certificate, because {error}. They can't verify ECDSA with P-521 \
+             or SHA-512, and need serverAuth among any extended key usages: sign the cluster's request again"
+        )
+    })?;
     Ok((signed, anchor))
 }
 
@@ -104,14 +98,14 @@ fn check_chain(chain: &[Certificate]) -> Result<(), String> {
 
     for (at, authority) in chain.iter().enumerate() {
         let position = if chain.len() > 1 { format!("certificate {} of ", at + 1) } else { String::new() };
-        check_authority(authority, chain.get(at + 1))
+        check_link(authority, chain.get(at + 1))
             .map_err(|why| format!("{position}the trust anchor {why}"))?;
     }
     Ok(())
 }
 
-/// Checks a CA's certificate. Only the root has no `issuer`.
-fn check_authority(authority: &Certificate, issuer: Option<&Certificate>) -> Result<(), String> {
+/// Checks a CA's certificate and its place in the chain. Only the root has no `issuer`.
+fn check_link(authority: &Certificate, issuer: Option<&Certificate>) -> Result<(), String> {
     let refused = |why: &str| Err(why.to_owned());
     let is_self_issued = authority.names_as_issuer(authority);
     if issuer.is_none() && !is_self_issued {
@@ -125,44 +119,13 @@ fn check_authority(authority: &Certificate, issuer: Option<&Certificate>) -> Res
         );
     }
 
-    check_key(authority)?;
-    if authority.has_extensions() && authority.is_authority() != Some(true) {
-        return refused(
-            "has extensions without BasicConstraints CA:TRUE: create it again with that extension",
-        );
-    }
-    if !authority.may_sign_certificates() {
-        return refused(
-            "has a KeyUsage without keyCertSign, so it can't sign certificates: create it again with that usage",
-        );
-    }
-
-    let signer = if is_self_issued { "its own key" } else { "the next certificate's key" };
-    authority
-        .check_signature(issuer.unwrap_or(authority))
-        .map_err(|error| format!("{}: it must be signed by {signer}", error.message))
-}
-
-fn check_key(authority: &Certificate) -> Result<(), String> {
-    let (key_type, key) =
-        authority.public_key().map_err(|error| format!("has a key that can't be used: {}", error.message))?;
-    let found = match key_type {
-        KeyType::Rsa if RSA_BITS.contains(&key.size()) => return Ok(()),
-        KeyType::Rsa => format!("an RSA key of {} bits", key.size()),
-        KeyType::Ec if curve(authority).is_some_and(|curve| CURVES.contains(&curve.as_str())) => {
-            return Ok(());
+    check_authority(authority, Some(issuer.unwrap_or(authority))).map_err(|error| match error {
+        AuthorityError::Signature(_) if is_self_issued => {
+            format!("{error}: it must be signed by its own key")
         }
-        KeyType::Ec => "an EC key on an unsupported curve".to_owned(),
-        other => format!("a key of type {other:?}"),
-    };
-    Err(format!("has {found}: create it again with RSA of 2048, 3072 or 4096 bits, or with P-256 or P-384"))
-}
-
-/// Returns the curve of a certificate's key, as in [`CURVES`].
-fn curve(certificate: &Certificate) -> Option<String> {
-    let (_, attributes) =
-        strongroom_crypto::from_public_key_info(&certificate.public_key_info().ok()?).ok()?;
-    attributes.bytes(AttributeType::EC_PARAMS).map(hex)
+        AuthorityError::Signature(_) => format!("{error}: it must be signed by the next certificate's key"),
+        _ => error.to_string(),
+    })
 }
 
 fn within(what: &str, certificate: &Certificate, now: u64) -> Result<(), String> {

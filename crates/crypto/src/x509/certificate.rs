@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use strongroom_model::{Error, Hash, KeyType, MechanismType, Result, ReturnCode};
+use strongroom_model::{Error, Hash, KeyType, Result, ReturnCode};
 use x509_cert::der::{Decode, Encode, Reader, SliceReader};
 use x509_cert::ext::pkix::{BasicConstraints, KeyUsage};
 
@@ -154,11 +154,6 @@ impl Certificate {
     pub fn check_signature(&self, by: &Self) -> Result<()> {
         let signature = self.parsed.signature().as_bytes().unwrap_or_default();
         signature::check(&by.public_key_info()?, self.parsed.signature_algorithm(), &self.signed, signature)
-    }
-
-    /// Returns the mechanism of its signature; `None` for a weak or unknown one.
-    pub fn signature_mechanism(&self) -> Option<MechanismType> {
-        signature::mechanism_of(self.parsed.signature_algorithm()).ok().map(|mechanism| mechanism.kind)
     }
 
     pub(super) fn parsed(&self) -> &x509_cert::Certificate {

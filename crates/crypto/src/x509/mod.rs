@@ -1,8 +1,9 @@
 //! X.509 certificates (RFC 5280) and certificate requests (PKCS #10, RFC 2986).
 //!
-//! This module reads and creates certificates, and the callers decide which ones they accept. AWS-LC creates and verifies the
-//! signatures.
+//! This module reads and creates certificates, and has the rule for CAs. AWS-LC creates and verifies the signatures.
 
+mod algorithms;
+mod authority;
 mod certificate;
 mod issue;
 mod name_constraints;
@@ -11,8 +12,10 @@ mod signature;
 #[cfg(test)]
 mod tests;
 
+pub use algorithms::{SignatureAlgorithm, SignatureScheme};
+pub use authority::{AuthorityError, check_authority};
 pub use certificate::{Certificate, MAX_CERTIFICATE};
 pub use issue::{CertificateOrder, Issuer, Usage, request};
 pub use name_constraints::PermittedNames;
 pub use pem::{PemKind, all_from_pem, from_pem, is_blank, to_pem};
-pub use signature::{ecdsa_der, ecdsa_numbers};
+pub use signature::{ecdsa_der, ecdsa_numbers, is_valid_signature};

@@ -1,46 +1,30 @@
-//! The signature algorithms of certificates.
+//! Creates and verifies the signatures of certificates for TLS.
 
-use ::rsa::pkcs1;
-use strongroom_model::{
-    Blob, Error, Hash, KeyType, Mechanism, MechanismType, ObjectClass, Params, Result, ReturnCode, hex,
-};
-use x509_cert::der::asn1::{AnyRef, ObjectIdentifier, UintRef};
-use x509_cert::der::{Decode, Reader, SliceReader};
-use x509_cert::spki::AlgorithmIdentifierOwned;
+use strongroom_model::{Blob, Error, Hash, KeyType, Mechanism, ObjectClass, Params, Result, ReturnCode, hex};
+use x509_cert::der::asn1::{AnyRef, BitString, ObjectIdentifier, UintRef};
+use x509_cert::der::{Decode, Encode, Reader, SliceReader, Tag};
+use x509_cert::spki::{AlgorithmIdentifierOwned, SubjectPublicKeyInfoOwned};
 
+use super::{SignatureAlgorithm, SignatureScheme};
 use crate::operation::{Input, verify};
 use crate::{Key, from_public_key_info};
 
-const SHA256_RSA: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.11");
-const RSA_PSS: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.10");
+/// The hashes that TLS accepts, each with the last arc of its object identifier.
+const STRONG_HASHES: [(Hash, u8); 3] = [(Hash::Sha256, 1), (Hash::Sha384, 2), (Hash::Sha512, 3)];
 
-/// The accepted algorithms (RFC 4055 section 5, RFC 5758 section 3.2): those with SHA-256 and stronger hashes.
-const KNOWN: [(ObjectIdentifier, MechanismType); 6] = [
-    (SHA256_RSA, MechanismType::SHA256_RSA_PKCS),
-    (ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.12"), MechanismType::SHA384_RSA_PKCS),
-    (ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.13"), MechanismType::SHA512_RSA_PKCS),
-    (ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.2"), MechanismType::ECDSA_SHA256),
-    (ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.3"), MechanismType::ECDSA_SHA384),
-    (ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.4"), MechanismType::ECDSA_SHA512),
-];
-
-/// Other algorithms, with OpenSSL's names.
-const OTHERS: [(ObjectIdentifier, &str); 8] = [
+/// OpenSSL's names of algorithms that have no [`SignatureAlgorithm`].
+const OTHERS: [(ObjectIdentifier, &str); 3] = [
     (ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.4"), "md5WithRSAEncryption, which is too weak"),
-    (ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.5"), "sha1WithRSAEncryption, which is too weak"),
-    (ObjectIdentifier::new_unwrap("1.2.840.113549.1.1.14"), "sha224WithRSAEncryption, which is too weak"),
-    (RSA_PSS, "rsassaPss, but not with `-sigopt rsa_pss_saltlen:digest`"),
-    (ObjectIdentifier::new_unwrap("1.2.840.10045.4.1"), "ecdsa-with-SHA1, which is too weak"),
-    (ObjectIdentifier::new_unwrap("1.2.840.10045.4.3.1"), "ecdsa-with-SHA224, which is too weak"),
     (ObjectIdentifier::new_unwrap("1.3.101.112"), "ED25519"),
     (ObjectIdentifier::new_unwrap("1.3.101.113"), "ED448"),
 ];
 
 /// Returns the algorithm that a key signs certificates with.
 pub(super) fn algorithm_of(key: &Key) -> Result<(AlgorithmIdentifierOwned, Mechanism)> {
-    let (oid, mechanism) = match key {
-        Key::RsaPrivate(_) => KNOWN[0],
-        Key::EcPrivate(_) => KNOWN[3],
+    // RSA has NULL for parameters, ECDSA has none (RFC 4055 section 5, RFC 5758 section 3.2).
+    let (scheme, parameters) = match key {
+        Key::RsaPrivate(_) => (SignatureScheme::Pkcs1, Some(AnyRef::NULL.into())),
+        Key::EcPrivate(_) => (SignatureScheme::Ecdsa, None),
         _ => {
             return Err(Error::new(
                 ReturnCode::KEY_TYPE_INCONSISTENT,
@@ -48,9 +32,32 @@ pub(super) fn algorithm_of(key: &Key) -> Result<(AlgorithmIdentifierOwned, Mecha
             ));
         }
     };
-    // RSA has NULL for parameters, ECDSA has none (RFC 4055 section 5, RFC 5758 section 3.2).
-    let parameters = matches!(key, Key::RsaPrivate(_)).then(|| AnyRef::NULL.into());
-    Ok((AlgorithmIdentifierOwned { oid, parameters }, Mechanism::plain(mechanism)))
+
+    let algorithm = SignatureAlgorithm::of(scheme, Hash::Sha256).expect("each scheme has SHA-256");
+    Ok((AlgorithmIdentifierOwned { oid: algorithm.oid, parameters }, Mechanism::plain(algorithm.mechanism)))
+}
+
+/// Returns whether a certificate's signature is valid, for a TLS library that has parsed the certificates. Both
+/// algorithms are the content of an AlgorithmIdentifier, without tag and length. `key` is the signer's
+/// subjectPublicKey.
+pub fn is_valid_signature(
+    key_algorithm: &[u8],
+    key: &[u8],
+    algorithm: &[u8],
+    message: &[u8],
+    signature: &[u8],
+) -> bool {
+    let Ok(signer) = public_key_info(key_algorithm, key) else { return false };
+    identifier(algorithm).is_ok_and(|algorithm| check(&signer, &algorithm, message, signature).is_ok())
+}
+
+fn public_key_info(algorithm: &[u8], key: &[u8]) -> x509_cert::der::Result<Vec<u8>> {
+    let subject_public_key = BitString::from_bytes(key)?;
+    SubjectPublicKeyInfoOwned { algorithm: identifier(algorithm)?, subject_public_key }.to_der()
+}
+
+fn identifier(content: &[u8]) -> x509_cert::der::Result<AlgorithmIdentifierOwned> {
+    AnyRef::new(Tag::Sequence, content)?.decode_as()
 }
 
 /// Verifies a signature with the key of a SubjectPublicKeyInfo.
@@ -63,10 +70,10 @@ pub(super) fn check(
     message: &[u8],
     signature: &[u8],
 ) -> Result<()> {
-    let mechanism = mechanism_of(algorithm)?;
+    let (scheme, mechanism) = mechanism_of(algorithm)?;
     let (key_type, attributes) = from_public_key_info(signer)?;
     let wrong = || Error::new(ReturnCode::SIGNATURE_INVALID, "has a signature that doesn't verify");
-    let wanted = if is_rsa(algorithm.oid) { KeyType::Rsa } else { KeyType::Ec };
+    let wanted = if scheme == SignatureScheme::Ecdsa { KeyType::Ec } else { KeyType::Rsa };
     if key_type != wanted {
         return Err(wrong());
     }
@@ -83,52 +90,55 @@ pub(super) fn check(
     verify(&key, &mechanism, Input::Message(message), signature).map_err(|_| wrong())
 }
 
-/// Returns the mechanism that verifies signatures of an algorithm.
-pub(super) fn mechanism_of(algorithm: &AlgorithmIdentifierOwned) -> Result<Mechanism> {
-    if algorithm.oid == RSA_PSS
-        && let Some(mechanism) = algorithm.parameters.as_ref().and_then(|parameters| pss(parameters.value()))
-    {
-        return Ok(mechanism);
+/// Returns the scheme of an algorithm that TLS accepts, and the mechanism that verifies its signatures.
+fn mechanism_of(identifier: &AlgorithmIdentifierOwned) -> Result<(SignatureScheme, Mechanism)> {
+    let Some(algorithm) = SignatureAlgorithm::with_oid(identifier.oid.as_bytes()) else {
+        return Err(match OTHERS.iter().find(|(oid, _)| *oid == identifier.oid) {
+            Some((_, name)) => unaccepted(name),
+            None => unaccepted(&format!("the algorithm {}", identifier.oid)),
+        });
+    };
+    let parameters = identifier.parameters.as_ref();
+
+    if algorithm.scheme == SignatureScheme::Pss {
+        return match parameters.and_then(|parameters| pss(parameters.value())) {
+            Some(mechanism) => Ok((algorithm.scheme, mechanism)),
+            None => Err(unaccepted("rsassaPss, but not with `-sigopt rsa_pss_saltlen:digest`")),
+        };
     }
 
-    let Some((_, mechanism)) = KNOWN.iter().find(|(oid, _)| *oid == algorithm.oid) else {
-        let name = OTHERS.iter().find(|(oid, _)| *oid == algorithm.oid);
-        let name =
-            name.map_or_else(|| format!("the algorithm {}", algorithm.oid), |(_, name)| (*name).to_owned());
-        return Err(Error::new(
-            ReturnCode::MECHANISM_INVALID,
-            format!(
-                "is signed with {name}: sign it with RSA or ECDSA and SHA-256, SHA-384 or SHA-512 (openssl's -sha256)"
-            ),
-        ));
-    };
-    let by_null =
-        algorithm.parameters.as_ref().is_none_or(|parameters| AnyRef::from(parameters) == AnyRef::NULL);
-    if !by_null {
+    if STRONG_HASHES.iter().all(|(hash, _)| *hash != algorithm.hash) {
+        return Err(unaccepted(&format!("{}, which is too weak", algorithm.name)));
+    }
+    if parameters.is_some_and(|parameters| AnyRef::from(parameters) != AnyRef::NULL) {
         return Err(Error::new(ReturnCode::MECHANISM_INVALID, "has a signature with invalid parameters"));
     }
-    Ok(Mechanism::plain(*mechanism))
+    Ok((algorithm.scheme, Mechanism::plain(algorithm.mechanism)))
+}
+
+fn unaccepted(name: &str) -> Error {
+    Error::new(
+        ReturnCode::MECHANISM_INVALID,
+        format!(
+            "is signed with {name}: sign it with RSA or ECDSA and SHA-256, SHA-384 or SHA-512 (openssl's -sha256)"
+        ),
+    )
 }
 
 /// Recognizes the three encodings of RSASSA-PSS-params that clients of TLS accept (CA/Browser Forum, Baseline
 /// Requirements, section 7.1.3.2.1): one hash throughout, and a salt of its length.
 fn pss(parameters: &[u8]) -> Option<Mechanism> {
-    let known = [
-        (1, Hash::Sha256, MechanismType::SHA256_RSA_PKCS_PSS),
-        (2, Hash::Sha384, MechanismType::SHA384_RSA_PKCS_PSS),
-        (3, Hash::Sha512, MechanismType::SHA512_RSA_PKCS_PSS),
-    ];
-    known.into_iter().find_map(|(last_arc, hash, kind)| {
+    for (hash, last_arc) in STRONG_HASHES {
         let identifier = format!("300d06096086480165030402{last_arc:02x}0500");
         let salt = hash.len() as u32;
         let encoded = format!("a00f{identifier}a11c301a06092a864886f70d010108{identifier}a2030201{salt:02x}");
-        (hex(parameters) == encoded)
-            .then_some(Mechanism { kind, params: Params::Pss { hash, mgf: hash, salt } })
-    })
-}
 
-fn is_rsa(oid: ObjectIdentifier) -> bool {
-    oid.as_bytes().starts_with(pkcs1::ALGORITHM_OID.as_bytes().split_last().map_or(&[], |(_, start)| start))
+        if hex(parameters) == encoded {
+            let kind = SignatureAlgorithm::of(SignatureScheme::Pss, hash)?.mechanism;
+            return Some(Mechanism { kind, params: Params::Pss { hash, mgf: hash, salt } });
+        }
+    }
+    None
 }
 
 /// Converts an ECDSA-Sig-Value (RFC 3279 section 2.2.3) to the format of [`crate::verify`]: both numbers as long as the order.
@@ -157,7 +167,6 @@ pub fn ecdsa_der(raw: &[u8]) -> Option<Vec<u8>> {
 
 /// Converts a raw ECDSA signature to the format of certificates.
 pub(super) fn to_der(raw: &[u8]) -> x509_cert::der::Result<Vec<u8>> {
-    use x509_cert::der::{Encode, Tag};
     let (r, s) = raw.split_at(raw.len() / 2);
     let mut content = UintRef::new(r)?.to_der()?;
     content.extend(UintRef::new(s)?.to_der()?);

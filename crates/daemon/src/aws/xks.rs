@@ -87,7 +87,7 @@ impl XksConfig {
         let pair =
             Pair::read(&self.certificate, &self.private_key).map_err(|error| failed(Cause::Tls(error)))?;
         manager.service_certificates().add_xks_proxy(&self.certificate);
-        let anybody = ClientTrust { anchors: Vec::new(), enforced: false };
+        let anybody = ClientTrust::default();
         let tls = ServerTls::new(pair, &anybody, true).map_err(|error| failed(Cause::Tls(error)))?.config();
         let epoch = user_epoch(manager, &self.cluster, self.user.clone());
         let (manager, password) = (Arc::clone(manager), Blob::from(self.password.expose().as_bytes()));

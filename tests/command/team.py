@@ -74,6 +74,14 @@ class Officers(Case):
                 f"user create --username {user} --role crypto-user --password a-secret --approval {request}"
             )
 
+    def test_suggested_commands_have_the_home_and_the_cluster_of_the_command(self):
+        self.strongroom("up --cluster second")
+        place = f"--home {self.env.pop('STRONGROOM_HOME')} --cluster second"
+
+        for line in "key delete --filter attr.label=none", "cluster mtls set-enforcement --level cluster":
+            [suggested] = re.findall("`strongroom (.*?)`", self.strongroom(f"{line} {place}", ok=False)["data"])
+            self.assertTrue(suggested.endswith(place), suggested)
+
     def test_up_accepts_the_same_options_again_and_refuses_others(self):
         for _ in range(2):
             up = self.strongroom(f"up --cluster team {' '.join(OFFICERS)}")

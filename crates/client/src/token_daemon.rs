@@ -12,6 +12,7 @@ use strongroom_os::application::is_privileged;
 use strongroom_os::on_demand;
 use strongroom_os::socket::CONNECT_LIMIT;
 use strongroom_softhsm_files::{AccessSecret, Prover, TokenDirectory, homes};
+use strongroom_text::CommandTarget;
 use strongroom_wire::token_gate::{self as gate, Admission, Answer, Greeting, Request, Run, receive};
 
 use crate::config::{ClusterConfig, Config, Endpoint};
@@ -71,7 +72,7 @@ enum DaemonError {
     NoStart(PathBuf),
     #[error("the socket in {} belongs to the user with id {user}, who hasn't shown access to the token: remove that directory", home.display())]
     Stranger { home: PathBuf, user: u32 },
-    #[error("its daemon doesn't answer: end it with `strongroom down --home {}`", .0.display())]
+    #[error("its daemon doesn't answer: end it with `{}`", CommandTarget::of_home(.0).command("down"))]
     Silent(PathBuf),
     #[error("{0}")]
     Refused(String),

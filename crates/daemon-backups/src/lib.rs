@@ -85,6 +85,11 @@ impl Backups {
         })
     }
 
+    /// Returns the home directory.
+    pub const fn home(&self) -> &Home {
+        &self.home
+    }
+
     /// Returns what the installation must have, and so which backups it needs.
     pub const fn inventory(&self) -> &Arc<InventoryFile> {
         &self.inventory

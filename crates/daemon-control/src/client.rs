@@ -8,7 +8,7 @@ use serde::Deserialize;
 use strongroom_daemon_home::{Home, HomeError, check_socket_path};
 use strongroom_model::limits;
 use strongroom_os::socket::{CONNECT_LIMIT, is_absent};
-use strongroom_os::terminal::quoted_path;
+use strongroom_text::CommandTarget;
 use strongroom_wire::{Frames, Stream, decode, encode};
 use zeroize::Zeroize;
 
@@ -30,7 +30,7 @@ const SILENT_PORT_TIMEOUT: Duration = Duration::from_millis(500);
 #[non_exhaustive]
 pub enum ControlError {
     /// No daemon serves this home directory.
-    #[error("no daemon serves {}: start one with `strongroom up --home {}`", home.display(), quoted_path(home))]
+    #[error("no daemon serves {}: start one with `{}`", home.display(), CommandTarget::of_home(home).command("up"))]
     NotRunning {
         /// The home directory.
         home: PathBuf,
@@ -42,7 +42,7 @@ pub enum ControlError {
     #[error("{0}")]
     Refused(String),
     /// The daemon has another version.
-    #[error("the daemon of {0} has another version than this command: stop it with `kill {1}`, which loses no acknowledged change, and start this version with `strongroom up --home {2}`", home.display(), pid.as_deref().unwrap_or("PID"), quoted_path(home))]
+    #[error("the daemon of {0} has another version than this command: stop it with `kill {1}`, which loses no acknowledged change, and start this version with `{2}`", home.display(), pid.as_deref().unwrap_or("PID"), CommandTarget::of_home(home).command("up"))]
     Version {
         /// The home directory.
         home: PathBuf,
@@ -50,9 +50,7 @@ pub enum ControlError {
         pid: Option<String>,
     },
     /// The response doesn't fit the request.
-    #[error(
-        "the daemon's response can't be read: restart it with `strongroom down` and `strongroom up`, with the same --home"
-    )]
+    #[error("the daemon's response can't be read: restart it with `strongroom down` and `strongroom up`")]
     UnexpectedResponse,
     /// The home directory's path is too long for a socket in it.
     #[error(transparent)]

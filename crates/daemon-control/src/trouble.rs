@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{NodeId, ReturnCode};
+use strongroom_text::CommandTarget;
 
 /// What is wrong with a cluster, or with the daemon itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,6 +72,13 @@ impl ClusterTroubles {
     /// Returns whether these are the daemon's own troubles.
     pub fn is_of_daemon(&self) -> bool {
         self.name == Self::DAEMON
+    }
+
+    /// Adds the options that select a target to the commands that the causes suggest.
+    pub fn complete_commands(&mut self, target: &CommandTarget) {
+        for cause in self.troubles.iter_mut().filter_map(|trouble| trouble.cause.as_mut()) {
+            *cause = target.complete(cause).into_owned();
+        }
     }
 
     /// Returns the severity of the worst trouble; `None` if there is none.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_os::files::{User, command_to_restrict, command_to_take, describe_mode};
 use strongroom_os::terminal::quoted_path;
+use strongroom_text::CommandTarget;
 
 use super::key_source::KeyCommandError;
 use super::root_keys::KeyFileError;
@@ -66,8 +67,8 @@ pub enum HomeError {
         owner: User,
     },
     /// Another daemon serves this home directory.
-    #[error("another daemon serves {} ({}): stop it with `strongroom down --home {}`, or choose another directory with --home",
-        home.display(), pid.map_or_else(|| "process id unknown".to_owned(), |pid| format!("process {pid}")), quoted_path(home))]
+    #[error("another daemon serves {} ({}): stop it with `{}`, or choose another directory with --home",
+        home.display(), pid.map_or_else(|| "process id unknown".to_owned(), |pid| format!("process {pid}")), CommandTarget::of_home(home).command("down"))]
     Busy {
         /// The home directory.
         home: PathBuf,

@@ -58,14 +58,14 @@ impl Caller<'_> {
             trust.anchors.retain(|anchor| anchor.reference != reference);
             if trust.anchors.len() == before {
                 return Err(bad(format!(
-                    "there is no trust anchor {reference:#04x}: run `cluster mtls list-trust-anchors` to list them"
+                    "there is no trust anchor {reference:#04x}: run `strongroom cluster mtls list-trust-anchors` to list them"
                 )));
             }
             if trust.enforced && trust.anchors.is_empty() {
                 return Err(Error::new(
                     ReturnCode::ACTION_PROHIBITED,
                     "mutual TLS is enforced, so no client could connect without the last trust anchor: register another, or run \
-                     `cluster mtls set-enforcement --level none` first",
+                     `strongroom cluster mtls set-enforcement --level none` first",
                 ));
             }
             Ok(())
@@ -87,7 +87,7 @@ impl Caller<'_> {
             if level == MtlsEnforcement::Cluster && trust.anchors.is_empty() {
                 return Err(Error::new(
                     ReturnCode::ACTION_PROHIBITED,
-                    "there is no trust anchor, so no client could connect: run `cluster mtls register-trust-anchor` first",
+                    "there is no trust anchor, so no client could connect: run `strongroom cluster mtls register-trust-anchor` first",
                 ));
             }
             trust.enforced = level == MtlsEnforcement::Cluster;

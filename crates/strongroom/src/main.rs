@@ -27,6 +27,7 @@ mod secrets;
 mod session;
 mod shell;
 mod slotless;
+mod suggestions;
 mod tokens;
 mod twin;
 mod views;

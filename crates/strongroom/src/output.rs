@@ -14,8 +14,8 @@ use text::Screen;
 pub(crate) use text::{Text, beside, limited, quoted_label, say};
 
 use crate::args::Form;
-use crate::cloudhsm_cli;
 use crate::error::{CliError, ErrorCode, Remedy};
+use crate::{cloudhsm_cli, suggestions};
 
 /// The output of a command that succeeded.
 #[derive(Debug)]
@@ -92,13 +92,19 @@ impl Printer {
     pub(crate) fn print(self, outcome: Result<Output, CliError>) -> bool {
         match outcome {
             Ok(Output::Both(_, text)) if self.is_text() => write(&text, true),
-            Ok(Output::Both(data, _)) => write(&json(0, &data, None, self.style), true),
+            Ok(Output::Both(mut data, _)) => {
+                suggestions::complete_json(&mut data);
+                write(&json(0, &data, None, self.style), true)
+            }
             Ok(Output::Text(text)) => write(&text, true),
             Ok(Output::Nothing) => write("", true),
             Ok(Output::Exit(code)) => write("", code == 0),
             Ok(Output::Ended { success }) => write("", success),
             Err(error) if self.has_text_errors() => complain(&error.to_string(), [], error.remedy()),
-            Err(error) => write(&json(1, &error.to_string().into(), error.remedy(), self.style), false),
+            Err(error) => {
+                let message = suggestions::complete(&error.to_string());
+                write(&json(1, &message.into(), error.remedy(), self.style), false)
+            }
         }
     }
 
@@ -157,7 +163,7 @@ fn json(error_code: u8, data: &Value, remedy: Option<&Remedy>, style: Style) -> 
     let indented = |data: String| {
         format!("{{\n  \"error_code\": {error_code},\n  \"data\": {}\n}}\n", data.replace('\n', "\n  "))
     };
-    let remedy = remedy.map(|remedy| Value::from(remedy.to_string()));
+    let remedy = remedy.map(|remedy| Value::from(suggestions::complete(&remedy.to_string())));
     let member = |before: &str| remedy.as_ref().map(|remedy| format!("{before}{remedy}")).unwrap_or_default();
 
     let text = match style {

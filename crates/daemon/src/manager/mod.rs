@@ -234,7 +234,7 @@ impl ClusterManager {
     ///
     /// [`ManagerError`]. Then nothing has changed.
     pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, ManagerError> {
-        self.cause_fault(cluster, node, fault, "Somebody ran `strongroom fault node`")
+        self.cause_fault(cluster, node, fault, "Somebody ran `fault node`")
     }
 
     /// Does the same as [`Self::fault`]. `cause` says who wants it, for the console.

@@ -180,7 +180,7 @@ impl ClusterManager {
 
         self.register_lost_clusters();
         for problem in self.clusters.problems().values() {
-            tracing::error!("{problem}");
+            problem.log();
         }
     }
 }

@@ -11,6 +11,7 @@ use strongroom_daemon_machines::MachinesError;
 use strongroom_model::ReturnCode;
 use strongroom_os::files::is_device_error;
 use strongroom_store::{StoreError, StoreErrorKind};
+use strongroom_text::CommandTarget;
 
 use super::opening::OpenError;
 use crate::cluster::ServiceError;
@@ -104,8 +105,12 @@ impl Unserved {
     }
 
     pub(crate) fn logged(self) -> Self {
-        tracing::error!("{self}");
+        self.log();
         self
+    }
+
+    pub(super) fn log(&self) {
+        tracing::error!("{}", CommandTarget::of_home(self.backups.home().path()).complete(&self.to_string()));
     }
 
     pub(crate) const fn remedy(&self) -> Remedy {

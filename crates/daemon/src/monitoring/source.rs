@@ -7,6 +7,7 @@ use strongroom_daemon_control::Fault;
 use strongroom_daemon_listener::CONSOLE_PLAN;
 use strongroom_model::NodeId;
 use strongroom_monitor::{Action, Figures, Moment, Part, Source, SourceError, short};
+use strongroom_text::CommandTarget;
 
 use super::troubles::troubles;
 use super::{figures, inventory, overview};
@@ -34,7 +35,11 @@ impl ManagerSource {
 impl Source for ManagerSource {
     fn overview(&self) -> Result<Value, SourceError> {
         let manager = self.manager()?;
-        Ok(overview::of(&manager, &troubles(&manager, &self.consistency)))
+        let mut troubles = troubles(&manager, &self.consistency);
+        for of_cluster in &mut troubles {
+            of_cluster.complete_commands(&CommandTarget::of_home(manager.home().path()));
+        }
+        Ok(overview::of(&manager, &troubles))
     }
 
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError> {

@@ -131,8 +131,10 @@ pub(crate) fn read(words: &[OsString]) -> (Form, Result<Command, clap::Error>) {
     parsed.map_or_else(|error| (Form::among(words.iter()), Err(error)), |(form, command)| (form, Ok(command)))
 }
 
-/// Returns the form and the command of a line that clap has accepted.
+/// Returns the form and the command of a line that clap has accepted. From now on, messages suggest commands
+/// for its home directory and cluster.
 pub(crate) fn matched(matches: &ArgMatches) -> Result<(Form, Command), clap::Error> {
+    crate::suggestions::select(matches);
     let mut command = Command::from_arg_matches(matches)?;
     audit::forget_default_format(&mut command, matches);
     Ok((Form::of(matches)?, command))

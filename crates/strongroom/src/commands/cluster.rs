@@ -8,13 +8,13 @@ use strongroom_daemon_control::{BackupInfo, ClusterStatus, ControlRequest, Renew
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::count;
 use strongroom_model::{NodeId, Quirk};
+use strongroom_text::CommandTarget;
 use strongroom_wire::{ClusterInfo, Extras, Request, Response};
 
 use super::{certificates, mtls};
 use crate::args::{ClusterCommand, ClusterSelector};
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
-use crate::files::quoted;
 use crate::output::Column::{Extra, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, PasswordArg, blob};
@@ -81,8 +81,8 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     let is_first =
         config.is_ok_and(|config| matches!(&config.clusters[..], [first, _, ..] if first.name == name));
     let disagreements = super::backup::disagreements(home);
-    let (nodes, home) = (cluster.nodes.len(), quoted(&status.home));
-    let restore = format!("strongroom backup restore --id {id} --name {name} --nodes {nodes} --home {home}");
+    let restore = format!("backup restore --id {id} --name {name} --nodes {}", cluster.nodes.len());
+    let restore = CommandTarget::of_home(&status.home).command(&restore);
     let mut text = say(format!("Deleted cluster {name}. To restore it:"))
         .copyable(format!("  {restore}"))
         .say(format!("The backup expires as others do, unless you run `strongroom backup keep --id {id}`."));

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use serde_json::{Value, json};
 use strongroom_daemon_control::{ControlError, ControlRequest, MonitorStatus, call};
 use strongroom_daemon_home::Home;
+use strongroom_text::CommandTarget;
 
 use crate::args::{self, METRICS_ADDRESS};
 use crate::daemon::refused;
@@ -67,8 +68,8 @@ fn check_address(
     }
     let message = format!(
         "{what} is already running, at http://{actual}, so it can't listen on {wanted}: use that address, or stop the daemon first with \
-         `strongroom down --home {}`",
-        crate::files::quoted(home.path())
+         `{}`",
+        CommandTarget::of_home(home.path()).command("down")
     );
     Err(CliError::new(ErrorCode::DaemonRuns, message))
 }

@@ -44,8 +44,7 @@ fn rotate(home: &Home, folder: Option<&Path>, force: bool) -> Result<Output, Cli
         ),
     };
     if daemon::running_status(home)?.etcd.is_some() {
-        message +=
-            ". Each other machine needs the same keys: run `strongroom root-keys rotate --keys FOLDER` there";
+        message += ". Each other machine needs the same keys: run `strongroom root-keys rotate --keys FOLDER` there, with its own --home";
     }
     let text = say(format!("Replaced the root keys, and created {backup} under the new ones."));
     Ok(text.warn(format!("{message}.")).with(json!({ "backup": backup, "message": message })))

@@ -11,10 +11,10 @@ use strongroom_daemon_control::{
 };
 use strongroom_daemon_home::Home;
 use strongroom_model::{CloudHsmOptions, Profile};
+use strongroom_text::CommandTarget;
 
 use super::node;
 use crate::error::{CliError, ErrorCode};
-use crate::files::quoted;
 use crate::output::{Output, Printer, Text};
 use crate::{args, daemon, twin};
 
@@ -50,7 +50,7 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         }
         None => Text::new()
             .warn(format!("No daemon runs in {}. Start one with:", home.path().display()))
-            .copyable(format!("  strongroom up --home {}", quoted(home.path())))
+            .copyable(format!("  {}", CommandTarget::of_home(home.path()).command("up")))
             .with(json!({"running": false, "home": home.path().to_string_lossy()})),
     })
 }

@@ -9,6 +9,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::{Output, visible};
 use crate::error::Remedy;
+use crate::suggestions;
 
 /// The width of a terminal that doesn't tell its own, in cells.
 const USUAL_WIDTH: usize = 80;
@@ -130,7 +131,7 @@ impl Text {
     }
 
     pub(super) fn paragraph(self, indent: &str, sentences: &str, is_trouble: bool) -> Self {
-        self.beside(indent, &visible(sentences), is_trouble)
+        self.beside(indent, &visible(&suggestions::complete(sentences)), is_trouble)
     }
 
     /// Adds an escaped text whose lines all begin where its heading ends.

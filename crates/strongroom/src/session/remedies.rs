@@ -13,6 +13,7 @@ use crate::args::Access;
 use crate::error::{CliError, Remedy};
 use crate::files::quoted;
 use crate::secrets::Secrets;
+use crate::suggestions;
 use crate::tokens::QuorumToken;
 
 /// The parts of the user's command that an advised command repeats.
@@ -45,18 +46,8 @@ impl Invocation {
 
     /// Returns a command line for the same cluster.
     fn command(&self, words: &str) -> String {
-        let mut line = if self.is_interactive { words.to_owned() } else { format!("strongroom {words}") };
-
-        let selector = &self.access.selector;
-        if let Some(home) = &selector.home.home
-            && env::var_os("STRONGROOM_HOME").is_none_or(|named| named != home.as_os_str())
-        {
-            line += &format!(" --home {}", quoted(home));
-        }
-        if let Some(cluster) = &selector.cluster {
-            line += &format!(" --cluster {}", quoted(cluster));
-        }
-        line
+        let line = suggestions::command(words);
+        if self.is_interactive { line.trim_start_matches("strongroom ").to_owned() } else { line }
     }
 
     /// Returns a command line for the same cluster and the same login.

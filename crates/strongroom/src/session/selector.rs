@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use strongroom_client::{CLOUDHSM_CLI_FILE, ClusterConfig, Config};
 use strongroom_daemon_home::{Home, default_home};
+use strongroom_text::CommandTarget;
 
 use crate::args::ClusterSelector;
 use crate::error::{CliError, ErrorCode};
-use crate::files::quoted;
 use crate::{client_config, cloudhsm_cli, privileges, slotless};
 
 /// Returns the home directory and the client configuration. The directory of another configuration can also have a
@@ -66,10 +66,10 @@ fn find_file(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
 
 pub(super) fn load(file: &Path) -> Result<Config, CliError> {
     if matches!(file.try_exists(), Ok(false)) {
-        let folder = quoted(file.parent().unwrap_or(Path::new("/")));
+        let up = CommandTarget::of_home(file.parent().unwrap_or(Path::new("/"))).command("up");
         return Err(CliError::new(
             ErrorCode::Config,
-            format!("there is no {}: create a cluster with `strongroom up --home {folder}`", file.display()),
+            format!("there is no {}: create a cluster with `{up}`", file.display()),
         ));
     }
     Config::from_file(file).map_err(CliError::from)

@@ -16,6 +16,7 @@ use std::time::Duration;
 use strongroom_aws::ServiceTrouble;
 use strongroom_daemon_control::{About, ClusterTroubles, Severity, Trouble};
 use strongroom_monitor::Moment;
+use strongroom_text::CommandTarget;
 
 use super::disk::Space;
 use crate::manager::ClusterManager;
@@ -43,6 +44,9 @@ pub(super) fn troubles(manager: &ClusterManager, consistency: &Consistency) -> V
         }
     });
     let mut all: Vec<_> = served.chain(unserved).collect();
+    for cluster in &mut all {
+        cluster.complete_commands(&CommandTarget::of_cluster(&cluster.name));
+    }
     all.sort_by_cached_key(|cluster| (std::cmp::Reverse(cluster.severity()), cluster.name.clone()));
 
     let troubles = of_daemon(manager, consistency, &of_apis);

@@ -10,6 +10,7 @@ use strongroom_daemon_control::{
 };
 use strongroom_daemon_home::Home;
 use strongroom_model::is_service_cluster;
+use strongroom_text::CommandTarget;
 
 use super::transfer::Given;
 use super::{disagreements, failed, key_ring, restore_text};
@@ -82,8 +83,8 @@ fn plan(home: &Home, is_running: bool, given: &mut Given, options: &Restore) -> 
     if !is_running && home.needs_upgrade()? {
         let message = format!(
             "a dry run needs the daemon, whose start would upgrade the home directory so that earlier versions can't \
-             read it. To upgrade, run `strongroom up --home {}`, then this command again",
-            crate::files::quoted(home.path())
+             read it. To upgrade, run `{}`, then this command again",
+            CommandTarget::of_home(home.path()).command("up")
         );
         return Err(CliError::new(ErrorCode::Version, message));
     }

@@ -9,6 +9,7 @@ use strongroom_daemon_home::Home;
 use strongroom_model::{
     AttributeType as A, Attributes, CloudHsmOptions, ObjectClass, Profile, ReturnCode, Role, UserName,
 };
+use strongroom_text::CommandTarget;
 use strongroom_wire::{Extras, Request};
 
 use super::journal::Journal;
@@ -16,7 +17,6 @@ use super::objects::{self, Imported};
 use super::source::Source;
 use crate::commands::up::request_cluster;
 use crate::error::{CliError, ErrorCode};
-use crate::files::quoted;
 use crate::password::blob;
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::session::Session;
@@ -56,8 +56,8 @@ pub(super) fn check(
 fn taken(home: &Home, name: &str, problem: &str) -> CliError {
     let message = format!(
         "{problem}: choose other tokens with --token, or another name with --token and --cluster, or delete \
-         it with all its keys: `strongroom cluster delete --cluster {name} --home {}`",
-        quoted(home.path())
+         it with all its keys: `{}`",
+        CommandTarget::of_home(home.path()).command(&format!("cluster delete --cluster {name}"))
     );
     CliError::new(ErrorCode::ClusterExists, message)
 }

@@ -114,7 +114,7 @@ fn replicate(
     if !key.token {
         return Err(CliError::new(
             ErrorCode::Key,
-            "a session key exists on one node only: make it a token key with `key set-attribute --name \
+            "a session key exists on one node only: make it a token key with `strongroom key set-attribute --name \
              token --value true`",
         ));
     }

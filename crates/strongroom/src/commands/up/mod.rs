@@ -19,6 +19,7 @@ use strongroom_daemon_machines::use_etcd;
 use strongroom_model::{Profile, Role};
 use strongroom_os::files::canonical;
 use strongroom_os::process;
+use strongroom_text::CommandTarget;
 
 use self::create::create;
 pub(super) use self::create::request_cluster;
@@ -313,10 +314,10 @@ fn check_options(options: StartOptions, status: &Status, home: &Home) -> Result<
     Err(CliError::new(
         ErrorCode::DaemonRuns,
         format!(
-            "the daemon (process {}) is already running, {has}: run `strongroom down --home {}`, then this \
+            "the daemon (process {}) is already running, {has}: run `{}`, then this \
              command again",
             status.pid,
-            crate::files::quoted(home.path())
+            CommandTarget::of_home(home.path()).command("down")
         ),
     ))
 }

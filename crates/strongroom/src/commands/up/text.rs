@@ -8,7 +8,7 @@ use strongroom_os::terminal::command_to_export;
 
 use crate::files::quoted;
 use crate::output::{Text, say};
-use crate::twin;
+use crate::{suggestions, twin};
 
 /// Describes a cluster, from the JSON that `up` prints otherwise.
 pub(crate) fn describe(cluster: &Value) -> Text {
@@ -88,7 +88,7 @@ pub(crate) fn describe(cluster: &Value) -> Text {
 pub(super) fn with_certification(text: Text, cluster: &str) -> Text {
     text.gap()
         .say("Then save its certificate request, sign that with your CA, and run `strongroom cluster initialize`:")
-        .copyable(format!("  strongroom cluster certificates --cluster {cluster} --save pems"))
+        .copyable(format!("  {}", suggestions::command(&format!("cluster certificates --cluster {cluster} --save pems"))))
 }
 
 fn pin(user: &Value) -> String {

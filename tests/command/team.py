@@ -26,7 +26,7 @@ class Case(unittest.TestCase):
         return ended.stdout.decode() + ended.stderr
 
     def strongroom(self, line, ok=True):
-        return json.loads(self.shell(f"strongroom {line}", ok=ok))
+        return json.loads(self.cluster.run("sh", "-ec", f"strongroom {line}", env=self.env, ok=ok).stdout)
 
     def follow_remedy(self, line):
         """Types a refused command, the commands of its remedy, and the command again as the remedy says."""
@@ -89,7 +89,7 @@ class Officers(Case):
 
         for options, reason in [
             ("--quorum 3", "quorum value for user is 2, not 3"),
-            ("--officer otto", "created no user otto"),
+            ("--officer otto", "has no admin otto"),
             ("--officer peter:wrong-secret", "another password"),
             ("--cluster new --quorum 2", "add --officer NAME"),
             ("--cluster new --officer olga --quorum 0", "1 to 8"),
@@ -97,6 +97,29 @@ class Officers(Case):
         ]:
             self.assertIn(reason, self.strongroom(f"up {options}", ok=False)["data"])
         self.assertNotIn("new", json.loads((self.cluster.home / "secrets.json").read_text()))
+
+    def test_up_line_works_after_officers_have_taken_their_secrets(self):
+        line = f"up --cluster team {' '.join(OFFICERS)}"
+        file = self.cluster.home / "secrets.json"
+        self.assertTrue(self.strongroom(line)["data"]["saved_quorum"])
+
+        for name, is_quorum in ("olga", True), ("peter", False):
+            self.shell(f"openssl genrsa -out {name}.pem 2048")
+            self.strongroom(f"quorum register --private-key {name}.pem --login-username {name} --cluster team")
+            user = f"--username {name} --role admin --login-username {name} --cluster team"
+            self.strongroom(f"user change-password {user} --password own-secret")
+            saved = json.loads(file.read_text())
+            del saved["team"]["other_officers"][0]
+            file.write_text(json.dumps(saved))
+            self.assertEqual(self.strongroom("status")["data"]["clusters"][1]["saved_quorum"], is_quorum)
+
+        # As logins, these attempts with peter's first password would lock him out.
+        for _ in range(6):
+            [warning] = self.strongroom(line)["data"]["warnings"]
+            self.assertIn("peter has another password", warning)
+        self.assertNotIn("peter", str(json.loads(file.read_text())["team"]))
+        request = "strongroom quorum request r.json --cluster team"
+        self.shell(request, STRONGROOM_PIN="peter:own-secret", STRONGROOM_ROLE="admin")
 
     def test_restore_brings_back_the_approval_keys_of_its_time(self):
         self.strongroom("backup create --to before.image")

@@ -30,7 +30,7 @@ pub use fault_plan::{
 pub use machines::{Invited, StoreSettings};
 pub use message::{
     AuditHead, ClusterCertificates, ControlRequest, ControlResponse, CreateCluster, Fault, Officers,
-    RENEWAL_PERIOD, Renewal, RequestError, ResetPassword,
+    PasswordCheck, RENEWAL_PERIOD, Renewal, RequestError, ResetPassword,
 };
 pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, Role, UserName};
+use strongroom_wire::QuorumSettings;
 
 use super::backup::{BackupCommand, BackupInfo, KeyCopies, Part, RotatedKeys, VerifiedBackup};
 use super::fault_plan::{
@@ -247,6 +248,23 @@ pub enum ControlRequest {
         /// The officers and their quorum.
         officers: Officers,
     },
+    /// Compares a password with a user's hash: [`ControlResponse::PasswordCheck`]. Unlike a login, a wrong
+    /// password can't lock the user.
+    CheckPassword {
+        /// The cluster's name.
+        cluster: String,
+        /// The user's role.
+        role: Role,
+        /// The user's name.
+        user: UserName,
+        /// The password; `None` asks only whether the user exists.
+        password: Option<Blob>,
+    },
+    /// Returns a cluster's quorum values: [`ControlResponse::QuorumSettings`].
+    QuorumSettings {
+        /// The cluster's name.
+        cluster: String,
+    },
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -404,6 +422,21 @@ pub enum ControlResponse {
     UnfiredFaults(UnfiredFaults),
     /// Where the keys of a seed file are.
     SeededKms(SeededKms),
+    /// The result of comparing a password.
+    PasswordCheck(PasswordCheck),
+    /// A cluster's quorum values.
+    QuorumSettings(QuorumSettings),
+}
+
+/// The result of comparing a password with a user's hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PasswordCheck {
+    /// The user has this password.
+    Right,
+    /// The user exists, but has another password.
+    Wrong,
+    /// The cluster has no such user.
+    NoUser,
 }
 
 /// The end of an audit log that a daemon writes.

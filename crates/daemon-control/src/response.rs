@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 
 use strongroom_model::{Blob, NodeId};
+use strongroom_wire::QuorumSettings;
 
 use super::{
     AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse, FailedCall,
-    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, RecordedCalls, Restored, RotatedKeys, SeededKms,
-    Status, Trouble, UnfiredFaults, VerifiedBackup,
+    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, PasswordCheck, RecordedCalls, Restored,
+    RotatedKeys, SeededKms, Status, Trouble, UnfiredFaults, VerifiedBackup,
 };
 
 /// The content of one kind of [`ControlResponse`].
@@ -51,6 +52,8 @@ from_response! {
     u32: Ending { pid } => pid,
     Vec<(String, String)>: AwsResources(resources) => resources,
     SeededKms: SeededKms(seeded) => seeded,
+    PasswordCheck: PasswordCheck(result) => result,
+    QuorumSettings: QuorumSettings(settings) => settings,
     Vec<ObjectSummary>: Objects(objects) => objects,
     Vec<ClusterTroubles>: Troubles(troubles) => troubles,
     bool: FastPasswordHashes(answer) | HasPasswordReset(answer) | ServesHttps(answer) | IsUsed(answer) => answer,

@@ -108,6 +108,13 @@ impl RequestHandler {
             ControlRequest::HasPasswordReset { cluster } => {
                 self.manager.has_password_reset(&cluster).map(ControlResponse::HasPasswordReset)
             }
+            ControlRequest::CheckPassword { cluster, role, user, password } => self
+                .manager
+                .check_password(&cluster, role, &user, password.as_deref())
+                .map(ControlResponse::PasswordCheck),
+            ControlRequest::QuorumSettings { cluster } => {
+                self.manager.quorum_settings(&cluster).map(ControlResponse::QuorumSettings)
+            }
             ControlRequest::RotateMaskingKey { cluster } => {
                 self.manager.rotate_masking_key(&cluster).map(ControlResponse::Cluster)
             }

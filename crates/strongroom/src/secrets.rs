@@ -1,13 +1,16 @@
 //! `secrets.json`: the passwords and approval keys of users that `up` created. Only the owner of the home
 //! directory can read it.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::ops::{Deref, DerefMut};
 
+use strongroom_daemon_control::{ControlRequest, call};
 pub(crate) use strongroom_daemon_home::{ApprovalKey, ClusterSecrets, UserSecret};
 use strongroom_daemon_home::{Home, SavedPasswords};
 use strongroom_os::files::{IfExists, PRIVATE, access, command_to_restrict, create};
+use strongroom_wire::QuorumSettings;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
@@ -21,6 +24,29 @@ pub(crate) fn lock(home: &Home) -> Result<File, CliError> {
     locked.map_err(|error| {
         CliError::new(ErrorCode::File, format!("{} can't be locked: {error}", path.display()))
     })
+}
+
+/// Returns the quorum values of a cluster.
+pub(crate) fn quorum_settings(home: &Home, cluster: &str) -> Result<QuorumSettings, CliError> {
+    Ok(call(home, ControlRequest::QuorumSettings { cluster: cluster.to_owned() })?)
+}
+
+/// Returns whether the saved secrets of a cluster are enough to approve an operation. A password counts,
+/// because it can replace the officer's approval key.
+pub(crate) fn is_quorum(home: &Home, cluster: &str, saved: &ClusterSecrets) -> bool {
+    let with_password = saved.officers().map(|officer| &officer.username);
+    let officers: BTreeSet<_> = with_password.chain(saved.approval_keys.keys()).collect();
+    if officers.len() < 2 {
+        return false;
+    }
+
+    let needed = quorum_settings(home, cluster).ok().and_then(|settings| settings.smallest_quorum());
+    needed.is_some_and(|needed| officers.len() >= needed.into())
+}
+
+/// Returns the sentence for a cluster for which [`is_quorum`] holds.
+pub(crate) fn saved_quorum_note(cluster: &str) -> String {
+    format!("Whoever can read {} has a quorum of the officers of {cluster}.", SavedPasswords::FILE)
 }
 
 /// The saved passwords as a command reads and writes them.

@@ -293,23 +293,6 @@ impl Session {
         }
     }
 
-    /// Checks the password of a user, without staying logged in.
-    ///
-    /// # Errors
-    ///
-    /// The password can't be checked, for example because no node answers or the user is locked.
-    pub(crate) fn is_password_of(&self, role: Role, user: &UserName, password: &str) -> Result<bool, Error> {
-        match self.log_in(role, user.clone(), password, None) {
-            Ok(()) => {
-                // `forget` needs no request: only this process knows the login's ticket.
-                self.0.client.forget();
-                Ok(true)
-            }
-            Err(error) if self.is_wrong(&error, role, user) && !self.has_lagging_node() => Ok(false),
-            Err(error) => Err(error),
-        }
-    }
-
     /// Returns true if a login failed because of the password. Users with a second factor can't log in with a password alone.
     fn is_wrong(&self, error: &Error, role: Role, user: &UserName) -> bool {
         let has_second_factor = || match self.call(&Request::ListUsers) {

@@ -63,7 +63,7 @@ fn up_refuses_options_that_existing_cluster_lacks() {
     for (arguments, expected) in [
         (vec!["--nodes", "3"], "it has 2 nodes, not 3"),
         (vec!["--profile", "strict"], "its profile is standard, not strict"),
-        (vec!["--crypto-user", "web"], "`up` created no user web in it"),
+        (vec!["--crypto-user", "web"], "it has no crypto-user web"),
         (vec!["--crypto-user", "app:other-secret"], "app has another password"),
         (vec!["--officer-password", "other-secret"], "the officer has another password"),
     ] {
@@ -90,8 +90,10 @@ fn up_saves_right_passwords_and_reports_wrong_ones() {
     for _ in 0..10 {
         refusal(&mut up("--crypto-user", "app:other-secret"));
     }
-    let locked = refusal(&mut up("--crypto-user", "app:first-secret"));
-    assert!(locked.contains("app is locked after too many wrong passwords"), "{locked}");
+    let saved = data(&mut up("--crypto-user", "app:first-secret"));
+    assert_eq!(saved["crypto_users"][0]["pin"], "app:first-secret");
+    // The wrong passwords haven't locked the user.
+    data(&mut cluster.strongroom(&["key", "list"]));
 }
 
 #[test]

@@ -140,6 +140,11 @@ impl QuorumSettings {
             Service::KeyManagement | Service::KeyUsage => None,
         }
     }
+
+    /// Returns the fewest approvals that a service needs, or `None` if no service needs approvals.
+    pub fn smallest_quorum(&self) -> Option<u8> {
+        [self.user, self.quorum, self.cluster].into_iter().filter(|value| *value > 1).min()
+    }
 }
 
 impl Default for QuorumSettings {

@@ -4,8 +4,10 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use strongroom_cluster::{CreateOptions, Issue, Officers};
-use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, ResetPassword};
-use strongroom_model::{CloudHsmOptions, NodeId, Profile, is_managed_cluster};
+use strongroom_crypto::password;
+use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, PasswordCheck, ResetPassword};
+use strongroom_model::{CloudHsmOptions, NodeId, Profile, Role, UserName, is_managed_cluster};
+use strongroom_wire::QuorumSettings;
 
 use super::{ClusterManager, ManagerError};
 use crate::cluster::ServiceError;
@@ -128,5 +130,27 @@ impl ClusterManager {
     pub(crate) fn has_password_reset(&self, cluster: &str) -> Result<bool, ManagerError> {
         let policy = self.clusters.get(cluster)?.cluster().read(|state| state.policy().cloned());
         Ok(policy.is_some_and(|policy| policy.has_password_reset()))
+    }
+
+    /// Compares a password with a user's hash, without a login.
+    pub(crate) fn check_password(
+        &self,
+        cluster: &str,
+        role: Role,
+        user: &UserName,
+        given: Option<&[u8]>,
+    ) -> Result<PasswordCheck, ManagerError> {
+        let Some(hash) = self.clusters.get(cluster)?.cluster().password_hash(role, user) else {
+            return Ok(PasswordCheck::NoUser);
+        };
+
+        let is_right = given.is_some_and(|given| password::verify(given, &hash, self.hash_cost));
+        Ok(if is_right { PasswordCheck::Right } else { PasswordCheck::Wrong })
+    }
+
+    /// Returns a cluster's quorum values.
+    pub(crate) fn quorum_settings(&self, cluster: &str) -> Result<QuorumSettings, ManagerError> {
+        let settings = self.clusters.get(cluster)?.cluster().read(|state| Some(state.policy()?.quorum));
+        Ok(settings.unwrap_or_default())
     }
 }

@@ -9,14 +9,14 @@ use strongroom_daemon_control::{
     About, ClusterStatus, ClusterTroubles, ControlRequest, NodeState, NodeStatus, Severity, Status, Trouble,
     UnservedCluster, call,
 };
-use strongroom_daemon_home::Home;
+use strongroom_daemon_home::{Home, SavedPasswords};
 use strongroom_model::{CloudHsmOptions, Profile};
 use strongroom_text::CommandTarget;
 
 use super::node;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text};
-use crate::{args, daemon, twin};
+use crate::{args, daemon, secrets, twin};
 
 /// Shows the daemon and its clusters. With `--check`, it's a failure if no daemon runs, or for a
 /// trouble that [fails the check](Trouble::fails_check).
@@ -127,7 +127,9 @@ fn json(status: &Status, troubles: &[ClusterTroubles], twins: &twin::Twins, has_
         "troubles": troubles.collect::<Vec<_>>(),
         "unserved": status.unserved.iter().map(unserved).collect::<Vec<_>>(),
     });
+    let saved_quorums = saved_quorums(status);
     for (at, cluster) in status.clusters.iter().enumerate() {
+        described["clusters"][at]["saved_quorum"] = saved_quorums.contains(&cluster.name).into();
         if let Some(twin) = twins.get(&cluster.name).cloned() {
             described["clusters"][at]["twin"] = twin;
         }
@@ -139,6 +141,14 @@ fn json(status: &Status, troubles: &[ClusterTroubles], twins: &twin::Twins, has_
         described["store"] = etcd.as_str().into();
     }
     described
+}
+
+/// Returns the clusters of which `secrets.json` holds a quorum.
+fn saved_quorums(status: &Status) -> Vec<String> {
+    let home = Home::new(&status.home);
+    let saved = SavedPasswords::read(&home);
+    let quorums = saved.clusters().filter(|(cluster, saved)| secrets::is_quorum(&home, cluster, saved));
+    quorums.map(|(cluster, _)| cluster.to_owned()).collect()
 }
 
 /// Returns the address of the AWS CloudHSM API, or null if the daemon doesn't serve it.

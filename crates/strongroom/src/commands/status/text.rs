@@ -8,7 +8,7 @@ use strongroom_explore::report::{count, duration};
 use crate::commands::node;
 use crate::output::Column::{Label, Prose, Whole};
 use crate::output::{Row, Text, time};
-use crate::twin;
+use crate::{secrets, twin};
 
 /// The most clusters for which a terminal also shows the nodes of those without trouble.
 const FEW_CLUSTERS: usize = 2;
@@ -51,6 +51,9 @@ pub(super) fn describe(
     }
     if !has_all {
         text = text.gap().say("`strongroom node list --cluster NAME` shows the nodes of a cluster.");
+    }
+    for cluster in super::saved_quorums(status) {
+        text = text.gap().say(secrets::saved_quorum_note(&cluster));
     }
     text.gap().say(format!("Daemon {}, process {}", status.version, status.pid)).fields([
         ("home", status.home.display().to_string()),

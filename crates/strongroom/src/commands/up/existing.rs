@@ -1,15 +1,13 @@
 //! `up` for a cluster that exists. It changes nothing, and fails if an option asks for something else.
 
-use strongroom_daemon_control::{ClusterStatus, ControlRequest, call};
+use strongroom_daemon_control::{ClusterStatus, ControlRequest, PasswordCheck, call};
 use strongroom_daemon_home::Home;
-use strongroom_model::{Role, Service, UserName};
-use strongroom_wire::Request;
+use strongroom_model::{Blob, Role, Service, UserName};
 use zeroize::Zeroizing;
 
 use crate::args::{NewCluster, ProfileArg};
 use crate::error::{CliError, ErrorCode};
-use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
-use crate::session::Session;
+use crate::secrets::{self, ClusterSecrets, Secrets, UserSecret};
 use crate::{password, twin};
 
 fn refuse<T>(cluster: &str, what: &str) -> Result<T, CliError> {
@@ -65,7 +63,7 @@ pub(super) fn check_same(
 pub(super) fn check_quorum(new: &NewCluster, home: &Home) -> Result<(), CliError> {
     let Some(wanted) = new.quorum else { return Ok(()) };
 
-    let settings = Session::at(home, &new.cluster)?.call(&Request::QuorumSettings)?.into_quorum_settings()?;
+    let settings = secrets::quorum_settings(home, &new.cluster)?;
     for service in Service::ALL {
         if let Some(value) = settings.of(service)
             && value != wanted
@@ -76,53 +74,96 @@ pub(super) fn check_quorum(new: &NewCluster, home: &Home) -> Result<(), CliError
     Ok(())
 }
 
-/// Checks the given and the saved passwords, because users can change them, for example with `C_SetPIN`. Saves the new ones and
-/// forgets wrong ones.
-pub(super) fn check_passwords(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
+/// Checks the given and the saved passwords, because users can change them, for example with `C_SetPIN`.
+/// Saves the new ones, forgets wrong ones, and returns warnings.
+pub(super) fn check_passwords(
+    new: &NewCluster,
+    home: &Home,
+    secrets: &mut Secrets,
+) -> Result<Vec<String>, CliError> {
     let cluster = &new.cluster;
     let before = secrets.of(cluster).cloned();
-    let mut users: Vec<(Role, UserSecret)> = Vec::new();
-    if let Some(known) = &before {
-        users.extend(known.users().map(|(role, user)| (role, user.clone())));
-    }
-    for (role, name, password) in asked(new)? {
-        let known = users.iter().position(|(of, known)| (*of, &known.username) == (role, &name));
-        let Some((password, is_unseen)) = password else {
-            if known.is_none() {
-                let what = format!("`up` created no user {name} in it");
-                return refuse(cluster, &format!("{what} (create one with `strongroom user create`)"));
-            }
-            continue;
-        };
-        // `up` with the same options saved the password as it's typed.
-        let typed = password::typed(&password);
-        let is_typed = known.is_some_and(|known| users[known].1.password == *typed);
-        let password = if is_typed { typed } else { password };
-        let asked = UserSecret { username: name, password: password.to_string(), is_unseen };
-        let is_known = known.is_some_and(|known| users.remove(known).1.password == asked.password);
-        match is_right(home, cluster, role, &asked) {
-            Ok(true) => secrets.note(cluster, role, asked),
-            Ok(false) => {
-                let what = match role {
-                    Role::Admin if asked.username == UserName::first_officer() => {
-                        "the officer has another password".to_owned()
-                    }
-                    _ => format!("{0} has another password, or there is no {role} {0}", asked.username),
-                };
-                let remedy = "run `strongroom user list` or `strongroom user change-password`";
-                return refuse(cluster, &format!("{what} ({remedy})"));
-            }
-            // A saved password stays if it can't be checked, for example because no node answers.
-            Err(_) if is_known => {}
-            Err(error) => return Err(error),
+    let asked = asked(new)?;
+
+    for (role, saved) in before.iter().flat_map(ClusterSecrets::users) {
+        // The password stays if the daemon can't check it.
+        if let Ok(PasswordCheck::Wrong | PasswordCheck::NoUser) =
+            check(home, cluster, role, &saved.username, Some(&saved.password))
+        {
+            secrets.forget_password(cluster, role, &saved.username);
         }
     }
-    for (role, known) in users {
-        if matches!(is_right(home, cluster, role, &known), Ok(false)) {
-            secrets.forget_password(cluster, role, &known.username);
+
+    let mut warnings = Vec::new();
+    for user in asked {
+        warnings.extend(check_user(home, cluster, user, secrets)?);
+    }
+
+    if secrets.of(cluster) != before.as_ref() {
+        secrets.save(home)?;
+    }
+    Ok(warnings)
+}
+
+/// Checks a user that an option names, and saves the option's password. Returns a warning, if there is one.
+fn check_user(
+    home: &Home,
+    cluster: &str,
+    (role, name, mut given): Asked,
+    secrets: &mut Secrets,
+) -> Result<Option<String>, CliError> {
+    let saved = secrets.user_mut(cluster, role, &name).map(|saved| Zeroizing::new(saved.password.clone()));
+    // `up` with the same options saved the password as it's typed.
+    if let Some((password, _)) = &mut given
+        && saved == Some(password::typed(password))
+    {
+        *password = password::typed(password);
+    }
+
+    let password = given.as_ref().map(|(password, _)| password.as_str());
+    let is_checked = saved.as_ref().is_some_and(|saved| password.is_none_or(|given| given == **saved));
+    let result = if is_checked { PasswordCheck::Right } else { check(home, cluster, role, &name, password)? };
+
+    match (result, given) {
+        (PasswordCheck::NoUser, _) => {
+            let remedy = format!("create one with `strongroom user create --cluster {cluster}`");
+            refuse(cluster, &format!("it has no {role} {name} ({remedy})"))
+        }
+        (_, None) if saved.is_none() && role == Role::CryptoUser => Ok(unsaved(cluster, &name, secrets)),
+        (_, None) => Ok(None),
+        (PasswordCheck::Right, Some((password, is_unseen))) => {
+            secrets.note(
+                cluster,
+                role,
+                UserSecret { username: name, password: password.to_string(), is_unseen },
+            );
+            Ok(None)
+        }
+        // The guide tells the officers of a quorum to change their passwords and to remove their entries.
+        (PasswordCheck::Wrong, Some(_))
+            if role == Role::Admin
+                && saved.is_none()
+                && secrets::quorum_settings(home, cluster)?.smallest_quorum().is_some() =>
+        {
+            Ok(Some(format!(
+                "The officer {name} has another password than the given one, which wasn't saved"
+            )))
+        }
+        (PasswordCheck::Wrong, Some(_)) => {
+            let is_first_officer = role == Role::Admin && name == UserName::first_officer();
+            let user = if is_first_officer { "the officer" } else { name.as_str() };
+            let remedy = format!("change it with `strongroom user change-password --cluster {cluster}`");
+            refuse(cluster, &format!("{user} has another password ({remedy})"))
         }
     }
-    if secrets.of(cluster) == before.as_ref() { Ok(()) } else { secrets.save(home) }
+}
+
+/// Returns the warning for a crypto user whose PIN `up` can't print. The first crypto user has a warning of
+/// its own.
+fn unsaved(cluster: &str, name: &UserName, secrets: &Secrets) -> Option<String> {
+    let is_first = secrets.first(cluster, Role::CryptoUser).as_ref() == Some(name);
+    (!is_first)
+        .then(|| format!("The password of {name} isn't saved: add `--crypto-user {name}:-` to save it"))
 }
 
 /// A user that an option names, with the password if it has one, and whether that is unseen.
@@ -144,7 +185,17 @@ fn asked(new: &NewCluster) -> Result<Vec<Asked>, CliError> {
     Ok(asked)
 }
 
-/// Checks the password of a user.
-fn is_right(home: &Home, cluster: &str, role: Role, user: &UserSecret) -> Result<bool, CliError> {
-    Ok(Session::at(home, cluster)?.is_password_of(role, &user.username, &user.password)?)
+/// Asks the daemon about a user. A login with an outdated password would count toward the user's lockout.
+fn check(
+    home: &Home,
+    cluster: &str,
+    role: Role,
+    user: &UserName,
+    password: Option<&str>,
+) -> Result<PasswordCheck, CliError> {
+    let password = password.map(|password| Blob::from(password.as_bytes().to_vec()));
+    Ok(call(
+        home,
+        ControlRequest::CheckPassword { cluster: cluster.to_owned(), role, user: user.clone(), password },
+    )?)
 }

@@ -51,11 +51,7 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
         described["console"] = super::console::url(&status);
         described["metrics"] = super::console::metrics_url(&status);
     }
-    if let Some(warning) = other_config(&home)
-        && let Some(warnings) = described["warnings"].as_array_mut()
-    {
-        warnings.push(warning.into());
-    }
+    add_warnings(&mut described, other_config(&home));
 
     let mut text = text::describe(&described);
     if arguments.new.own_ca && client_config::anchor_file(&home, &arguments.new.cluster)?.is_none() {
@@ -67,6 +63,13 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
     }
     printer.print(Ok(described));
     stay(&home)
+}
+
+/// Adds warnings to the description of a cluster.
+fn add_warnings(described: &mut Value, warnings: impl IntoIterator<Item = String>) {
+    if let Some(all) = described["warnings"].as_array_mut() {
+        all.extend(warnings.into_iter().map(Value::from));
+    }
 }
 
 /// Returns a warning if a variable leads the module to the clusters of another home directory.
@@ -186,11 +189,12 @@ pub(super) fn bring_up_with(
     daemon::check_served(&status, &new.cluster)?;
     let twin_file = TwinFile::of(new)?;
     let mut secrets = Secrets::load(home)?;
+    let mut warnings = Vec::new();
     if let Some(cluster) = find(&status, &new.cluster) {
         existing::check_same(new, home, cluster, secrets.of(&new.cluster))?;
         client_config::update(home, &status.clusters, &new.cluster)?;
         existing::check_quorum(new, home)?;
-        existing::check_passwords(new, home, &mut secrets)?;
+        warnings = existing::check_passwords(new, home, &mut secrets)?;
     } else {
         if let Some(plan) = &plan {
             plan.check_for_new(&new.cluster, new.nodes.unwrap_or(DEFAULT_NODES))?;
@@ -207,6 +211,7 @@ pub(super) fn bring_up_with(
         plan.load(home, &new.cluster)?;
     }
     let mut described = activate(home, module, new, &secrets, status)?;
+    add_warnings(&mut described, warnings);
     if let Some(mut twin) = twin::describe_all(home).remove(&new.cluster) {
         twin["overridden"] = json!(twin::load_described(&twin)?.overridden());
         described["twin"] = twin;
@@ -235,6 +240,8 @@ pub(super) fn activate(
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot_index, cluster, secrets, status.pid);
+    described["saved_quorum"] =
+        secrets.is_some_and(|saved| secrets::is_quorum(home, &cluster.name, saved)).into();
     described["warnings"] = json!(warnings(new, &status, cluster, secrets));
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
         described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);

@@ -8,7 +8,7 @@ use strongroom_os::terminal::command_to_export;
 
 use crate::files::quoted;
 use crate::output::{Text, say};
-use crate::{suggestions, twin};
+use crate::{secrets, suggestions, twin};
 
 /// Describes a cluster, from the JSON that `up` prints otherwise.
 pub(crate) fn describe(cluster: &Value) -> Text {
@@ -62,6 +62,9 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     if !overridden.is_empty() {
         let overridden = overridden.join(", ");
         text = text.say(format!("These answers would weaken keys, and need --weak-defaults: {overridden}."));
+    }
+    if cluster["saved_quorum"] == true {
+        text = text.say(secrets::saved_quorum_note(member("cluster")));
     }
     for warning in list("warnings").iter().filter_map(Value::as_str) {
         text = text.warn(format!("{warning}."));

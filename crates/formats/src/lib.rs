@@ -16,10 +16,10 @@ use strongroom_model::Blob;
 pub const NEWEST: u8 = 2;
 
 /// The format of a home directory as a whole, and of backups. Every change of a stored struct raises it.
-pub const HOME: u32 = 5;
+pub const HOME: u32 = 6;
 
 /// The oldest version of Strongroom that can read it.
-pub const READABLE_SINCE: &str = "0.5.0";
+pub const READABLE_SINCE: &str = "0.6.0";
 
 /// The format of the records in a backup, by the backup's own.
 pub const fn records_in(backup: u32) -> u8 {

@@ -246,7 +246,7 @@ impl From<Role> for v2::Role {
 
 impl From<User> for v2::User {
     fn from(User { password, epoch, failures, public_key, mfa }: User) -> Self {
-        Self { password, epoch, failures, public_key, mfa, never_locks: None }
+        Self { password, epoch, failures, public_key, mfa, never_locks: None, id: None }
     }
 }
 
@@ -291,7 +291,7 @@ impl From<QuorumToken> for v2::QuorumToken {
             Service::KeyManagement => v2::Service::KeyManagement,
             Service::KeyUsage => v2::Service::KeyUsage,
         };
-        Self { role: role.into(), user, instance, service, key, created, approved }
+        Self { role: role.into(), user, instance, service, key, created, approved, lifetimes: None }
     }
 }
 

@@ -94,6 +94,9 @@ pub struct User {
     /// Whether wrong passwords don't count; `None` for no.
     #[n(5)]
     pub never_locks: Option<bool>,
+    /// A random number that tells the user from others of the same name; `None` before format 6.
+    #[n(6)]
+    pub id: Option<u64>,
 }
 
 impl std::fmt::Debug for User {
@@ -183,6 +186,9 @@ pub struct QuorumToken {
     /// When it had enough approvals for an operation that then failed, in seconds since 1970.
     #[n(6)]
     pub approved: Option<u64>,
+    /// The seconds for approving the token, and then for using it; `None` for 600 each.
+    #[n(7)]
+    pub lifetimes: Option<(u32, u32)>,
 }
 
 /// A cluster's key and certificates, in DER.

@@ -41,6 +41,13 @@ fn check<T: Stored + PartialEq + Debug>(name: &str, content: &T) {
     }
 }
 
+/// Checks the bytes of a struct with members that format 1 doesn't have.
+#[track_caller]
+fn check_newest<T: Stored + PartialEq + Debug>(content: &T, bytes: &str) {
+    assert_eq!(hex(&write(content)), bytes);
+    assert_eq!(read::<T>(2, &unhex(bytes)).as_ref(), Ok(content));
+}
+
 fn quirks(on: impl Fn(usize) -> bool) -> Quirks {
     Quirks {
         vendor_templates: on(0),
@@ -107,8 +114,13 @@ fn users() {
         public_key: Some(vec![0x30, 0x82, 1]),
         mfa: true,
         never_locks: None,
+        id: None,
     };
-    check("user", &Record::User(user));
+    check("user", &Record::User(user.clone()));
+    check_newest(
+        &Record::User(User { id: Some(7), ..user }),
+        "8201876a246172676f6e326964241bffffffffffffffff19012c43308201f5f607",
+    );
     check("logout", &Record::Logout(Logout { expires: 1_800_000_000 }));
     check("failures", &Record::Failures(1000));
 }
@@ -158,8 +170,14 @@ fn quorum_tokens() {
             key,
             created: 1_700_000_000,
             approved: (service == Service::Quorum).then_some(1_700_000_001),
+            lifetimes: None,
         };
-        check(&format!("token-{name}"), &Record::QuorumToken(token));
+        check(&format!("token-{name}"), &Record::QuorumToken(token.clone()));
+
+        if service == Service::User {
+            let bytes = "8204880063616e6e500707070707070707070707070707070700f61a6553f100f6820102";
+            check_newest(&Record::QuorumToken(QuorumToken { lifetimes: Some((1, 2)), ..token }), bytes);
+        }
     }
 }
 

@@ -27,6 +27,8 @@ pub enum Service {
 impl Service {
     /// How CloudHSM's message begins for a token with too few signatures.
     pub const TOO_FEW_APPROVALS: &str = "Too few quorum approvals";
+    /// The refusal of AWS's cloudhsm-cli for a wrong signature, and for a token that the caller can't use.
+    pub const INVALID_PAIR: &str = "Invalid username-signature pair for quorum authorization";
     /// All services.
     pub const ALL: [Self; 5] = [Self::User, Self::Quorum, Self::Cluster, Self::KeyManagement, Self::KeyUsage];
 

@@ -18,6 +18,7 @@ use strongroom_model::{
 use strongroom_wire::{Response, encode_secret};
 
 use crate::access::{Caller, Located};
+use crate::object::StoredObject;
 use crate::state::{CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, Replica, User};
 use crate::users::permissions::Permission;
 
@@ -31,6 +32,15 @@ struct Masked<T> {
     content: T,
 }
 
+/// A key, and who its users are. Its record has only their names, which other users can have in a clone.
+#[derive(Serialize, Deserialize)]
+struct MaskedKey {
+    /// The record as it is stored.
+    record: Blob,
+    /// The IDs of the owner and of the users who share the key, if they have one.
+    user_ids: BTreeMap<UserName, u64>,
+}
+
 /// A user, and the highest count of failed logins on a node, if each node has its own.
 #[derive(Serialize, Deserialize)]
 struct MaskedUser {
@@ -41,7 +51,9 @@ struct MaskedUser {
     failures: u32,
 }
 
-const OBJECT: &[u8] = b"masked object 2";
+const OBJECT: &[u8] = b"masked object 3";
+/// A record without the IDs of its users, as version 0.5 masks it.
+const OBJECT_WITHOUT_IDS: &[u8] = b"masked object 2";
 const USER: &[u8] = b"masked user 2";
 
 impl Caller<'_> {
@@ -54,14 +66,25 @@ impl Caller<'_> {
             ));
         }
         self.check_transfer(object.owner.as_ref())?;
-        let (ring, mut record) = (self.node.masking.ring(), Record::Object(object));
+
+        let user_ids = {
+            let replica = self.node.replica.read();
+            let with_id =
+                |name: &UserName| Some((name.clone(), replica.user(Role::CryptoUser, name)?.value.id?));
+            object.owner.iter().chain(&object.terms.share_with).filter_map(with_id).collect()
+        };
+        let ring = self.node.masking.ring();
+        let mut record = Record::Object(object);
         ring.remask(&mut record);
-        Ok(Response::Bytes(self.mask(&ring, OBJECT, to, record.encode())?))
+        Ok(Response::Bytes(self.mask(&ring, OBJECT, to, MaskedKey { record: record.encode(), user_ids })?))
     }
 
     /// Stores a masked key with all its attributes, under a new handle.
     pub(crate) fn insert_masked(&self, masked: &[u8]) -> Result<Response> {
-        let record: Blob = self.unmask(OBJECT, masked)?;
+        let MaskedKey { record, user_ids } = match self.unmask(OBJECT_WITHOUT_IDS, masked) {
+            Ok(record) => MaskedKey { record, user_ids: BTreeMap::new() },
+            Err(_) => self.unmask(OBJECT, masked)?,
+        };
         let Ok(Record::Object(object)) = Record::decode(NEWEST, &record) else {
             return Err(not_from_a_clone());
         };
@@ -81,6 +104,8 @@ impl Caller<'_> {
                 format!("the cluster already has the key, with the handle {:#018x}", there.0),
             ));
         }
+
+        let object = Arc::new(self.for_present_users(&object, &user_ids)?);
         let handle = self.token_handle()?;
         let info = object.info(handle);
         let objects = BTreeMap::from([(handle, object)]);
@@ -128,6 +153,43 @@ impl Caller<'_> {
             Ok((change.approved(approval), ()))
         })?;
         Ok(Response::Done)
+    }
+
+    /// Returns a masked key without the shares of users whom this cluster doesn't have. Another user of the
+    /// same name counts as missing.
+    fn for_present_users(&self, key: &StoredObject, ids: &BTreeMap<UserName, u64>) -> Result<StoredObject> {
+        let replica = self.node.replica.read();
+        let is_same = |name: &UserName| {
+            replica.user(Role::CryptoUser, name).map(|user| user.value.id == ids.get(name).copied())
+        };
+
+        // A user who could log in as the owner to extract the key gains nothing by inserting it.
+        if let Some(owner) = &key.owner
+            && is_same(owner) == Some(false)
+            && self.crypto_user() != Some(owner)
+        {
+            let message = format!(
+                "this cluster's crypto user {owner} is another user than the key's owner {owner}: to give the key to \
+                 that user, log in as {owner} to both clusters"
+            );
+            return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
+        }
+
+        let mut terms = key.terms.clone();
+        terms.share_with.retain(|user| is_same(user) == Some(true));
+        let needed = terms.manage_quorum.max(terms.use_quorum);
+        if 1 + terms.share_with.len() < usize::from(needed) {
+            let missing = key.terms.share_with.iter().filter(|user| !terms.share_with.contains(user));
+            let missing: Vec<_> = missing.map(UserName::as_str).collect();
+            let message = format!(
+                "the key needs {needed} approvals, and too few of its users are in this cluster, which lacks {}: copy \
+                 them with `strongroom user replicate`",
+                missing.join(", ")
+            );
+            return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
+        }
+
+        Ok(key.with_attributes(key.attributes.clone()).with_terms(terms))
     }
 
     /// Checks that the caller can transfer a key: its owner or an officer.

@@ -267,7 +267,8 @@ fn an_approval_for_something_else_is_none() {
     let refusal = ann.ask_with(for_other.clone(), encrypt(key)).unwrap_err();
     assert!(refusal.message.contains("another key"), "{refusal}");
     let of_ann = ann.approved_for(Service::KeyUsage, key, &by);
-    unapproved(ben.ask_with(of_ann.clone(), encrypt(key)), REUSED);
+    let refusal = ben.ask_with(of_ann.clone(), encrypt(key)).unwrap_err();
+    assert!(refusal.message.contains("another requester"), "{refusal}");
     // The refused operations didn't use up the tokens.
     assert!(ann.ask_with(for_management, set_label(key)).is_ok());
     assert!(ann.ask_with(for_other, encrypt(other)).is_ok());

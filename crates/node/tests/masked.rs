@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use strongroom_model::{
     AttributeType as A, Attributes, Blob, Handle, Mechanism, MechanismType, Profile, ReturnCode, Role, Value,
 };
-use strongroom_wire::{AttributeResult, Ownership, Request, Response};
+use strongroom_wire::{AttributeResult, Login, Ownership, Request, Response};
 
 use common::people::{terms, world_of_people};
 use common::{APP, Client, OFFICER, SERIAL, World, operation, world};
@@ -311,4 +311,60 @@ fn fixture_passwords_match_the_test_cluster() {
     let AttributeResult::Value(Value::Bool(true)) = clone.app(4).attribute(key, A::NEVER_EXTRACTABLE) else {
         panic!()
     };
+}
+
+fn crypto_user(name: &str) -> Login {
+    Login { role: Role::CryptoUser, user: Some(name.parse().unwrap()), password: Blob::from(APP.as_bytes()) }
+}
+
+/// Deletes a crypto user, and creates another with the same name.
+fn replace_user(world: &World, name: &str) {
+    let mut officer = world.officer(9);
+    officer.ask(Request::DeleteUser { role: Role::CryptoUser, user: name.parse().unwrap() }).unwrap();
+    officer.ask(Request::CreateUser(crypto_user(name))).unwrap();
+}
+
+fn shared_key(owner: &mut Client, users: &[&str], quorum: u8) -> Handle {
+    let template = Attributes::new().with(A::TOKEN, true).with(A::VALUE_LEN, 32);
+    let request = Request::GenerateKey { mechanism: Mechanism::plain(MechanismType::AES_KEY_GEN), template };
+    owner.ask_with(terms(users, quorum, quorum), request).unwrap().into_object().unwrap().handle
+}
+
+#[test]
+fn deleted_users_and_their_namesakes_get_no_share() {
+    let source = world_of_people(Profile::Standard);
+    let clone = source.cloned(CLONE);
+    replace_user(&clone, "ben");
+    let mut officer = clone.officer(9);
+    officer.ask(Request::DeleteUser { role: Role::CryptoUser, user: "cyd".parse().unwrap() }).unwrap();
+    // A new password doesn't make another user.
+    officer.ask(Request::ChangePassword(crypto_user("dan"))).unwrap();
+
+    let mut ann = source.person("ann");
+    let mut there = clone.person("ann");
+    let key = shared_key(&mut ann, &["ben", "cyd", "dan"], 0);
+    let handle = there.object(insert(&ann.bytes(extract(key, CLONE)))).handle;
+    let ownership = there.ask(Request::Ownership { handle }).unwrap().into_ownership().unwrap();
+    assert_eq!(ownership.terms.share_with, ["dan".parse().unwrap()]);
+
+    let protected = shared_key(&mut ann, &["ben", "cyd", "dan"], 3);
+    let (_, message) = refusal(&mut there, insert(&ann.bytes(extract(protected, CLONE))));
+    assert!(message.contains("which lacks ben, cyd"), "{message}");
+}
+
+#[test]
+fn officer_cannot_insert_a_key_for_a_namesake_of_its_owner() {
+    let source = world(Profile::Standard);
+    let clone = source.cloned(CLONE);
+    replace_user(&clone, "other");
+    let mut owner = source.other(1);
+    let key = aes(&mut owner);
+    let masked = owner.bytes(extract(key, CLONE));
+
+    let (_, message) = refusal(&mut clone.officer(9), insert(&masked));
+    assert!(message.contains("another user than the key's owner"), "{message}");
+
+    let mut namesake = clone.client(2);
+    namesake.login(Role::CryptoUser, Some("other"), APP).unwrap();
+    assert_eq!(namesake.code(insert(&masked)), ReturnCode::OK);
 }

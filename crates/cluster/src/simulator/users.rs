@@ -289,6 +289,7 @@ impl World {
             public_key,
             mfa: false,
             never_locks: false,
+            id: None,
         }))
     }
 

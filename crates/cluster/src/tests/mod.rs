@@ -158,6 +158,7 @@ fn user(epoch: u64) -> Option<Record> {
         public_key: None,
         mfa: false,
         never_locks: false,
+        id: None,
     })))
 }
 

@@ -62,6 +62,7 @@ fn a_record_that_is_too_large_fails_alone() {
         public_key: None,
         mfa: false,
         never_locks: false,
+        id: None,
     };
     let change = Change::of(user_key("huge"), Expect::Absent, Some(Record::User(Arc::new(huge))));
     assert_eq!(code(cluster.coordinator.commit(change).unwrap_err()), ReturnCode::DATA_LEN_RANGE);
@@ -80,6 +81,7 @@ fn the_largest_object_there_may_be_fits() {
         public_key: None,
         mfa: false,
         never_locks: false,
+        id: None,
     };
     let change = Change::of(user_key("large"), Expect::Absent, Some(Record::User(Arc::new(large))));
     cluster.coordinator.commit(change).unwrap();

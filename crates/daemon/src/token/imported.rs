@@ -128,7 +128,7 @@ impl ImportedToken {
             self.load(cluster, Some(&keys))?;
         }
         let Some(epoch) = self.state.lock().overlay.epoch(role) else { return Ok(()) };
-        let user = User { epoch, ..User::with_password(pin, HashCost::Fast)? };
+        let user = User { epoch, id: None, ..User::with_password(pin, HashCost::Fast)? };
         cluster.put(RecordKey::User(role, user_name(role)), Record::User(Arc::new(user)))
     }
 

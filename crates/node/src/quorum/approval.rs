@@ -88,32 +88,42 @@ impl Caller<'_> {
         service: Service,
         key: Option<Handle>,
     ) -> Result<&'r Versioned<Arc<QuorumToken>>> {
-        let record = self.own_token(replica, &approval.token.ok_or_else(messages::malformed)?)?;
+        let record =
+            self.own_token(replica, &approval.token.ok_or_else(messages::malformed)?, approval.has_mark)?;
         let token = &record.value;
         if (token.service, token.key) != (service, key) {
             return Err(messages::mismatch(token.service, service));
         }
-        self.check_expiry(replica, token)?;
+        self.check_expiry(token)?;
         Ok(record)
     }
 
-    /// Returns a token that the caller has requested, and can use in this process.
+    /// Returns a token that the caller has requested, and can use in this process. `has_mark` says whether
+    /// the token's data has this cluster's mark.
     pub(super) fn own_token<'r>(
         &self,
         replica: &'r Replica,
         id: &[u8; 32],
+        has_mark: bool,
     ) -> Result<&'r Versioned<Arc<QuorumToken>>> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        let is_own = |record: &&Versioned<Arc<QuorumToken>>| {
-            let token = &record.value;
-            (token.role, &token.user) == (principal.role, &principal.user)
-                && token.is_usable_in(self.hello.instance)
+        let refuse = |error| Err(self.worded_as(Service::INVALID_PAIR, error));
+
+        let Some(record) = replica.token(id) else {
+            return refuse(if has_mark { messages::ended() } else { messages::other_cluster() });
         };
-        replica.token(id).filter(is_own).ok_or_else(messages::invalid_pair)
+        let token = &record.value;
+        if (token.role, &token.user) != (principal.role, &principal.user) {
+            return refuse(messages::other_requester(token.role, &token.user));
+        }
+        if !token.is_usable_in(self.hello.instance) {
+            return refuse(messages::other_program());
+        }
+        Ok(record)
     }
 
-    pub(super) fn check_expiry(&self, replica: &Replica, token: &QuorumToken) -> Result<()> {
-        if token.expires(&token::settings(replica)) <= self.node.clock.now() {
+    pub(super) fn check_expiry(&self, token: &QuorumToken) -> Result<()> {
+        if token.expires() <= self.node.clock.now() {
             return Err(messages::expired());
         }
         Ok(())

@@ -7,20 +7,22 @@
 //! |---|---|---|
 //! | 0 | 2 | version, 1 |
 //! | 2 | 2 | service |
-//! | 4 | 4 | token id |
+//! | 4 | 4 | token id; in a quorum token, the [mark](with_mark) of its cluster |
 //! | 8 | 8 | key handle, 0 for services of users |
 //! | 16 | 16 | nonce |
 //! | 32 | 32 | user name, padded with zeros |
 //! | 64 | 8 | seconds since 1970 |
 //! | 72 | 8 | zero |
 
-use strongroom_model::{Handle, UserName};
+use strongroom_crypto::digest::digest;
+use strongroom_model::{Handle, Hash, UserName};
 
 /// The length of the data for one node, in bytes.
 pub(super) const PART: usize = 80;
 /// The position of the nonce.
 pub(super) const NONCE: std::ops::Range<usize> = 16..32;
 
+const ID: std::ops::Range<usize> = 4..8;
 const VERSION: u16 = 1;
 
 /// The data for one node.
@@ -38,7 +40,7 @@ impl TokenPart<'_> {
         let mut part = [0; PART];
         part[..2].copy_from_slice(&VERSION.to_be_bytes());
         part[2..4].copy_from_slice(&self.service.to_be_bytes());
-        part[4..8].copy_from_slice(&self.id.to_be_bytes());
+        part[ID].copy_from_slice(&self.id.to_be_bytes());
         part[8..16].copy_from_slice(&self.key.map_or(0, |key| key.0).to_be_bytes());
         part[NONCE].copy_from_slice(&self.nonce);
         let user = self.user.as_str().as_bytes();
@@ -46,6 +48,24 @@ impl TokenPart<'_> {
         part[64..72].copy_from_slice(&self.time.to_be_bytes());
         part
     }
+}
+
+/// Replaces the id of a part with a hash of the other fields, its position and a cluster's serial number. This
+/// mark only selects the message for a token that the cluster doesn't have. It proves nothing.
+pub(super) fn with_mark(mut part: [u8; PART], position: usize, serial: &str) -> [u8; PART] {
+    let hash = digest(
+        Hash::Sha256,
+        &[serial.as_bytes(), &(position as u64).to_be_bytes(), &part[..ID.start], &part[ID.end..]],
+    );
+    part[ID].copy_from_slice(&hash[..ID.len()]);
+    part
+}
+
+/// Returns whether all parts of a quorum token have the mark of a cluster.
+pub(super) fn has_mark(data: &[u8], serial: &str) -> bool {
+    let mut parts = data.chunks(PART).enumerate();
+    parts
+        .all(|(position, part)| part.try_into().is_ok_and(|whole| with_mark(whole, position, serial) == part))
 }
 
 /// The time in a part.

@@ -1,9 +1,7 @@
 //! Messages for missing and wrong approvals. The constants are the messages of AWS CloudHSM's command line.
 
-use strongroom_model::{Error, ReturnCode, Service, UserName};
+use strongroom_model::{Error, ReturnCode, Role, Service, UserName};
 
-/// The token doesn't exist or is another user's, or a signature is wrong.
-const INVALID_PAIR: &str = "Invalid username-signature pair for quorum authorization";
 /// The quorum value is out of range, or higher than the number of users who can approve.
 const INVALID_VALUE: &str = "Invalid quorum value provided.";
 /// The approved data can't be a token, or there are too many signatures.
@@ -16,9 +14,9 @@ pub(super) fn missing(service: Service) -> Error {
     Error::verbatim(REJECTED, service.refusal())
 }
 
-/// Returns the error for a wrong token or signature.
+/// Returns the error for a wrong signature.
 pub(super) fn invalid_pair() -> Error {
-    Error::verbatim(REJECTED, INVALID_PAIR)
+    Error::verbatim(REJECTED, Service::INVALID_PAIR)
 }
 
 /// Returns the error for something that isn't an approval.
@@ -56,9 +54,37 @@ pub(super) fn mismatch(made_for: Service, used_for: Service) -> Error {
 
 /// Returns the error for an expired token.
 pub(super) fn expired() -> Error {
+    Error::new(REJECTED, format!("the quorum token has expired: {GET_ANOTHER}"))
+}
+
+/// Returns the error for a token of this cluster that no longer exists. The cluster keeps no trace of it.
+pub(super) fn ended() -> Error {
+    let cause =
+        "the quorum token was used already, or a deletion, a logout, a new password or a restart ended it";
+    Error::new(REJECTED, format!("{cause}: {GET_ANOTHER}"))
+}
+
+/// Returns the error for a token that this cluster hasn't created.
+pub(super) fn other_cluster() -> Error {
     Error::new(
         REJECTED,
-        "the quorum token has expired: get another with `quorum request` or `quorum token-sign generate`, and have it signed",
+        format!("the quorum token is for another cluster, or was edited: check --cluster, or {GET_ANOTHER}"),
+    )
+}
+
+/// Returns the error for another user's token.
+pub(super) fn other_requester(role: Role, user: &UserName) -> Error {
+    Error::new(
+        REJECTED,
+        format!("the quorum token is for another requester: log in as {role} {user}, or {GET_ANOTHER}"),
+    )
+}
+
+/// Returns the error for a token that is bound to another process of the caller.
+pub(super) fn other_program() -> Error {
+    Error::new(
+        REJECTED,
+        format!("only the program that generated the quorum token can use it: {GET_ANOTHER}"),
     )
 }
 
@@ -77,5 +103,7 @@ pub(crate) fn invalid_value() -> Error {
     Error::verbatim(ReturnCode::ARGUMENTS_BAD, INVALID_VALUE)
 }
 
+/// The remedy for a token that can't be used.
+const GET_ANOTHER: &str = "get another with `strongroom quorum request FILE`, and have it approved";
 /// The code of all errors about approvals.
 const REJECTED: ReturnCode = ReturnCode::FUNCTION_REJECTED;

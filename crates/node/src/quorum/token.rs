@@ -40,10 +40,10 @@ impl QuorumToken {
 
     /// Returns when the token expires, in seconds since 1970. A token has one lifetime until it's approved, and another from
     /// then on. Approvals arrive with the request that uses the token, so the second one only starts if that request fails.
-    pub(super) fn expires(&self, settings: &QuorumSettings) -> u64 {
+    pub(super) fn expires(&self) -> u64 {
         match self.approved {
-            None => self.created.saturating_add(settings.generated.into()),
-            Some(approved) => approved.saturating_add(settings.approved.into()),
+            None => self.created.saturating_add(self.seconds_to_approve.into()),
+            Some(approved) => approved.saturating_add(self.seconds_to_use.into()),
         }
     }
 }

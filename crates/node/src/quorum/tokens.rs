@@ -6,16 +6,15 @@ use strongroom_crypto::random;
 use strongroom_model::{Blob, Error, Handle, Result, ReturnCode, Service, limits};
 use strongroom_wire::{InstanceId, QuorumTokenInfo, Response};
 
-use super::data::TokenPart;
+use super::data::{self, TokenPart};
 use super::{messages, token};
 use crate::access::Caller;
 use crate::node::Node;
-use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, Versioned};
+use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, Replica, Versioned};
 use crate::users::permissions::Permission;
 
 impl Caller<'_> {
-    /// Creates a token for the caller in a process, or a [detached](super::DETACHED) one. Also deletes
-    /// expired tokens.
+    /// Creates a token for the caller in a process, or a [detached](super::DETACHED) one.
     pub(crate) fn quorum_token(
         &self,
         service: Service,
@@ -28,48 +27,37 @@ impl Caller<'_> {
         let created = self.node.clock.now();
         let parts = self.node.cluster_handle.members().0.len().max(1);
         let data: Vec<u8> = (0..parts)
-            .flat_map(|_| {
-                let id = u32::from_be_bytes(random::bytes());
-                let nonce = random::bytes();
+            .flat_map(|position| {
                 let user = &principal.user;
-                TokenPart { service: service.number(), id, key, nonce, user, time: created }.encode()
+                let part = TokenPart {
+                    service: service.number(),
+                    id: 0,
+                    key,
+                    nonce: random::bytes(),
+                    user,
+                    time: created,
+                };
+                data::with_mark(part.encode(), position, self.node.serial())
             })
             .collect();
-        let record = Arc::new(QuorumToken {
-            role: principal.role,
-            user: principal.user.clone(),
-            instance,
-            service,
-            key,
-            created,
-            approved: None,
-        });
+
         self.commit(|replica| {
+            // The token keeps these lifetimes, so that `set-timeout` can't revive it.
             let settings = token::settings(replica);
-            let live = replica
-                .tokens()
-                .map(|(_, other)| &other.value)
-                .filter(|other| other.expires(&settings) > created);
-            let mut count = 0;
-            for other in live {
-                let same = (other.role, &other.user, other.service) == (record.role, &record.user, service);
-                if same && other.is_exclusive() && record.is_exclusive() {
-                    return Err(messages::second_token(&record.user, service));
-                }
-                count += 1;
-            }
-            if count >= limits::MAX_QUORUM_TOKENS {
-                return Err(Error::new(
-                    ReturnCode::DEVICE_MEMORY,
-                    format!(
-                        "the cluster has reached its limit of {count} quorum tokens: delete some, or wait until they expire"
-                    ),
-                ));
-            }
-            let change = Change::default()
-                .without_tokens(replica, |token| token.expires(&settings) <= created)
-                .and(RecordKey::Token(token::id(&data)), Expect::Absent, Some(Record::Token(Arc::clone(&record))));
-            Ok((change, ()))
+            let token = QuorumToken {
+                role: principal.role,
+                user: principal.user.clone(),
+                instance,
+                service,
+                key,
+                created,
+                approved: None,
+                seconds_to_approve: settings.generated,
+                seconds_to_use: settings.approved,
+            };
+            let change = make_room(replica, &token)?;
+            let record = Record::Token(Arc::new(token));
+            Ok((change.and(RecordKey::Token(token::id(&data)), Expect::Absent, Some(record)), ()))
         })?;
         Ok(Response::Bytes(Blob::from(data)))
     }
@@ -88,7 +76,7 @@ impl Caller<'_> {
                     || (token.role, &token.user) == (principal.role, &principal.user)
             })
             .filter_map(|token| {
-                let left = token.expires(&settings).checked_sub(now).filter(|left| *left > 0)?;
+                let left = token.expires().checked_sub(now).filter(|left| *left > 0)?;
                 let object = token.key.and_then(|key| self.object_of(&replica, key));
                 let required = token::needed(&settings, token.service, object.as_deref());
                 Some(QuorumTokenInfo {
@@ -196,4 +184,30 @@ impl Node {
             }
         }
     }
+}
+
+/// Checks that a cluster can have a new token, and returns the change that evicts expired ones. They stay
+/// until the cluster is at its limit, so that their users learn that they have expired.
+fn make_room(replica: &Replica, new: &QuorumToken) -> Result<Change> {
+    let is_expired = |token: &QuorumToken| token.expires() <= new.created;
+
+    let mut live = 0;
+    for other in replica.tokens().map(|(_, other)| &other.value).filter(|other| !is_expired(other)) {
+        let is_same = (other.role, &other.user, other.service) == (new.role, &new.user, new.service);
+        if is_same && other.is_exclusive() && new.is_exclusive() {
+            return Err(messages::second_token(&new.user, new.service));
+        }
+        live += 1;
+    }
+    if live >= limits::MAX_QUORUM_TOKENS {
+        return Err(Error::new(
+            ReturnCode::DEVICE_MEMORY,
+            format!(
+                "the cluster has reached its limit of {live} quorum tokens: delete some, or wait until they expire"
+            ),
+        ));
+    }
+
+    let is_full = replica.tokens().count() >= limits::MAX_QUORUM_TOKENS;
+    Ok(Change::default().without_tokens(replica, |token| is_full && is_expired(token)))
 }

@@ -9,7 +9,7 @@ use strongroom_model::{Blob, Result, UserName, limits};
 use strongroom_wire::{Approval, Signature};
 
 use super::approval::{MAX_APPROVALS, approver, token_id};
-use super::messages;
+use super::{data, messages};
 use crate::access::Caller;
 use crate::state::Replica;
 
@@ -22,6 +22,8 @@ pub(crate) struct VerifiedApprovals(Vec<VerifiedApproval>);
 pub(super) struct VerifiedApproval {
     /// The id of the token; `None` if the approved data can't be those of a token.
     pub(super) token: Option<[u8; 32]>,
+    /// Whether the approved data has this cluster's mark.
+    pub(super) has_mark: bool,
     /// The users who signed the token, or why the signatures don't count.
     pub(super) signers: Result<Vec<Signer>>,
 }
@@ -49,9 +51,10 @@ impl Caller<'_> {
 
     fn verify_approval(&self, approval: &Approval) -> VerifiedApproval {
         let Some(id) = token_id(approval) else {
-            return VerifiedApproval { token: None, signers: Err(messages::malformed()) };
+            return VerifiedApproval { token: None, has_mark: false, signers: Err(messages::malformed()) };
         };
-        let claimed = self.claimed_signers(&self.node.replica.read(), &id, &approval.signatures);
+        let has_mark = data::has_mark(&approval.data, self.node.serial());
+        let claimed = self.claimed_signers(&self.node.replica.read(), &id, has_mark, &approval.signatures);
         let signers = claimed.and_then(|signers| {
             for (signer, signature) in signers.iter().zip(&approval.signatures) {
                 let key = ApproverKey::from_spki(&signer.public_key);
@@ -61,7 +64,7 @@ impl Caller<'_> {
             }
             Ok(signers)
         });
-        VerifiedApproval { token: Some(id), signers }
+        VerifiedApproval { token: Some(id), has_mark, signers }
     }
 
     /// Returns the users who claim to have signed a token, one for each signature, if all of them can approve it.
@@ -69,10 +72,11 @@ impl Caller<'_> {
         &self,
         replica: &Replica,
         id: &[u8; 32],
+        has_mark: bool,
         signatures: &[Signature],
     ) -> Result<Vec<Signer>> {
-        let token = &self.own_token(replica, id)?.value;
-        self.check_expiry(replica, token)?;
+        let token = &self.own_token(replica, id, has_mark)?.value;
+        self.check_expiry(token)?;
         if signatures.is_empty() {
             return Err(messages::unsigned());
         }

@@ -103,6 +103,9 @@ pub struct User {
     /// Whether wrong passwords don't count, because the daemon has set one that nobody can guess. Any other
     /// password ends this.
     pub never_locks: bool,
+    /// A random number that tells the user from earlier and later users of the same name, also in clones of
+    /// the cluster. A user from before format 6 has none.
+    pub id: Option<u64>,
 }
 
 /// A quorum token: the wish of one user, in one program, to have one thing done that others must approve.
@@ -123,6 +126,10 @@ pub struct QuorumToken {
     pub created: u64,
     /// When enough had approved it for something that then failed: it may be used for a while from then on.
     pub approved: Option<u64>,
+    /// The seconds from `created` until the token must be approved.
+    pub seconds_to_approve: u32,
+    /// The seconds from `approved` until the token must be used.
+    pub seconds_to_use: u32,
 }
 
 /// A logout: tickets that were issued before the revision that wrote this are void.
@@ -147,6 +154,7 @@ impl User {
             public_key: None,
             mfa: false,
             never_locks: false,
+            id: Some(u64::from_le_bytes(random::bytes())),
         })
     }
 }

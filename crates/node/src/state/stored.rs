@@ -97,7 +97,7 @@ impl TryFrom<v2::Policy> for Policy {
 }
 
 impl From<&User> for v2::User {
-    fn from(User { password, epoch, failures, public_key, mfa, never_locks }: &User) -> Self {
+    fn from(User { password, epoch, failures, public_key, mfa, never_locks, id }: &User) -> Self {
         Self {
             password: password.clone(),
             epoch: *epoch,
@@ -105,12 +105,13 @@ impl From<&User> for v2::User {
             public_key: public_key.as_ref().map(|key| key.to_vec()),
             mfa: *mfa,
             never_locks: never_locks.then_some(true),
+            id: *id,
         }
     }
 }
 
 impl From<v2::User> for User {
-    fn from(v2::User { password, epoch, failures, public_key, mfa, never_locks }: v2::User) -> Self {
+    fn from(v2::User { password, epoch, failures, public_key, mfa, never_locks, id }: v2::User) -> Self {
         Self {
             password,
             epoch,
@@ -118,13 +119,24 @@ impl From<v2::User> for User {
             public_key: public_key.map(Blob::from),
             mfa,
             never_locks: never_locks == Some(true),
+            id,
         }
     }
 }
 
 impl From<&QuorumToken> for v2::QuorumToken {
     fn from(token: &QuorumToken) -> Self {
-        let QuorumToken { role, user, instance, service, key, created, approved } = token;
+        let QuorumToken {
+            role,
+            user,
+            instance,
+            service,
+            key,
+            created,
+            approved,
+            seconds_to_approve,
+            seconds_to_use,
+        } = token;
         Self {
             role: (*role).into(),
             user: user.to_string(),
@@ -133,6 +145,7 @@ impl From<&QuorumToken> for v2::QuorumToken {
             key: key.map(|handle| handle.0),
             created: *created,
             approved: *approved,
+            lifetimes: Some((*seconds_to_approve, *seconds_to_use)),
         }
     }
 }
@@ -141,7 +154,9 @@ impl TryFrom<v2::QuorumToken> for QuorumToken {
     type Error = Unreadable;
 
     fn try_from(stored: v2::QuorumToken) -> Result<Self, Unreadable> {
-        let v2::QuorumToken { role, user, instance, service, key, created, approved } = stored;
+        let v2::QuorumToken { role, user, instance, service, key, created, approved, lifetimes } = stored;
+        let usual = QuorumSettings::default();
+        let (seconds_to_approve, seconds_to_use) = lifetimes.unwrap_or((usual.generated, usual.approved));
         Ok(Self {
             role: role.into(),
             user: name(user)?,
@@ -150,6 +165,8 @@ impl TryFrom<v2::QuorumToken> for QuorumToken {
             key: key.map(Handle),
             created,
             approved,
+            seconds_to_approve,
+            seconds_to_use,
         })
     }
 }

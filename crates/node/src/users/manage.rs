@@ -150,6 +150,7 @@ impl Caller<'_> {
                 failures: if unlocks { 0 } else { old.value.failures },
                 public_key: old.value.public_key.clone().filter(|_| !reset),
                 mfa: old.value.mfa && !reset,
+                id: old.value.id,
                 ..fresh.clone()
             };
             let mut change = Change::default()

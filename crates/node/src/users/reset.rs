@@ -65,6 +65,7 @@ impl Replica {
             failures: 0,
             public_key: old.value.public_key.clone().filter(|_| keeps_key),
             mfa: old.value.mfa && keeps_key,
+            id: old.value.id,
             ..fresh.clone()
         };
         Ok(Change::default()

@@ -1,13 +1,14 @@
 //! Lifetimes of quorum tokens and logouts.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use sha2::{Digest, Sha256};
-use strongroom_model::{Handle, Profile, ReturnCode, Role, Service, limits};
-use strongroom_node::state::{Change, Expect, QuorumToken, Record, RecordKey};
+use strongroom_model::{Blob, Handle, Profile, ReturnCode, Role, Service, limits};
+use strongroom_node::state::{Change, ClusterHandle, Expect, QuorumToken, Record, RecordKey};
 use strongroom_wire::Request;
 
-use crate::common::OFFICER;
+use crate::common::{Client, OFFICER};
 use crate::people::{approved, change_password, create, name};
 use crate::world::cluster;
 
@@ -106,26 +107,60 @@ fn a_signed_token_for_a_service_without_a_quorum_isnt_prolonged() {
     assert_eq!((listed.required, listed.approvals, listed.seconds_left), (1, 0, 100));
 }
 
-/// Another officer's request deletes one of olga's tokens, which has expired, while the node deletes all of them.
+/// Another change deletes one of olga's tokens, while the node deletes all of them.
 #[test]
 fn all_tokens_of_a_program_end_with_it_even_if_one_is_deleted_meanwhile() {
     let cluster = cluster(Profile::Standard, 1);
     let (mut admin, mut olga) = (cluster.officer("admin", 1), cluster.officer("olga", 2));
-    olga.token(Service::User);
-    cluster.pass(300);
+    let first = RecordKey::Token(Sha256::digest(&*olga.token(Service::User)).into());
     olga.token(Service::Quorum);
-    cluster.pass(300);
     let mut otto = cluster.officer("otto", 3);
-    let (done, otto_is_done) = std::sync::mpsc::channel();
+    otto.token(Service::User);
+
+    let fake_cluster = Arc::clone(&cluster.fake_cluster);
     cluster.meanwhile(move || {
-        otto.token(Service::User);
-        // Its own connection must outlive the test's requests.
-        done.send(otto).unwrap();
+        let version = fake_cluster.read(|state| state.version(&first)).unwrap();
+        fake_cluster.commit(Change::default().and(first, Expect::Version(version), None)).unwrap();
     });
     drop(olga);
-    let _otto = otto_is_done.try_recv().unwrap();
+
     let left: Vec<_> = admin.tokens().into_iter().map(|token| token.user).collect();
     assert_eq!(left, [name("otto")]);
+}
+
+#[test]
+fn expired_token_stays_expired_after_a_new_timeout_and_a_new_token() {
+    let cluster = cluster(Profile::Standard, 1);
+    cluster.govern(2, 2);
+    let mut officer = cluster.officer("admin", 1);
+    let old = officer.token(Service::User);
+    cluster.pass(600);
+
+    officer.ask(Request::SetQuorumTimeouts { generated: Some(86_400), approved: Some(86_400) }).unwrap();
+    let new = officer.token(Service::User);
+    cluster.pass(600);
+
+    let refused = officer.with(vec![approved(&old, &["admin", "olga"])], create("late")).unwrap_err();
+    assert!(refused.message.contains("has expired"), "{refused}");
+    officer.with(vec![approved(&new, &["admin", "olga"])], create("late")).unwrap();
+}
+
+#[test]
+fn each_cause_of_a_refused_token_has_its_own_message() {
+    let cluster = cluster(Profile::Standard, 1);
+    cluster.govern(2, 2);
+    let mut officer = cluster.officer("admin", 1);
+    let data = officer.token(Service::User);
+    let check = |client: &mut Client, data: &Blob, cause: &str| {
+        let refused = client.with(vec![approved(data, &["admin", "olga"])], create("late")).unwrap_err();
+        assert!(refused.message.contains(cause), "{refused}");
+    };
+
+    check(&mut cluster.officer("olga", 2), &data, "another requester: log in as admin admin");
+    check(&mut cluster.officer("admin", 3), &data, "only the program that generated");
+    check(&mut officer, &Blob::from([7; 80]), "another cluster");
+    officer.with(vec![approved(&data, &["admin", "olga"])], create("early")).unwrap();
+    check(&mut officer, &data, "used already");
 }
 
 #[test]
@@ -156,6 +191,8 @@ fn a_full_store_gives_up_the_expired_and_no_others() {
             key: Some(Handle(1)),
             created,
             approved: None,
+            seconds_to_approve: 600,
+            seconds_to_use: 600,
         };
         (RecordKey::Token(Sha256::digest(number.to_be_bytes()).into()), Record::Token(token.into()))
     };

@@ -151,7 +151,7 @@ pub(crate) enum TokenSignCommand {
         #[command(flatten)]
         approval: ApprovalOption,
     },
-    /// Set how long tokens are valid
+    /// Set how long new tokens are valid
     SetTimeout {
         #[command(flatten)]
         access: Access,

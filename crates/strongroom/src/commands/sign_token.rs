@@ -38,8 +38,10 @@ fn saved_key(selector: &ClusterSelector, approver: &UserName) -> Result<SigningK
 
     let secrets = Secrets::if_readable(&home)?;
     let Some(key) = secrets.approval_key(&cluster, approver) else {
-        let message =
-            format!("no approval key of {approver} is saved for cluster {cluster}: add --private-key FILE");
+        let message = format!(
+            "no approval key of {approver} is saved for cluster {cluster}: add --private-key FILE. If the key is \
+             lost, register a new one with `strongroom quorum register --private-key FILE --login-username {approver}`"
+        );
         return Err(CliError::new(ErrorCode::Usage, message));
     };
     SigningKey::saved(&home, key)

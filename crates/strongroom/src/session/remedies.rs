@@ -73,6 +73,8 @@ impl Session {
             self.how_to_get_approval(&tokens).ok().filter(|remedy| !remedy.commands.is_empty())
         } else if error.message.starts_with(Service::TOO_FEW_APPROVALS) {
             self.how_to_complete_approval()
+        } else if error.message == Service::INVALID_PAIR {
+            self.how_to_correct_signatures()
         } else if error.code == ReturnCode::USER_NOT_LOGGED_IN {
             self.how_to_be_officer()
         } else {
@@ -175,6 +177,21 @@ impl Session {
 
         let sentence = "Add the missing approvals, and repeat this command:".to_owned();
         (!commands.is_empty()).then(|| Remedy { sentence, commands: without_repetitions(commands) })
+    }
+
+    /// Explains a wrong signature. Where commands imitate cloudhsm-cli, that refusal has other causes, too.
+    fn how_to_correct_signatures(&self) -> Option<Remedy> {
+        if self.is_like_cloudhsm_cli().ok()? {
+            return None;
+        }
+
+        let invocation = self.0.invocation.borrow();
+        let sentence = format!(
+            "A signer can't approve this, or has used another key than the one that is registered in this cluster. \
+             Request it again. An approver who has lost the key registers a new one with `{}`.",
+            invocation.command("quorum register --private-key FILE --login-username NAME")
+        );
+        Some(Remedy { sentence, commands: Vec::new() })
     }
 
     /// Returns the tokens that a request needs, each with the option that passes it.

@@ -146,7 +146,7 @@ impl Plan {
 
         if let Some(clusters) = self.clusters_that(|step| !is_service_cluster(&step.options.name)) {
             revived.push(format!(
-                "in {clusters}, the keys, users, passwords and TLS keys that were deleted or replaced later"
+                "in {clusters}, the keys, shares, users, passwords and TLS keys that were deleted or replaced later"
             ));
         }
 

@@ -8,6 +8,7 @@ mod id;
 mod import;
 mod list;
 mod namesakes;
+mod replicate;
 mod search;
 mod template;
 mod unwrap;
@@ -18,7 +19,7 @@ use strongroom_model::{ObjectClass, ObjectInfo, Role};
 use strongroom_wire::Request;
 
 pub(crate) use self::search::{find, find_half, find_one};
-use crate::args::{KeyCommand, OneKey, ReplicationClusters, Share};
+use crate::args::{KeyCommand, OneKey, Share};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text, say};
@@ -51,7 +52,7 @@ pub(crate) fn run(
         KeyCommand::Unshare(arguments) => share(sessions, arguments, false),
         KeyCommand::Wrap(command) => wrap::run(sessions, command),
         KeyCommand::Unwrap(command) => unwrap::run(sessions, command),
-        KeyCommand::Replicate { key, clusters } => replicate(sessions, key, clusters),
+        KeyCommand::Replicate { key, clusters } => replicate::run(sessions, key, clusters),
     }
 }
 
@@ -98,35 +99,4 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
     let state = if shared { "now" } else { "no longer" };
     let text = say(format!("The key {} is {state} shared with {username}.", handle.reference()));
     Ok(text.with(json!({"message": message})))
-}
-
-fn replicate(
-    sessions: &SessionManager,
-    OneKey { access, filter }: &OneKey,
-    clusters: &ReplicationClusters,
-) -> Result<Output, CliError> {
-    let filter = Filter::parse(filter)?;
-    let (session, destination) = match sessions.two(access, clusters)? {
-        Some(both) => sessions.login_to_both(&both, Role::CryptoUser).map(|[from, to]| (from, Some(to)))?,
-        None => (sessions.login(access, Role::CryptoUser)?, None),
-    };
-    let key = find_one(&session, &filter, "so there is nothing to replicate")?;
-    if !key.token {
-        return Err(CliError::new(
-            ErrorCode::Key,
-            "a session key exists on one node only: make it a token key with `strongroom key set-attribute --name \
-             token --value true`",
-        ));
-    }
-    if !views::is_everywhere(&session, key.handle)? {
-        return Err(CliError::verbatim("The selected key is not synchronized throughout the cluster"));
-    }
-    if let Some(to) = destination {
-        let (_, serial) = to.token()?;
-        let request = Request::ExtractMasked { handle: key.handle, to: serial };
-        let masked = session.call_about(key.handle, &request)?.into_bytes()?;
-        to.call(&Request::InsertMasked { masked })?.into_object()?;
-    }
-    Ok(say(format!("Replicated the key {}.", key.handle.reference()))
-        .with(json!({"message": "Successfully replicated key"})))
 }

@@ -128,6 +128,16 @@ impl Catalogue {
         Ok(())
     }
 
+    /// Returns the IDs of the images that had no entry at the start.
+    pub(super) fn unlisted(&self) -> &[String] {
+        &self.local.unlisted
+    }
+
+    /// Writes the entry of an image that has none. The list must not be shared.
+    pub(super) fn relist(&self, info: BackupInfo) -> Result<(), BackupError> {
+        self.local.put(info)
+    }
+
     /// Adds an image that another machine has sent.
     pub(super) fn add_copy(&self, id: &str, image: ImageFile) -> Result<(), BackupError> {
         self.images().add(id, image)?;

@@ -9,7 +9,7 @@ use strongroom_cluster::{Backup, BackupHeader, Cluster, Image, ImageWriter, Seal
 use strongroom_daemon_control::{BackupInfo, BackupReason, BackupState, Part};
 use strongroom_daemon_home::{AwsApi, Inventory, KeyRing, SavedPasswords};
 use strongroom_formats::v2::{ApiRecords, Installation, NamedBytes};
-use strongroom_model::{BackupParts, NodeId, Profile, is_managed_cluster, is_service_cluster};
+use strongroom_model::{BackupParts, NodeId, is_managed_cluster, is_service_cluster};
 use strongroom_store::Export;
 
 use super::entry::{Entry, EntryError};
@@ -216,39 +216,27 @@ impl Backups {
             return Err(OutdatedKeysError.into());
         }
         let now = SystemClock::since_epoch();
-        let first = first.map(Cluster::info);
-        let emulated = first.as_ref().filter(|info| info.profile == Profile::CloudHsm);
-        let cloudhsm_options = emulated.map(|info| info.cloudhsm_options);
-        let (cluster, serial) = first.map(|info| (info.name, info.serial)).unwrap_or_default();
+        let serial = first.map(|cluster| cluster.info().serial).unwrap_or_default();
         let id = catalogue::new_id();
-        let header = BackupHeader { id: id.clone(), created: now.as_secs(), serial: serial.clone() };
+        let header = BackupHeader { id: id.clone(), created: now.as_secs(), serial };
         let unwritten = self.catalogue.images().unwritten(&id);
         let draft = wiping_stack(|| self.write_image(header, &keys, content)).map_err(&unwritten)?;
         // An image counts only if it can be read again.
         let written = draft.rewound().and_then(std::fs::File::try_clone).map_err(&unwritten)?;
         let image = wiping_stack(|| SealedImage::parse(written)?.open(&backup_roots(&keys)))?;
-        let summary = image.cluster(&cluster).map(|cluster| cluster.summary).unwrap_or_default();
+        let described = describe(&image, draft.len().map_err(&unwritten)?);
         let info = BackupInfo {
-            id,
-            state: BackupState::Ready,
-            parts: BackupParts { referenced_files, ..parts_of(&image, &cluster) },
-            cluster,
-            serial,
-            created: now.as_secs(),
+            parts: BackupParts { referenced_files, ..described.parts },
             millis: millis_of(now),
             reason,
-            never_expires: false,
-            delete_at: None,
-            source: None,
-            bytes: draft.len().map_err(&unwritten)?,
-            users: summary.users,
-            objects: summary.objects,
             number,
-            cloudhsm_options,
-            origin: None,
+            ..described
         };
-        drop(image);
         self.catalogue.add(&info, draft)?;
+        self.note_revisions_in(&image);
+        self.note_newest_backup();
+        drop(image);
+
         let BackupInfo { id, cluster, users, objects, bytes, .. } = &info;
         if info.parts.is_installation {
             tracing::info!("made {id} of the installation: {bytes} bytes ({reason})");
@@ -289,6 +277,34 @@ impl Backups {
         let content = self.inventory.get().to_file().into();
         installation.files.push(NamedBytes { name: Inventory::FILE.to_owned(), content });
         writer.finish(Installation { key_ring: keys.to_bytes(), ..installation }).map(|()| draft)
+    }
+}
+
+/// Returns the entry of a requested backup, as far as its image tells it.
+pub(super) fn describe(image: &Image, bytes: u64) -> BackupInfo {
+    let BackupHeader { id, created, serial } = image.header.clone();
+    let first = image.clusters.iter().find(|cluster| cluster.lineage().serial == serial);
+    let cluster = first.map(|first| first.layout.name.clone()).unwrap_or_default();
+    let summary = first.map(|first| first.summary).unwrap_or_default();
+
+    BackupInfo {
+        id,
+        state: BackupState::Ready,
+        parts: parts_of(image, &cluster),
+        cluster,
+        serial,
+        created,
+        millis: 0,
+        reason: BackupReason::Requested,
+        never_expires: false,
+        delete_at: None,
+        source: None,
+        bytes,
+        users: summary.users,
+        objects: summary.objects,
+        number: 0,
+        cloudhsm_options: first.and_then(|first| first.cloudhsm_options),
+        origin: None,
     }
 }
 

@@ -10,6 +10,7 @@ use strongroom_daemon_home::files::FileError;
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_os::files::{self, Stamp};
 
+use super::inventory::has_all_files;
 use super::{BackupError, Backups, ImageFile, lineage};
 
 /// How long a check of an unchanged image holds.
@@ -115,9 +116,7 @@ impl Backups {
                 self.first_usable(lineage::backups_of(&all, name, inventory.serial(name)))
             }
             Part::Api(api) => self.first_usable(all.iter().rev().filter(|info| info.has_api(api.name()))),
-            Part::Files => self.first_usable(
-                all.iter().rev().filter(|info| info.parts.is_installation && info.parts.missing.is_empty()),
-            ),
+            Part::Files => self.first_usable(all.iter().rev().filter(|info| has_all_files(info))),
         }
     }
 

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use strongroom_cluster::SealedImage;
-use strongroom_daemon_home::KeyRing;
 use strongroom_daemon_home::files::{self, FileError};
-use strongroom_os::files::{IfExists, PRIVATE, create, flush, flush_parent};
+use strongroom_daemon_home::{KeyRing, make_directory};
+use strongroom_os::files::{IfExists, PRIVATE, PRIVATE_FOLDER, create, flush, flush_parent};
 
 use super::bucket::Bucket;
 use super::catalogue::new_id;
@@ -45,6 +45,8 @@ impl Images {
 
     /// Creates a temporary file in the folder.
     pub(super) fn draft(&self) -> io::Result<ImageFile> {
+        // Somebody may have removed the folder while the daemon runs. The next step reports any other problem.
+        let _ = make_directory(&self.folder, PRIVATE_FOLDER);
         ImageFile::create(&self.path(&new_id()).with_extension("new"))
     }
 

@@ -1,8 +1,10 @@
-//! Reads from backups what an installation must have.
+//! Reads from backups what an installation must have, and keeps the inventory up to date with them.
 
+use std::collections::BTreeSet;
+use std::slice;
 use std::sync::Arc;
 
-use strongroom_cluster::RestoreOptions;
+use strongroom_cluster::{Image, RestoreOptions};
 use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
 use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster};
 use strongroom_formats::v2::Installation;
@@ -14,6 +16,74 @@ impl Backups {
     /// Reads the inventory at the daemon's start. The backups replace a missing or damaged one.
     pub fn load_inventory(&self) {
         self.inventory.load(|| self.backed_up_inventory());
+    }
+
+    /// Compares the backups with the inventory at the daemon's start. Either of them may be an older copy.
+    pub fn compare_with_inventory(&self) {
+        self.relist_images();
+        // With etcd, other machines add and delete backups.
+        let known = self.inventory.get().newest_backup.filter(|_| !self.home.store_settings().exists());
+        let Some(known) = known else { return };
+
+        let all = self.list(None);
+        let position = all.iter().position(|info| info.id == known);
+        if position.is_none() && !known.is_empty() {
+            tracing::warn!("the newest backup, {known}, has disappeared");
+            self.inventory.change(|inventory| inventory.has_lost_backups = true);
+        } else {
+            self.catch_up_with(&all[position.map_or(0, |position| position + 1)..]);
+        }
+        self.note_newest_backup();
+    }
+
+    /// Adds to the inventory what the backups that it doesn't know have.
+    fn catch_up_with(&self, newer: &[Arc<BackupInfo>]) {
+        if !newer.iter().any(|info| info.is_ready_original()) {
+            return;
+        }
+        let backed_up = self.backed_up_inventory();
+        self.inventory.change(|inventory| inventory.extend(backed_up));
+
+        let Inventory { clusters, apis, .. } = self.inventory.get();
+        let parts = clusters.into_keys().map(Part::Cluster).chain(apis.into_iter().map(Part::Api));
+        let newest: BTreeSet<_> =
+            parts.filter_map(|part| Some(self.newest_with(&part)?.id.clone())).collect();
+        for info in newer.iter().filter(|info| info.is_ready_original() && newest.contains(&info.id)) {
+            // A download would delay the start.
+            if self.image_here(&info.id).is_some()
+                && let Ok(image) = self.read(&info.id)
+            {
+                self.note_revisions_in(&image);
+            }
+        }
+    }
+
+    /// Notes in the inventory that the stores have acknowledged the revisions in an image.
+    pub(super) fn note_revisions_in(&self, image: &Image) {
+        self.inventory.change(|inventory| {
+            for cluster in &image.clusters {
+                if let Some(listed) = inventory.clusters.get_mut(&cluster.layout.name)
+                    && listed.serial == Some(cluster.lineage().serial)
+                {
+                    listed.revision = listed.revision.max(cluster.layout.revision);
+                }
+            }
+
+            for api in AwsApi::ALL {
+                if let Some(records) = image.installation.api(api.name()) {
+                    let listed = inventory.api_revisions.entry(api).or_default();
+                    *listed = records.revision.max(*listed);
+                }
+            }
+        });
+    }
+
+    /// Notes the newest backup in the inventory, unless its deletion is scheduled.
+    pub fn note_newest_backup(&self) {
+        self.inventory.change(|inventory| {
+            let newest = self.catalogue.list().into_iter().rfind(|info| info.is_ready_original());
+            inventory.newest_backup = Some(newest.map(|info| info.id.clone()).unwrap_or_default());
+        });
     }
 
     fn backed_up_inventory(&self) -> Inventory {
@@ -40,6 +110,8 @@ impl Backups {
 
         let mut inventory = Inventory::parse(self.read(&info.id).ok()?.installation.file(Inventory::FILE)?)?;
         inventory.clusters.retain(|name, _| is_valid_name(name));
+        // The image lists itself nowhere, so the start must compare the stores with all backups.
+        inventory.newest_backup = inventory.newest_backup.and(Some(String::new()));
         Some(inventory)
     }
 }
@@ -92,6 +164,14 @@ pub(super) fn of_list(all: &[Arc<BackupInfo>]) -> Inventory {
         }
     }
     inventory
+}
+
+/// Returns whether a backup has all CAs and files of its installation. It may lack stores and other backups.
+pub(super) fn has_all_files(info: &BackupInfo) -> bool {
+    let is_file = |phrase: &String| {
+        !phrase.starts_with("backup-") && named_in(slice::from_ref(phrase)) == Inventory::default()
+    };
+    info.parts.is_installation && !info.parts.missing.iter().any(is_file)
 }
 
 /// Returns the clusters and APIs among the phrases that say what a backup lacks.

@@ -19,6 +19,7 @@ mod lineage;
 mod local_list;
 mod opened_image;
 mod policy;
+mod relisting;
 mod shared_list;
 
 #[cfg(test)]
@@ -124,6 +125,7 @@ impl Backups {
     /// Forgets all backups, after their files were moved away.
     pub fn forget_all(&self) {
         self.catalogue.forget_all();
+        self.note_newest_backup();
     }
 
     fn keys(&self) -> Arc<KeyRing> {
@@ -336,6 +338,7 @@ impl Backups {
                 self.catalogue.expire(&info.id, now + policy::DELETION_WINDOW)?;
                 continue;
             }
+            self.note_newest_backup();
             let purged = self.catalogue.purge(info);
             if purged
                 .map_err(|error| BackupError::NotPurged { id: info.id.clone(), error: Box::new(error) })?

@@ -7,6 +7,8 @@ use strongroom_daemon_control::BackupInfo;
 use strongroom_daemon_home::{AwsApi, Inventory};
 use strongroom_model::is_managed_cluster;
 
+use super::inventory::has_all_files;
+
 /// Returns the backups that contain the cluster with this name and serial number, the newest first. `all` has
 /// the oldest first.
 pub(super) fn backups_of<'a>(
@@ -32,8 +34,8 @@ pub(super) fn backups_of<'a>(
     })
 }
 
-/// Returns the IDs of the backups that must not expire: the newest good one with each listed cluster, and
-/// with each API.
+/// Returns the IDs of the backups that must not expire: the newest good one with each listed cluster, with
+/// each API, and with all files.
 pub(super) fn needed(all: &[Arc<BackupInfo>], inventory: &Inventory, is_shared: bool) -> BTreeSet<String> {
     let mut clusters = BTreeSet::new();
     for name in inventory.clusters.keys() {
@@ -58,5 +60,6 @@ pub(super) fn needed(all: &[Arc<BackupInfo>], inventory: &Inventory, is_shared: 
     for api in AwsApi::ALL {
         needed.extend(all.iter().rfind(|info| info.is_ready_original() && info.has_api(api.name())));
     }
+    needed.extend(all.iter().rfind(|info| info.is_ready_original() && has_all_files(info)));
     needed.into_iter().map(|info| info.id.clone()).collect()
 }

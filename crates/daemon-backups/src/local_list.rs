@@ -11,11 +11,15 @@ use parking_lot::Mutex;
 use strongroom_daemon_control::BackupInfo;
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_home::{HomeError, files};
+use strongroom_os::files::read_regular;
 
 use super::BackupError;
 use super::bucket::Bucket;
 use super::entry::{Entry, EntryError};
 use super::images::Images;
+
+/// The size of the largest entry.
+const MAX_ENTRY_MIB: u64 = 1;
 
 /// The backups that this machine knows.
 pub(super) struct LocalList {
@@ -24,6 +28,8 @@ pub(super) struct LocalList {
     /// The entries are shared, because the schedule and `status` list them several times a second.
     entries: Mutex<BTreeMap<String, Arc<BackupInfo>>>,
     last_number: AtomicU64,
+    /// The IDs of the images whose entries were missing or damaged at the start.
+    pub(super) unlisted: Vec<String>,
 }
 
 impl LocalList {
@@ -31,9 +37,11 @@ impl LocalList {
     pub(super) fn open(folder: &Path, bucket: Option<Bucket>) -> Result<Self, HomeError> {
         let unreadable = |error| HomeError::io("read", folder, error);
         let mut entries = BTreeMap::new();
-        let mut images = Vec::new();
+        let mut unlisted = Vec::new();
+        let mut of_later_formats = Vec::new();
         for entry in fs::read_dir(folder).map_err(unreadable)? {
             let path = entry.map_err(unreadable)?.path();
+            let id = path.file_stem().and_then(OsStr::to_str).unwrap_or_default().to_owned();
             match path.extension().and_then(OsStr::to_str) {
                 // What was being written when the daemon was killed.
                 Some("new") => files::remove(&path).map_err(|error| HomeError::io("remove", &path, error))?,
@@ -41,20 +49,19 @@ impl LocalList {
                     Ok(info) => {
                         entries.insert(info.id.clone(), Arc::new(info));
                     }
-                    Err(problem) => tracing::warn!("{} is ignored: {problem}", path.display()),
+                    Err(problem) => {
+                        tracing::warn!("{} is ignored: {problem}", path.display());
+                        if let EntryError::LaterFormat(_) = problem {
+                            of_later_formats.push(id);
+                        }
+                    }
                 },
-                Some("image") => images.push(path),
+                Some("image") => unlisted.push(id),
                 _ => {}
             }
         }
-        // Of one that was being made when the daemon was killed; but an entry may have been lost, too.
-        for path in images.iter().filter(|path| !path.with_extension("json").exists()) {
-            tracing::warn!(
-                "{} is in no list of backups: remove it, or inspect it with `strongroom backup verify --file {}`",
-                path.display(),
-                strongroom_os::terminal::quoted_path(path)
-            );
-        }
+        unlisted.retain(|id| !entries.contains_key(id) && !of_later_formats.contains(id));
+
         let images = Images::new(folder, bucket);
         let last = entries.values().map(|info| info.number).max().unwrap_or(0);
         Ok(Self {
@@ -62,6 +69,7 @@ impl LocalList {
             images,
             entries: Mutex::new(entries),
             last_number: AtomicU64::new(last),
+            unlisted,
         })
     }
 
@@ -132,7 +140,7 @@ impl LocalList {
 }
 
 fn read_entry(path: &Path) -> Result<BackupInfo, EntryError> {
-    let text = fs::read(path)?;
+    let text = read_regular(path, MAX_ENTRY_MIB)?;
     let info = Entry::read(&text)?;
     if path.file_stem().and_then(OsStr::to_str) == Some(&info.id) {
         Ok(info)

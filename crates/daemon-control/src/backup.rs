@@ -65,7 +65,7 @@ pub enum BackupCommand {
 }
 
 /// A part of an installation that can be damaged and restored by itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Part {
     /// The cluster with this name.
     Cluster(String),

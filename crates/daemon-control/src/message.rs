@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use strongroom_daemon_home::ListedFile;
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, Role, UserName};
 use strongroom_wire::QuorumSettings;
 
@@ -265,6 +266,8 @@ pub enum ControlRequest {
         /// The cluster's name.
         cluster: String,
     },
+    /// Says that a command is about to write a file, which may be lost: [`ControlResponse::Done`].
+    NoteWriting(ListedFile),
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -426,6 +429,8 @@ pub enum ControlResponse {
     PasswordCheck(PasswordCheck),
     /// A cluster's quorum values.
     QuorumSettings(QuorumSettings),
+    /// The request has no result.
+    Done,
 }
 
 /// The result of comparing a password with a user's hash.

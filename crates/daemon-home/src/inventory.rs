@@ -11,7 +11,13 @@ use strongroom_model::{Hash, hex};
 
 use crate::{AwsApi, Home, SavedPasswords};
 
-/// Everything that was created and not deleted. The names of its members are part of the stored format.
+/// The most clusters that a file can list. The checksum needs about 2 KB of memory for each.
+const MAX_CLUSTERS: usize = 4096;
+/// The size of the largest `clusters.json`, in bytes. Parsing it needs up to 100 times as much memory.
+const MAX_LEGACY_LEN: usize = 256 * 1024;
+
+/// Everything that was created and not deleted. The names of its members are part of the stored format. A new
+/// member must be left out while it has its default, or the checksums of older files become wrong.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Inventory {
@@ -23,6 +29,25 @@ pub struct Inventory {
     pub files: BTreeSet<ListedFile>,
     /// Whether it has replaced a lost inventory, and no backup or restore has confirmed it since.
     pub is_rebuilt: bool,
+    /// A revision that the store of each API has acknowledged. An older store was rolled back.
+    #[serde(skip_serializing_if = "is_default")]
+    pub api_revisions: BTreeMap<AwsApi, u64>,
+    /// The ID of the newest backup, or an empty text before the first. The inventory of version 0.5 has none.
+    #[serde(skip_serializing_if = "is_default")]
+    pub newest_backup: Option<String>,
+    /// Whether the newest backup has disappeared, and nobody has requested one since.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_lost_backups: bool,
+    /// The lost files that commands have written again. They lack what only the lost ones had.
+    #[serde(skip_serializing_if = "is_default")]
+    pub recreated: BTreeSet<ListedFile>,
+}
+
+/// The content of `inventory.json`.
+#[derive(Deserialize)]
+struct File {
+    checksum: String,
+    inventory: Inventory,
 }
 
 /// A cluster as it was last served. A damaged store can't tell this any more.
@@ -35,6 +60,12 @@ pub struct ListedCluster {
     pub nodes: Vec<u16>,
     /// Whether it's in etcd, where another machine can delete it.
     pub is_shared: bool,
+    /// A revision that its store in the home directory has acknowledged. An older store was rolled back.
+    #[serde(skip_serializing_if = "is_default")]
+    pub revision: u64,
+    /// Whether `secrets.json` must have an entry for it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_saved_passwords: bool,
 }
 
 /// A file that the daemon can't recreate with the same content.
@@ -52,22 +83,27 @@ pub enum ListedFile {
     ClientConfig,
     /// The saved passwords.
     SavedPasswords,
+    /// The daemon's configuration.
+    DaemonConfig,
 }
 
 impl Inventory {
     /// The name of the file, also in images.
     pub const FILE: &str = "inventory.json";
+    /// The size of the largest file.
+    pub(crate) const MAX_FILE_MIB: u64 = 1;
 
     /// Parses a file. Returns `None` if it's damaged.
     pub fn parse(content: &[u8]) -> Option<Self> {
-        let file: Value = serde_json::from_str(&strongroom_text::decode(content).ok()?).ok()?;
-
-        // Without the checksum, a damaged name would pass for a lost cluster.
-        let inventory = file.get("inventory")?;
-        if file["checksum"] != checksum(inventory) {
+        if content.len() as u64 > Self::MAX_FILE_MIB << 20 {
             return None;
         }
-        Self::deserialize(inventory).ok()
+        let file: File = serde_json::from_str(&strongroom_text::decode(content).ok()?).ok()?;
+
+        // Without the checksum, a damaged name would pass for a lost cluster.
+        let inventory = file.inventory;
+        (inventory.clusters.len() <= MAX_CLUSTERS && file.checksum == checksum(&json!(inventory)))
+            .then_some(inventory)
     }
 
     /// Returns the content of the file.
@@ -78,6 +114,9 @@ impl Inventory {
 
     /// Parses the intact entries of `clusters.json`, which earlier builds of 0.5 wrote.
     pub(crate) fn parse_legacy(content: &[u8], is_shared: bool) -> Self {
+        if content.len() > MAX_LEGACY_LEN {
+            return Self::default();
+        }
         let entries: BTreeMap<String, Value> = serde_json::from_slice(content).unwrap_or_default();
 
         let mut inventory = Self::default();
@@ -100,6 +139,7 @@ impl Inventory {
         }
         self.apis.extend(other.apis);
         self.files.extend(other.files);
+        self.newest_backup = self.newest_backup.take().or(other.newest_backup);
     }
 
     /// Returns the serial number of a listed cluster, if it's known.
@@ -112,8 +152,8 @@ impl ListedFile {
     /// The files of the CAs.
     pub const OF_AUTHORITIES: [Self; 4] =
         [Self::CustomerCa, Self::AwsRoot, Self::ManufacturerRoot, Self::ApiChain];
-    /// The files that commands write.
-    pub const OF_COMMANDS: [Self; 2] = [Self::ClientConfig, Self::SavedPasswords];
+    /// The files that commands and users write.
+    pub const OF_USERS: [Self; 3] = [Self::ClientConfig, Self::SavedPasswords, Self::DaemonConfig];
 
     /// Returns the path from the home directory, with slashes.
     pub const fn name(self) -> &'static str {
@@ -124,6 +164,7 @@ impl ListedFile {
             Self::ApiChain => "authorities/aws-apis-chain.crt",
             Self::ClientConfig => "client.toml",
             Self::SavedPasswords => SavedPasswords::FILE,
+            Self::DaemonConfig => "config.toml",
         }
     }
 
@@ -138,6 +179,10 @@ impl ListedFile {
         path.extend(self.name().split('/'));
         path
     }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 fn checksum(value: &Value) -> String {
@@ -157,20 +202,26 @@ mod tests {
         "files": ["CustomerCa", "AwsRoot", "ManufacturerRoot", "ApiChain", "ClientConfig", "SavedPasswords"]}}"#;
 
     fn pay() -> BTreeMap<String, ListedCluster> {
-        let cluster = ListedCluster { serial: Some("0a1b".to_owned()), nodes: vec![0, 2], is_shared: true };
+        let cluster = ListedCluster {
+            serial: Some("0a1b".to_owned()),
+            nodes: vec![0, 2],
+            is_shared: true,
+            ..Default::default()
+        };
         [("pay".to_owned(), cluster)].into()
     }
 
     #[test]
     fn released_file_is_read_also_with_bom_and_crlf() {
         let saved = format!("\u{feff}{}", RELEASED.replace('\n', "\r\n"));
-        let Inventory { clusters, apis, files, is_rebuilt } = Inventory::parse(saved.as_bytes()).unwrap();
+        let Inventory { clusters, apis, files, is_rebuilt, .. } = Inventory::parse(saved.as_bytes()).unwrap();
         assert_eq!((clusters, apis.len(), files.len(), is_rebuilt), (pay(), 3, 6, true));
     }
 
     #[test]
     fn flipped_bit_neither_adds_nor_drops_a_part() {
-        let inventory = Inventory { clusters: pay(), ..Inventory::default() };
+        let mut inventory = Inventory { clusters: pay(), ..Inventory::default() };
+        inventory.clusters.entry("pay".to_owned()).or_default().revision = 12;
         let content = inventory.to_file();
         assert_eq!(Inventory::parse(&content).unwrap(), inventory);
 
@@ -179,6 +230,17 @@ mod tests {
             damaged[bit / 8] ^= 1 << (bit % 8);
             assert!(Inventory::parse(&damaged).is_none_or(|read| read == inventory), "bit {bit}");
         }
+    }
+
+    #[test]
+    fn file_past_a_limit_is_rejected() {
+        let with = |count| {
+            let clusters = (0..count).map(|number: usize| (number.to_string(), ListedCluster::default()));
+            Inventory { clusters: clusters.collect(), ..Inventory::default() }.to_file()
+        };
+        assert!(Inventory::parse(&with(MAX_CLUSTERS)).is_some());
+        assert!(Inventory::parse(&with(MAX_CLUSTERS + 1)).is_none());
+        assert!(Inventory::parse(&[with(1), vec![b' '; 1 << 20]].concat()).is_none());
     }
 
     #[test]

@@ -4,12 +4,10 @@ use std::fs;
 use std::path::PathBuf;
 
 use parking_lot::Mutex;
-use strongroom_os::files::read_at_most;
+use strongroom_os::files::read_regular;
 
 use crate::{Home, Inventory, files};
 
-/// The size of the largest file that the daemon reads.
-const MAX_FILE_MIB: u64 = 16;
 /// What earlier builds of 0.5 had in the inventory's place.
 const LEGACY_FILE: &str = "clusters.json";
 /// The first format of home directories that always have one of the two files.
@@ -42,7 +40,7 @@ impl InventoryFile {
         if let Some(inventory) = self.read() {
             self.state.lock().inventory = inventory;
         } else {
-            let content = read_at_most(&legacy, MAX_FILE_MIB).unwrap_or_default();
+            let content = read_regular(&legacy, Inventory::MAX_FILE_MIB).unwrap_or_default();
             let mut rebuilt = Inventory::parse_legacy(&content, self.home.store_settings().exists());
             rebuilt.extend(backed_up());
 
@@ -89,16 +87,24 @@ impl InventoryFile {
         result
     }
 
-    /// Declares the content complete, and repairs a file that was damaged while the daemon ran.
+    /// Declares the content complete.
     pub fn confirm(&self) {
-        if self.read().is_none() {
-            self.state.lock().is_saved = false;
-        }
         self.change(|inventory| inventory.is_rebuilt = false);
+        self.repair();
+    }
+
+    /// Writes the file again if it was damaged or replaced while the daemon ran.
+    pub fn repair(&self) {
+        {
+            let mut state = self.state.lock();
+            // A home directory that has nothing needs no file.
+            state.is_saved &= self.read().unwrap_or_default() == state.inventory;
+        }
+        self.change(|_| ());
     }
 
     fn read(&self) -> Option<Inventory> {
-        Inventory::parse(&read_at_most(&self.path(), MAX_FILE_MIB).ok()?)
+        Inventory::parse(&read_regular(&self.path(), Inventory::MAX_FILE_MIB).ok()?)
     }
 }
 

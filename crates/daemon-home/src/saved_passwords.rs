@@ -105,8 +105,12 @@ impl SavedPasswords {
 
     /// Parses the content of a file. One that is damaged has no passwords.
     pub fn parse(content: &[u8]) -> Self {
-        let text = strongroom_text::decode(content).ok();
-        text.and_then(|text| strongroom_text::from_json(&text).ok()).unwrap_or_default()
+        Self::try_parse(content).unwrap_or_default()
+    }
+
+    /// Parses the content of a file. Returns `None` if it's damaged.
+    pub fn try_parse(content: &[u8]) -> Option<Self> {
+        strongroom_text::from_json(&strongroom_text::decode(content).ok()?).ok()
     }
 
     /// Returns the content of the file.

@@ -62,7 +62,8 @@ impl AuditedRequest {
             | R::HasPasswordReset { .. } | R::Calls { .. } | R::Monitor { console: None, .. } | R::Shutdown
             | R::Objects { .. } | R::Keys { .. } | R::Troubles | R::FastPasswordHashes | R::FailedCalls { .. }
             | R::ReportRefusals | R::ServesHttps | R::RecordAwsCalls { .. } | R::AwsResources
-            | R::IsUsed | R::UnfiredFaults | R::CheckPassword { .. } | R::QuorumSettings { .. } => return None,
+            | R::IsUsed | R::UnfiredFaults | R::CheckPassword { .. } | R::QuorumSettings { .. }
+            | R::NoteWriting(_) => return None,
         })
     }
 

@@ -115,6 +115,10 @@ impl RequestHandler {
             ControlRequest::QuorumSettings { cluster } => {
                 self.manager.quorum_settings(&cluster).map(ControlResponse::QuorumSettings)
             }
+            ControlRequest::NoteWriting(file) => {
+                self.manager.note_writing(file);
+                Ok(ControlResponse::Done)
+            }
             ControlRequest::RotateMaskingKey { cluster } => {
                 self.manager.rotate_masking_key(&cluster).map(ControlResponse::Cluster)
             }

@@ -28,6 +28,8 @@ use crate::{ServeError, logging, process, temporary};
 const ALLOW_HSM1: &str = "STRONGROOM_ALLOW_HSM1";
 /// How often the daemon looks whether a backup is due.
 const BACKUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How often the inventory gets the revisions of the stores. It also gets them with each backup, and at the end.
+const INVENTORY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the daemon retries the clusters and APIs that it can't serve.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the timelines get the marks of what has happened without a request.
@@ -158,6 +160,7 @@ pub fn serve(options: &ServeOptions) -> Result<(), ServeError> {
                 manager.logs().expire(config.audit.retention_days, now);
             })
         })
+        .and_then(|()| repeat("inventory", INVENTORY_INTERVAL, &manager, ClusterManager::update_inventory))
         .and_then(|()| follow_machines(&manager))
         .and_then(|()| repeat("timelines", TIMELINE_INTERVAL, &manager, keep_timelines))
         .and_then(|()| watch_home(&manager, end))

@@ -190,11 +190,7 @@ fn insert_user(name: &str, role: Role, masked: &Blob) -> Request {
 }
 
 fn create(officer: &mut Client, name: &str, role: Role) {
-    let login = strongroom_wire::Login {
-        role,
-        user: Some(name.parse().unwrap()),
-        password: Blob::from(&b"new-password"[..]),
-    };
+    let login = Login { role, user: Some(name.parse().unwrap()), password: Blob::from(&b"new-password"[..]) };
     assert_eq!(officer.code(Request::CreateUser(login)), ReturnCode::OK);
 }
 

@@ -70,7 +70,7 @@ impl CommitMarker {
     pub(crate) fn create(path: &Path, state: &State) -> Result<Self, StoreError> {
         let failed = |error| StoreError::io("create", path, error);
         let fresh = path.with_extension("witness.new");
-        let file = files::create(&fresh, PRIVATE, IfExists::Truncate).map_err(failed)?;
+        let file = files::create_readable(&fresh, PRIVATE, IfExists::Truncate).map_err(failed)?;
         files::write_at(&file, &[0; 2 * SLOT], 0).map_err(failed)?;
         let newest = Mark::of(state);
         files::write_at(&file, &newest.encode(), newest.offset()).map_err(failed)?;
@@ -115,6 +115,18 @@ impl CommitMarker {
                 ),
             )),
         }
+    }
+
+    /// Checks that the path still leads to this file, and that the file has the last acknowledged state.
+    pub(crate) fn check_file(&self) -> Result<(), StoreError> {
+        let expected = self.newest.encode();
+        let mut slot = vec![0; expected.len()];
+        let is_read = files::read_at(&self.file, &mut slot, self.newest.offset()).is_ok();
+
+        if !is_read || slot != expected || !files::is_at(&self.file, &self.path) {
+            return Err(StoreError::Detached { file: self.path.clone() });
+        }
+        Ok(())
     }
 
     /// Checks a state as [`Self::check`] does, and records it if it's one commit ahead.

@@ -109,6 +109,13 @@ pub enum StoreError {
     /// changed.
     #[error("the token's files were deleted or replaced; call C_Finalize and C_Initialize")]
     Replaced,
+    /// Somebody has removed or replaced a file of an open [`SledStore`](crate::SledStore). Nothing has
+    /// changed.
+    #[error("{} was removed or replaced, so a change would be lost; run `strongroom status`", file.display())]
+    Detached {
+        /// The data file or the commit marker.
+        file: PathBuf,
+    },
     /// An earlier error left the content of the disk unknown. The store accepts no more calls.
     #[error("the store stopped after an earlier error, which is in the log; restart the daemon")]
     Poisoned,
@@ -144,7 +151,8 @@ impl StoreError {
             | Self::TooLarge { .. }
             | Self::Stopped(_)
             | Self::ReadOnly
-            | Self::Replaced => StoreErrorKind::Other,
+            | Self::Replaced
+            | Self::Detached { .. } => StoreErrorKind::Other,
         }
     }
 

@@ -27,7 +27,7 @@ pub use file_store::FileStore;
 pub use follower::StoreFollower;
 pub use memory::{Fault, MemoryStore};
 pub use records::{Attempt, Export, Exportable, RecordSet, Records, RecordsError};
-pub use sled_store::{Accepted, SledStore};
+pub use sled_store::{Accepted, SledStore, StoreWatch};
 
 /// The number of changes that a store has accepted.
 pub type Revision = u64;
@@ -74,9 +74,9 @@ pub trait Store: Send + Sync {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Conflict`] if `base` isn't the store's revision, [`StoreError::TooLarge`] and
-    /// [`StoreError::Full`]: nothing has changed, and the store continues. After any other error, nobody knows whether
-    /// the changes are durable. The store is then poisoned, and must be opened again.
+    /// [`StoreError::Conflict`] if `base` isn't the store's revision, [`StoreError::TooLarge`],
+    /// [`StoreError::Full`] and [`StoreError::Detached`]: nothing has changed. After any other error, nobody
+    /// knows whether the changes are durable. The store is then poisoned, and must be opened again.
     fn commit(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError>;
 
     /// Applies writes as [`Self::commit`] does, but the store then has the revision `revision`. This is for copies of other stores.

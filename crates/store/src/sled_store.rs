@@ -8,7 +8,8 @@ use std::fmt;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use sled::Batch;
 use strongroom_os::files;
@@ -25,8 +26,10 @@ use crate::{Revision, Snapshot, Store, StoreError, Write};
 mod startup;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 pub use startup::Accepted;
+pub use watch::StoreWatch;
 
 /// A store on sled, in a directory of its own.
 ///
@@ -34,7 +37,9 @@ pub use startup::Accepted;
 #[derive(Debug)]
 pub struct SledStore {
     dir: PathBuf,
-    inner: Mutex<Inner>,
+    inner: Arc<Mutex<Inner>>,
+    /// The last acknowledged revision, for a [`StoreWatch`].
+    acknowledged: Arc<AtomicU64>,
     // Released last: fields are dropped in order.
     _lock: File,
 }
@@ -45,6 +50,10 @@ struct Inner {
     poisoned: bool,
     /// A second descriptor of sled's data file. Flushing it makes the data durable, and reports errors.
     data: File,
+    /// The length of the data file when it was last checked.
+    data_len: u64,
+    /// Whether another program has written into the data file.
+    is_overwritten: bool,
     marker: CommitMarker,
     state: State,
     index: Index,
@@ -113,6 +122,7 @@ impl SledStore {
     ) -> Result<Revision, StoreError> {
         let mut inner = self.lock()?;
         inner.verified = None;
+        inner.check_files(&self.dir)?;
         if inner.poisoned {
             return Err(StoreError::Poisoned);
         }
@@ -135,6 +145,8 @@ impl SledStore {
             };
         }
         inner.state = prepared.state;
+        inner.data_len = files::status_of(&inner.data).map_or(0, |data| data.len);
+        self.acknowledged.store(inner.state.revision, Ordering::Relaxed);
         Ok(inner.state.revision)
     }
 }
@@ -165,6 +177,11 @@ impl Inner {
         }
         disk::check_space(dir, 0)?;
         tracing::warn!(dir = %dir.display(), "sled's cleaner ran out of space; opening the store again");
+        self.reopen(dir)
+    }
+
+    /// Closes the database, and opens it again if its file has the state that this process wrote.
+    fn reopen(&mut self, dir: &Path) -> Result<(), StoreError> {
         self.database = None;
         Database::wait_until_closed(dir)?;
         let reopened = Trial::run(dir, |(), _, _, _| ()).and_then(|trial| {

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use strongroom_client::MAX_CONFIG_MIB;
 use strongroom_daemon_control::{ClusterCertificates, ClusterStatus, ControlRequest, NodeStatus, call};
-use strongroom_daemon_home::Home;
 use strongroom_daemon_home::files::PUBLIC;
+use strongroom_daemon_home::{Home, ListedFile};
 use strongroom_model::{ProfileSettings, is_service_cluster};
 use toml::{Table, Value};
 
@@ -125,6 +125,7 @@ fn read(home: &Home) -> Result<Option<Table>, CliError> {
 
 fn write(home: &Home, config: &Table) -> Result<(), CliError> {
     let text = toml::to_string(config).map_err(|error| damaged(home, &format!("{error}")))?;
+    daemon::note_writing(home, ListedFile::ClientConfig);
     files::replace(&home.client_config(), PUBLIC, text.as_bytes())
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use strongroom_daemon_control::{ControlError, ControlRequest, Status, call};
-use strongroom_daemon_home::Home;
+use strongroom_daemon_home::{Home, ListedFile};
 use strongroom_os::process::{KILL_COMMAND, Process};
 
 pub(crate) use self::service::{OPTIONS, Service};
@@ -52,6 +52,12 @@ pub(crate) fn running_status(home: &Home) -> Result<Status, CliError> {
 /// Returns whether a running daemon hashes passwords at the lowest cost. An older one doesn't know the request, and never does.
 pub(crate) fn has_fast_password_hashes(home: &Home) -> bool {
     matches!(call(home, ControlRequest::FastPasswordHashes), Ok(true))
+}
+
+/// Tells the daemon that this command is about to write a file, so that the new file doesn't hide a loss.
+pub(crate) fn note_writing(home: &Home, file: ListedFile) {
+    // The daemon may be stopped, or have an older version.
+    let _ = call::<()>(home, ControlRequest::NoteWriting(file));
 }
 
 /// Fails if the daemon can't serve a cluster.

@@ -8,13 +8,13 @@ use std::ops::{Deref, DerefMut};
 
 use strongroom_daemon_control::{ControlRequest, call};
 pub(crate) use strongroom_daemon_home::{ApprovalKey, ClusterSecrets, UserSecret};
-use strongroom_daemon_home::{Home, SavedPasswords};
+use strongroom_daemon_home::{Home, ListedFile, SavedPasswords};
 use strongroom_os::files::{IfExists, PRIVATE, access, command_to_restrict, create};
 use strongroom_wire::QuorumSettings;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
-use crate::files;
+use crate::{daemon, files};
 
 /// Locks the secrets of a home directory until the file is closed.
 pub(crate) fn lock(home: &Home) -> Result<File, CliError> {
@@ -121,11 +121,12 @@ impl Secrets {
     /// Writes the passwords that the daemon has chosen in a restore. The caller holds the lock.
     pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
         files::or_set_aside(&home.secrets(), Self::load(home))?;
-        Self(SavedPasswords::parse(content)).save(home)
+        files::replace(&home.secrets(), PRIVATE, &SavedPasswords::parse(content).to_file())
     }
 
     /// Writes the secrets atomically.
     pub(crate) fn save(&self, home: &Home) -> Result<(), CliError> {
+        daemon::note_writing(home, ListedFile::SavedPasswords);
         files::replace(&home.secrets(), PRIVATE, &self.to_file())
     }
 }

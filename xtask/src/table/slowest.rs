@@ -110,6 +110,11 @@ pub(super) const LARGER: &[Row] = &[
     },
     Row { tests: &["recovery::crashes", "recovery::damage"], needs: &[], paths: &[] },
     Row {
+        tests: &["recovery::every_file::EveryFile"],
+        needs: &[],
+        paths: &["crates/daemon-home/", "docs/internals/storage.md", "*/every_file.py"],
+    },
+    Row {
         tests: &["recovery::histories"],
         needs: &[],
         paths: &["crates/daemon/src/recovery/", "*/histories.py"],

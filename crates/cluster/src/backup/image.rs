@@ -6,7 +6,7 @@ use std::io::{self, Write};
 
 use strongroom_crypto::x509::{PemKind, to_pem};
 use strongroom_formats::v2::{self, ImageItem};
-use strongroom_model::{Role, UserName};
+use strongroom_model::{CloudHsmOptions, Profile, Role, UserName};
 use strongroom_node::state::{Record, RecordKey};
 
 use super::chunks::{ChunkReader, Position, Source, begins_part};
@@ -40,6 +40,8 @@ pub struct ImageCluster {
     pub certificate: Option<String>,
     /// Its token's label.
     pub label: String,
+    /// The HSM that it emulates, if it has the profile `cloudhsm`.
+    pub cloudhsm_options: Option<CloudHsmOptions>,
     /// The size of its part of the image.
     pub bytes: u64,
     /// The hash of each user's password.
@@ -164,6 +166,7 @@ impl Image {
                     certificate: None,
                     head,
                     label: String::new(),
+                    cloudhsm_options: None,
                     bytes: 0,
                     password_hashes: BTreeMap::new(),
                     start,
@@ -223,7 +226,11 @@ impl ImageCluster {
                     self.password_hashes.insert((*role, name.clone()), user.password.clone());
                 }
             }
-            Record::Policy(policy) => self.label.clone_from(&policy.label),
+            Record::Policy(policy) => {
+                self.label.clone_from(&policy.label);
+                self.cloudhsm_options =
+                    (policy.profile == Profile::CloudHsm).then_some(policy.cloudhsm_options);
+            }
             Record::Identity(identity) => {
                 self.certificate = identity.cluster.as_ref().map(|der| to_pem(PemKind::Certificate, der));
             }

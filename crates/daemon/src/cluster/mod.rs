@@ -187,7 +187,12 @@ impl ClusterService {
     /// Returns the cluster's serial number, and its nodes on this machine.
     pub(crate) fn listing(&self) -> ListedCluster {
         let nodes = self.cluster.own_nodes().into_iter().map(|node| node.0).collect();
-        ListedCluster { serial: Some(self.cluster.info().serial), nodes, is_shared: self.cluster.is_shared() }
+        ListedCluster {
+            serial: Some(self.cluster.info().serial),
+            nodes,
+            is_shared: self.cluster.is_shared(),
+            ..ListedCluster::default()
+        }
     }
 
     /// Returns the cluster's certificates, or `None` if it has no key.

@@ -6,7 +6,7 @@ use strongroom_daemon_control::ClusterCertificates;
 use strongroom_daemon_home::ListedFile;
 use strongroom_node::Clock;
 
-use super::inventory::paths_of;
+use super::listed_files::paths_of;
 use super::{ClusterManager, ManagerError};
 use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::expiry::{Expiry, ServiceCertificates};

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use strongroom_store::{Revision, SledStore, Snapshot, Store, StoreError, Write};
+use strongroom_store::{Revision, Snapshot, Store, StoreError, Write};
 
 /// The space that a full disk lacks, in bytes, for the message.
 const NEEDED: u64 = 1024 * 1024;
@@ -20,11 +20,6 @@ struct LimitedStore {
     store: Arc<dyn Store>,
     dir: PathBuf,
     disk_space: Arc<DiskSpace>,
-}
-
-/// Opens a store.
-pub(crate) fn open_store(path: &Path, disk_space: &Arc<DiskSpace>) -> Result<Arc<dyn Store>, StoreError> {
-    Ok(disk_space.limit(Arc::new(SledStore::open(path)?), path))
 }
 
 impl DiskSpace {

@@ -13,6 +13,7 @@ use strongroom_store::StoreError;
 
 use super::authorities::AuthorityError;
 use super::machines::MoveError;
+use super::restore_marker::RestoreMarker;
 use super::unserved::Unserved;
 use crate::cluster::addresses::AddressError;
 use crate::cluster::{NotServedError, ServiceError};
@@ -25,6 +26,9 @@ pub enum ManagerError {
     /// A cluster with this name exists. It wasn't changed.
     #[error("a cluster with this name already exists")]
     Exists,
+    /// A restore is unfinished.
+    #[error("no cluster can be created now, because {0}")]
+    Restoring(RestoreMarker),
     /// The name differs only in case from that of this cluster, and the system's file names ignore case.
     #[error("cluster {0} exists, and this system's file names ignore case: choose another name")]
     SimilarName(String),

@@ -1,10 +1,6 @@
-//! Lists in the inventory what the daemon creates, and finds what is listed but lost.
+//! Lists in the inventory the stores that the daemon creates, and finds those that are lost.
 
-use std::fs;
-use std::path::PathBuf;
-
-use strongroom_cluster::ApiChain;
-use strongroom_daemon_home::{AwsApi, Home, InventoryFile, ListedFile};
+use strongroom_daemon_home::{AwsApi, InventoryFile, ListedCluster, ListedFile};
 use strongroom_model::is_service_cluster;
 
 use super::ClusterManager;
@@ -19,9 +15,31 @@ impl ClusterManager {
 
     /// Lists a cluster, or updates its entry.
     pub(super) fn list_cluster(&self, service: &ClusterService) {
-        let listing = service.listing();
-        self.inventory()
-            .change(|inventory| inventory.clusters.insert(service.cluster().name().to_owned(), listing));
+        let ListedCluster { serial, nodes, is_shared, .. } = service.listing();
+        self.inventory().change(|inventory| {
+            let listed = inventory.clusters.entry(service.cluster().name().to_owned()).or_default();
+            if listed.serial != serial {
+                *listed = ListedCluster { serial, ..ListedCluster::default() };
+            }
+            if listed.is_shared != is_shared {
+                listed.revision = 0;
+            }
+            listed.nodes = nodes;
+            listed.is_shared = is_shared;
+        });
+    }
+
+    /// Brings the inventory up to date with what changes often.
+    pub(crate) fn update_inventory(&self) {
+        // Another home directory may be at the path now.
+        if !self.has_home() {
+            return;
+        }
+
+        self.local_stores.note_revisions();
+        self.backups.note_newest_backup();
+        self.list_files(&ListedFile::OF_USERS);
+        self.inventory().repair();
     }
 
     /// Takes a cluster that somebody has deleted out of the inventory.
@@ -55,48 +73,4 @@ impl ClusterManager {
             && !store.join("db").exists()
             && !store.with_extension("witness").exists()
     }
-
-    /// Lists those of these files that exist, or whose certificate does.
-    pub(crate) fn list_files(&self, files: &[ListedFile]) {
-        // New root keys move the files away.
-        let _key_files = self.key_files.lock();
-        self.inventory().change(|inventory| {
-            for file in files {
-                if paths_of(*file, &self.home).any(|path| path.exists()) {
-                    inventory.files.insert(*file);
-                }
-            }
-        });
-    }
-
-    /// Returns the listed files that are missing, and the CAs that are damaged.
-    pub(crate) fn lost_files(&self) -> Vec<ListedFile> {
-        let listed = self.inventory().get().files.into_iter();
-        listed.filter(|file| self.is_lost(*file)).collect()
-    }
-
-    fn is_lost(&self, file: ListedFile) -> bool {
-        match file {
-            ListedFile::ApiChain => self.api_chain().is_none(),
-            ListedFile::ClientConfig | ListedFile::SavedPasswords => !file.path(&self.home).exists(),
-            ListedFile::CustomerCa | ListedFile::AwsRoot | ListedFile::ManufacturerRoot => {
-                self.authorities.is_lost(file)
-            }
-        }
-    }
-
-    /// Returns the chain for HTTPS, unless it's missing or damaged.
-    pub(crate) fn api_chain(&self) -> Option<ApiChain> {
-        ApiChain::from_pem(&fs::read(self.home.api_chain()).ok()?)
-    }
-}
-
-/// Returns the path of a file, and for a CA also that of the certificate that clients trust.
-pub(crate) fn paths_of(file: ListedFile, home: &Home) -> impl Iterator<Item = PathBuf> {
-    let path = file.path(home);
-    let certificate = match file {
-        ListedFile::ApiChain => Some(home.api_ca()),
-        _ => file.authority().map(|_| path.with_extension("crt")),
-    };
-    [path].into_iter().chain(certificate)
 }

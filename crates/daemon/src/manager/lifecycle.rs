@@ -9,6 +9,7 @@ use strongroom_daemon_control::{BackupInfo, ClusterStatus, CreateCluster, Passwo
 use strongroom_model::{CloudHsmOptions, NodeId, Profile, Role, UserName, is_managed_cluster};
 use strongroom_wire::QuorumSettings;
 
+use super::restore_marker::RestoreMarker;
 use super::{ClusterManager, ManagerError};
 use crate::cluster::ServiceError;
 
@@ -43,6 +44,8 @@ impl ClusterManager {
         if own_ca && !uninitialized {
             return Err(ManagerError::UsersBeforeCertificate);
         }
+        // The new cluster would be in the way of the rest of the restore.
+        RestoreMarker::check(&self.home, None).map_err(ManagerError::Restoring)?;
         self.follow_key_files(true)?;
         let certificates = if own_ca {
             Issue::Awaiting(self.authorities.hardware()?)

@@ -15,13 +15,12 @@ use strongroom_daemon_machines::{
     MachinesError, Messages, SharedStores, accepted_marker, leave_at_next_start, own_address,
 };
 use strongroom_model::{is_managed_cluster, is_service_cluster};
-use strongroom_store::{Snapshot, StoreError, StoreFollower};
+use strongroom_store::{SledStore, Snapshot, Store, StoreError, StoreFollower};
 
 use super::opening::{OpenError, Opened, cluster_names, open_cluster};
 use super::{ClusterManager, ManagerError, StartError, ending};
 use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::clock::HsmClocks;
-use crate::manager::disk_space::{DiskSpace, open_store};
 
 /// The name of the list of backups in etcd.
 const BACKUPS: &str = "backups";
@@ -111,7 +110,6 @@ pub(super) fn finish_moves(
     home: &Home,
     stores: &SharedStores,
     keys: &KeyRing,
-    disk_space: &Arc<DiskSpace>,
 ) -> Result<Vec<String>, StartError> {
     let mut shared = stores.look()?.clusters;
     for name in &cluster_names(home)?.present {
@@ -121,7 +119,7 @@ pub(super) fn finish_moves(
         let failed = |error: io::Error| HomeError::io("remove", &home.cluster(name), error);
         let store = stores.store(name, false).map_err(MachinesError::Store)?;
         let snapshot = store.load().map_err(MachinesError::Store)?;
-        let local = open_store(&home.cluster(name), disk_space).and_then(|local| local.load());
+        let local = SledStore::open(&home.cluster(name)).and_then(|local| local.load());
         let Ok(local) = local else {
             // Opening it again tells what is wrong.
             shared.retain(|other| other != name);
@@ -271,7 +269,7 @@ impl ClusterManager {
             return Err(MoveError::UsedByOthers);
         }
         ending::finish_removal(&self.home, name).map_err(MoveError::LeftOver)?;
-        let store = open_store(&self.home.cluster(name), &self.disk_space)?;
+        let store = self.new_store(name)?;
         service.cluster().move_to(store, &self.keys().roots(), || Ok(()))?;
         stores.remove(name)?;
         let is_last = stores.look().is_ok_and(|found| found.clusters.is_empty());

@@ -14,6 +14,8 @@ pub(crate) mod fault_plans;
 pub(crate) mod inspection;
 pub(crate) mod inventory;
 mod lifecycle;
+pub(crate) mod listed_files;
+mod local_stores;
 pub(crate) mod machines;
 mod managed;
 mod members;
@@ -38,20 +40,21 @@ use strongroom_cluster::{Cluster, ClusterError, CreateOptions, Image, RestoreOpt
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::{ChainKey, Logs, OwnerAction};
 use strongroom_daemon_backups::{Backups, wiping_stack};
-use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Status, UnfiredFaults};
+use strongroom_daemon_control::{AuditHead, ClusterStatus, Fault, Part, Status, UnfiredFaults};
 use strongroom_daemon_home::{AwsApi, Home, HomeError, KeyRing, check_socket_path, files};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::SharedStores;
 use strongroom_model::{Blob, NodeId, UserName};
 use strongroom_monitor::Moment;
-use strongroom_store::{Store, StoreFollower};
+use strongroom_store::{SledStore, Store, StoreError, StoreFollower};
 
 use crate::cluster::addresses::Addresses;
 use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::authorities::{Authorities, AuthorityError};
 use crate::manager::clock::HsmClocks;
-use crate::manager::disk_space::{DiskSpace, open_store};
+use crate::manager::disk_space::DiskSpace;
 use crate::manager::expiry::ServiceCertificates;
+use crate::manager::local_stores::LocalStores;
 use apis::ApiHost;
 use confirmed_time::ConfirmedTime;
 use early_stores::EarlyStores;
@@ -96,6 +99,7 @@ pub struct ClusterManager {
     /// The thread that follows the list of backups of all machines.
     backup_follower: Mutex<Option<StoreFollower>>,
     disk_space: Arc<DiskSpace>,
+    pub(crate) local_stores: LocalStores,
     clocks: HsmClocks,
     /// The faults of ended plans that never fired.
     pub(crate) unfired: Mutex<UnfiredFaults>,
@@ -165,7 +169,7 @@ impl ClusterManager {
         let (was_there, had_logs) = (self.home.cluster(name).exists(), self.home.audit_of(name).exists());
         let store = match &stores {
             Some(stores) => stores.store(name, true),
-            None => open_store(&self.home.cluster(name), &self.disk_space),
+            None => self.new_store(name),
         };
         let cluster = create(store?).map_err(|error| match error {
             ClusterError::Exists => ManagerError::Exists,
@@ -192,6 +196,14 @@ impl ClusterManager {
         self.list_cluster(&service);
         reservation.fill(service);
         Ok(status)
+    }
+
+    /// Opens the store in the home directory for a cluster that is created, restored or moved there.
+    fn new_store(&self, name: &str) -> Result<Arc<dyn Store>, StoreError> {
+        let path = self.home.cluster(name);
+        let store = SledStore::open(&path)?;
+        self.local_stores.replace(Part::Cluster(name.to_owned()), &store);
+        Ok(self.disk_space.limit(Arc::new(store), &path))
     }
 
     /// Creates the cluster at `index` of an image in a new store, and serves it.
@@ -339,6 +351,7 @@ impl ClusterManager {
         // Other machines needn't wait for this one any more.
         drop(self.backup_follower.lock().take());
         self.logs.settle();
+        self.update_inventory();
     }
 }
 

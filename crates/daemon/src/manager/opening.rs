@@ -9,6 +9,7 @@ use std::time::Instant;
 use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::password::HashCost;
 use strongroom_daemon_audit::Logs;
+use strongroom_daemon_control::Part;
 use strongroom_daemon_home::{Home, HomeError, KeyRing, files};
 use strongroom_daemon_listener::SharedState;
 use strongroom_daemon_machines::MachinesError;
@@ -18,7 +19,8 @@ use super::StartError;
 use crate::cluster::addresses::Addresses;
 use crate::cluster::{ClusterService, NotServedError, ServiceError};
 use crate::manager::clock::{HsmClock, HsmClocks};
-use crate::manager::disk_space::{DiskSpace, open_store};
+use crate::manager::disk_space::DiskSpace;
+use crate::manager::local_stores::LocalStores;
 
 /// The result of opening a cluster.
 pub(crate) enum Opened {
@@ -44,6 +46,8 @@ pub(crate) enum OpenError {
         path = .0.display()
     )]
     Lost(PathBuf),
+    #[error("{} holds another cluster of that name than the one that was served last", .0.display())]
+    Namesake(PathBuf),
     #[error("{}{error}", place(path, error))]
     Unreadable { path: PathBuf, error: ClusterError },
     #[error(transparent)]
@@ -74,13 +78,19 @@ pub(crate) fn open(
     home: &Home,
     name: &str,
     keys: &KeyRing,
+    local_stores: &LocalStores,
     disk_space: &Arc<DiskSpace>,
     clocks: &HsmClocks,
     hash_cost: HashCost,
 ) -> Result<Opened, StartError> {
     let path = home.cluster(name);
     let started = Instant::now();
-    let opened = open_store(&path, disk_space)
+    // A crash may have come before these changes were listed.
+    let may_be_other = accepted_marker(home, name).exists() || restoring_marker(home, name).exists();
+    let listed_serial = local_stores.listed_serial(name).filter(|_| !may_be_other);
+
+    let opened = open_store(&path, name, local_stores)
+        .map(|store| disk_space.limit(Arc::new(store), &path))
         .map_err(ClusterError::from)
         .and_then(|store| open_cluster(store, keys, clocks.of(name), hash_cost))
         .and_then(|cluster| {
@@ -97,6 +107,11 @@ pub(crate) fn open(
         });
     match opened {
         Ok(cluster) if cluster.name() == name => {
+            if listed_serial.is_some_and(|listed| listed != cluster.info().serial) {
+                local_stores.unwatch(&Part::Cluster(name.to_owned()));
+                return Ok(Opened::Unserved(OpenError::Namesake(path)));
+            }
+
             let info = cluster.info();
             tracing::info!(
                 "opened cluster {name}: {} nodes, {} token objects, revision {}, in {} ms",
@@ -119,6 +134,15 @@ pub(crate) fn open(
         }
         Err(error) => Ok(Opened::Unserved(OpenError::Unreadable { path, error })),
     }
+}
+
+fn open_store(path: &Path, name: &str, local_stores: &LocalStores) -> Result<SledStore, StoreError> {
+    let store = SledStore::open(path)?;
+    // The inventory reports a listed cluster with an empty store as lost, which has better advice.
+    if store.watch().revision() > 0 {
+        local_stores.admit(Part::Cluster(name.to_owned()), &store)?;
+    }
+    Ok(store)
 }
 
 /// Opens a cluster under any root key of the installation, and finishes a rotation that it has missed.

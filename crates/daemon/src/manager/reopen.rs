@@ -21,7 +21,9 @@ impl ClusterManager {
         match self.problem_of(&Part::Api(api)).map(|problem| problem.remedy()) {
             Some(Remedy::Retry) => true,
             // Another machine may restore records in etcd.
-            Some(Remedy::Restore) => self.stores().is_some() && !self.home.records_of(api).exists(),
+            Some(Remedy::Restore | Remedy::RestoreOrAccept) => {
+                self.stores().is_some() && !self.home.records_of(api).exists()
+            }
             _ => false,
         }
     }
@@ -38,7 +40,15 @@ impl ClusterManager {
     /// Opens a cluster in the home directory again.
     pub(crate) fn reopen(&self, name: &str) -> Result<(), ManagerError> {
         let reservation = self.clusters.reserve_again(name)?;
-        let opened = open(&self.home, name, &self.keys(), &self.disk_space, &self.clocks, self.hash_cost);
+        let opened = open(
+            &self.home,
+            name,
+            &self.keys(),
+            &self.local_stores,
+            &self.disk_space,
+            &self.clocks,
+            self.hash_cost,
+        );
         if let Err(error) = opened.map_err(OpenError::from).and_then(|opened| self.serve(reservation, opened))
         {
             self.clusters.update_problem(name, Unserved::cluster(name.to_owned(), &error, &self.backups));

@@ -18,6 +18,7 @@ use super::clock::HsmClocks;
 use super::confirmed_time::ConfirmedTime;
 use super::early_stores::EarlyStores;
 use super::expiry::ServiceCertificates;
+use super::local_stores::LocalStores;
 use super::machines::{finish_moves, open_shared, share_backups};
 use super::opening::{OpenError, Opened, cluster_names, open, start_service};
 use super::registry::Registry;
@@ -71,6 +72,8 @@ impl ClusterManager {
         // As late as possible, since an older version can't read the home directory any more. Each cluster
         // notes its start.
         home.raise_format()?;
+        backups.compare_with_inventory();
+        let local_stores = LocalStores::new(backups.inventory());
         leave(home, root)?;
         let (disk_space, clocks) = (Arc::default(), HsmClocks::default());
         let mut opened = Vec::new();
@@ -84,7 +87,7 @@ impl ClusterManager {
                 stores.publish_keys(&keys, false)?;
             }
             backup_follower = share_backups(&backups, stores)?;
-            for name in finish_moves(home, stores, &keys, &disk_space)? {
+            for name in finish_moves(home, stores, &keys)? {
                 let cluster = open_shared(home, stores, &name, &keys, &clocks, hash_cost)?;
                 opened.push((name, cluster));
             }
@@ -93,7 +96,7 @@ impl ClusterManager {
             if serves_aws && stores.is_none() { EarlyStores::open(home) } else { EarlyStores::default() };
         let names = cluster_names(home)?;
         for name in names.present {
-            let cluster = open(home, &name, &keys, &disk_space, &clocks, hash_cost)?;
+            let cluster = open(home, &name, &keys, &local_stores, &disk_space, &clocks, hash_cost)?;
             opened.push((name, cluster));
         }
         opened.extend(names.missing.into_iter().map(|name| {
@@ -146,6 +149,7 @@ impl ClusterManager {
             backups,
             backup_follower: Mutex::new(backup_follower),
             disk_space,
+            local_stores,
             clocks,
             aws_recording: RwLock::default(),
             hash_cost,

@@ -36,6 +36,8 @@ pub(crate) enum Remedy {
     Accept,
     /// Changes are lost, but the store has more than any backup.
     AcceptOlder,
+    /// The store is intact, but isn't the last one. Somebody may have put it there on purpose.
+    RestoreOrAccept,
     /// Data is lost.
     Restore,
     /// The store is gone, and an empty one would hide that.
@@ -57,6 +59,7 @@ impl Unserved {
             (_, StoreError::Behind { have, .. }) if *have > backed_up_revision(&part, backups) => {
                 Remedy::AcceptOlder
             }
+            (_, StoreError::Behind { have: 1.., .. }) => Remedy::RestoreOrAccept,
             (StoreErrorKind::DataLost, _) => Remedy::Restore,
             (StoreErrorKind::Other, _) => Remedy::InCause,
         };
@@ -83,6 +86,7 @@ impl Unserved {
                 return Self::new(part, cause, Remedy::Restore, backups);
             }
             OpenError::Lost(_) => Remedy::RestoreOrGiveUp,
+            OpenError::Namesake(_) => Remedy::RestoreOrAccept,
             OpenError::InEtcd(_) => Remedy::Restore,
             // Each attempt counts as a start of the cluster, so only a lack of space is retried.
             OpenError::Service(ServiceError::Start(HomeError::Io { error, .. }))
@@ -150,6 +154,12 @@ impl fmt::Display for Unserved {
             Remedy::Restore => {
                 write!(f, ". {} replaces it with a backup, and keeps the current files", restore())
             }
+            Remedy::RestoreOrAccept => write!(
+                f,
+                ". {} replaces it with a backup, and keeps the current files. To serve it as it is instead, run {}",
+                restore(),
+                accept_command(&self.part)
+            ),
             Remedy::RestoreOrGiveUp => write!(f, ". {}", restore_or_give_up(&self.part, &self.backups)),
         }
     }

@@ -46,6 +46,7 @@ impl Recovery<'_> {
         let Some(stores) = manager.stores() else {
             let store = SledStore::open(&home.records_of(api))?;
             manager.inventory().change(|inventory| inventory.apis.insert(api));
+            manager.local_stores.replace(Part::Api(api), &store);
             return wiping_stack(|| replace_records(&store, records, revision));
         };
         manager.inventory().change(|inventory| inventory.apis.remove(&api));

@@ -14,6 +14,7 @@ use super::api_records::is_of_cloudhsm_api;
 use super::facts::{HomeFacts, ImageFacts};
 use super::plan::{ClusterStep, FilePlan, Former, KeyStep, Plan, Refusal, plan};
 use super::{Recovery, RecoveryError};
+use crate::manager::listed_files::read_intact;
 use crate::manager::registry::NameReservation;
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::root_keys::given_keys;
@@ -183,6 +184,13 @@ impl Recovery<'_> {
         manager.inventory().change(|inventory| inventory.extend(plan.expected.clone()));
         if plan.has_files {
             self.write_files(&plan.files, aside)?;
+
+            let missing = &image.installation.missing;
+            let is_restored = |file: &ListedFile| {
+                image.installation.file(file.name()).is_some()
+                    && !missing.iter().any(|name| name == file.name())
+            };
+            manager.inventory().change(|inventory| inventory.recreated.retain(|file| !is_restored(file)));
         }
 
         for (step, reservation) in plan.clusters.iter().zip(reservations) {
@@ -217,6 +225,9 @@ impl Recovery<'_> {
             write(path, content, files::PRIVATE)?;
         }
         if let Some(content) = &plan.config {
+            if read_intact(ListedFile::DaemonConfig, &home.config()).is_none() {
+                aside.take(home.config()).map_err(|error| aside.move_error(error))?;
+            }
             write(&home.config(), content, files::PRIVATE)?;
         }
 

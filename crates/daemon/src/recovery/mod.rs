@@ -75,7 +75,7 @@ pub fn backup_command(
         }
         BackupCommand::CheckConsistency => {
             // The command has just written the files of its restore.
-            manager.list_files(&ListedFile::OF_COMMANDS);
+            manager.list_files(&ListedFile::OF_USERS);
             return Ok(ControlResponse::Disagreements(Consistency::default().troubles(manager)));
         }
         BackupCommand::List { cluster } => {

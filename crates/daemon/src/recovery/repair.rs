@@ -10,7 +10,7 @@ use strongroom_store::SledStore;
 
 use super::api_records::is_of_cloudhsm_api;
 use super::{Recovery, RecoveryError};
-use crate::manager::inventory::paths_of;
+use crate::manager::listed_files::{Loss, paths_of};
 use crate::manager::opening::accepted_marker;
 use crate::manager::unserved::{Remedy, Unserved};
 use crate::manager::{ClusterManager, ManagerError};
@@ -69,6 +69,7 @@ impl Recovery<'_> {
         files::replace(&marker, b"", files::PRIVATE)
             .map_err(|error| HomeError::io("write", &marker, error))?;
         SledStore::accept(&home.cluster(name))?;
+        self.manager.local_stores.forget(&Part::Cluster(name.to_owned()));
         self.manager.reopen(name)?;
 
         self.retry_background_work(name);
@@ -87,6 +88,7 @@ impl Recovery<'_> {
         }
 
         SledStore::accept(&manager.home().records_of(api))?;
+        manager.local_stores.forget(&Part::Api(api));
         self.without_apis(|| Ok(()))
     }
 
@@ -109,11 +111,14 @@ impl Recovery<'_> {
         }
 
         let mut aside = self.begin_set_aside()?;
-        for file in lost {
-            for path in paths_of(file, manager.home()) {
-                aside.take(path).map_err(|error| aside.move_error(error))?;
+        for (file, loss) in lost {
+            // An incomplete file has entries that are in use.
+            if loss != Loss::Incomplete {
+                for path in paths_of(file, manager.home()) {
+                    aside.take(path).map_err(|error| aside.move_error(error))?;
+                }
             }
-            manager.inventory().change(|inventory| inventory.files.remove(&file));
+            manager.unlist_file(file);
             tracing::warn!("somebody has given up {}", file.name());
         }
         aside.finish();

@@ -24,7 +24,7 @@ pub fn keep_backups(manager: &ClusterManager) {
     // Backups need the keys, too. Commands that need the files report the error.
     let _ = manager.follow_key_files(false);
     manager.confirmed_time().save_if_due();
-    manager.list_files(&ListedFile::OF_COMMANDS);
+    manager.list_files(&ListedFile::OF_USERS);
 
     let recovery = Recovery::begin(manager);
     attempt(manager, &manager.backup_problem, || {

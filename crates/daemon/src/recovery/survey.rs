@@ -1,10 +1,10 @@
 //! Collects the facts for a restore's plan from an image and from the installation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::Arc;
 
-use strongroom_cluster::{ApiChain, ClusterError, ImageCluster, RestoreOptions, SystemClock};
+use strongroom_cluster::{ClusterError, ImageCluster, RestoreOptions, SystemClock};
 use strongroom_daemon_backups::{OpenedImage, lacking_parts};
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::{AwsApi, Home, KeyRing, ListedFile, SavedPasswords, files};
@@ -17,10 +17,12 @@ use super::facts::{
     BackedUpCluster, HomeFacts, ImageFacts, KeyFacts, PasswordHashes, PresentCluster, PresentRecords,
     Problem, ServedCluster,
 };
-use super::whole_backup::CONFIG;
+use crate::manager::listed_files::{is_intact, is_intact_twin, read_intact};
 use crate::manager::restore_marker::RestoreMarker;
 use crate::manager::set_aside::are_linked;
 use crate::manager::unserved::Unserved;
+
+const CONFIG: ListedFile = ListedFile::DaemonConfig;
 
 impl ImageFacts {
     /// Describes an image. Fails if a cluster in it can't have its name or its nodes.
@@ -42,7 +44,7 @@ impl ImageFacts {
             missing: installation.missing.clone(),
             lacking: lacking_parts(installation),
             files: backed_up_files(installation),
-            config: installation.file(CONFIG).cloned(),
+            config: installation.file(CONFIG.name()).filter(|content| is_intact(CONFIG, content)).cloned(),
             twins: twins.map(|file| (file.name.clone(), file.content.clone())).collect(),
             aws: installation.aws_address.as_ref().and_then(|address| address.parse().ok()),
         })
@@ -71,6 +73,9 @@ impl Recovery<'_> {
         let manager = self.manager;
         let home = manager.home();
         let twins = image.twins.keys().map(|name| home.path().join(name));
+        let mut existing: BTreeSet<_> = twins.filter(|path| is_intact_twin(path)).collect();
+        existing.extend(read_intact(CONFIG, &home.config()).map(|_| home.config()));
+        existing.extend(Some(home.root_key()).filter(|path| path.exists()));
 
         HomeFacts {
             clusters: self.present_clusters(),
@@ -83,8 +88,8 @@ impl Recovery<'_> {
             interrupted: RestoreMarker::read(home).map(|marker| marker.parts),
             files: self.present_files(),
             config_file: manager.config_file.clone(),
-            config: fs::read(&manager.config_file).ok().map(Blob::from),
-            existing: twins.chain([home.config(), home.root_key()]).filter(|path| path.exists()).collect(),
+            config: read_intact(CONFIG, &manager.config_file),
+            existing,
             password_hashes: self.password_hashes(image),
             has_fast_hashes: manager.has_fast_password_hashes(),
             confirmed_time: manager.confirmed_time().now(),
@@ -189,12 +194,14 @@ fn backed_up_files(installation: &Installation) -> BTreeMap<ListedFile, Blob> {
     })
 }
 
-/// Returns the files for which `read` has a content, without a damaged chain.
+/// Returns the files for which `read` has a content, without damaged ones. The configuration has
+/// rules of its own.
 fn listed_files(read: impl Fn(ListedFile) -> Option<Blob>) -> BTreeMap<ListedFile, Blob> {
     let mut files = BTreeMap::new();
-    for file in ListedFile::OF_AUTHORITIES.into_iter().chain(ListedFile::OF_COMMANDS) {
+    for file in ListedFile::OF_AUTHORITIES.into_iter().chain(ListedFile::OF_USERS) {
         if let Some(content) = read(file)
-            && (file != ListedFile::ApiChain || ApiChain::from_pem(&content).is_some())
+            && file != CONFIG
+            && is_intact(file, &content)
         {
             files.insert(file, content);
         }

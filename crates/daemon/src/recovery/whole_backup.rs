@@ -7,21 +7,27 @@ use std::sync::Arc;
 
 use strongroom_client::{Config, ConfigError};
 use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
-use strongroom_daemon_home::{AwsApi, Home, ListedFile};
+use strongroom_daemon_home::{AwsApi, ListedFile};
 use strongroom_formats::v2::{Installation, NamedBytes};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
 
 use super::{Recovery, RecoveryError};
 use crate::cluster::{BACKUP_CLAIM, ClusterService};
+use crate::manager::listed_files::{is_intact_twin, read_intact, twin_name};
 use crate::manager::restore_marker::RestoreMarker;
 
-pub(super) const CONFIG: &str = "config.toml";
 const CLIENT_CONFIG: &str = ListedFile::ClientConfig.name();
 
 impl Recovery<'_> {
     /// Makes a backup of the installation on request.
     pub(super) fn back_up_whole(&self) -> Result<BackupInfo, RecoveryError> {
-        self.make_whole(self.manager.served(&self.manager.first_cluster()).as_ref(), BackupReason::Requested)
+        let manager = self.manager;
+        let backup =
+            self.make_whole(manager.served(&manager.first_cluster()).as_ref(), BackupReason::Requested)?;
+
+        // A scheduled backup must not end this warning before somebody has seen it.
+        manager.inventory().change(|inventory| inventory.has_lost_backups = false);
+        Ok(backup)
     }
 
     /// Makes a backup of the installation if one is due. It also counts as that of the first cluster.
@@ -89,7 +95,6 @@ impl Recovery<'_> {
     }
 
     fn installation(&self) -> Installation {
-        let home = self.manager.home();
         let unserved = self.manager.clusters.problems().into_keys();
         let mut installation = Installation {
             aws_address: self
@@ -107,41 +112,57 @@ impl Recovery<'_> {
             }
         }
 
-        self.manager.list_files(&ListedFile::OF_COMMANDS);
-        let lost = self.manager.lost_files();
-        let mut paths = vec![(CONFIG, self.manager.config_file.clone())];
-        for file in ListedFile::OF_COMMANDS.into_iter().chain([ListedFile::ApiChain]) {
-            if lost.contains(&file) {
-                installation.missing.push(file.name().to_owned());
-            } else {
-                paths.push((file.name(), file.path(home)));
-            }
-        }
+        self.add_listed_files(&mut installation);
+        self.add_twins(&mut installation);
+        installation
+    }
 
-        let twins: Vec<_> = match Config::from_file(&home.client_config()) {
-            Ok(config) => config.clusters.into_iter().filter_map(|cluster| cluster.twin).collect(),
-            Err(ConfigError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => Vec::new(),
+    /// Adds the files that can be used. One that is incomplete also counts as missing, so that the last backup
+    /// with all of it doesn't expire.
+    fn add_listed_files(&self, installation: &mut Installation) {
+        let manager = self.manager;
+        manager.list_files(&ListedFile::OF_USERS);
+        let lost = manager.lost_files();
+
+        for file in ListedFile::OF_USERS.into_iter().chain([ListedFile::ApiChain]) {
+            let name = file.name().to_owned();
+            let path = if file == ListedFile::DaemonConfig {
+                manager.config_file.clone()
+            } else {
+                file.path(manager.home())
+            };
+            let content = read_intact(file, &path);
+
+            let is_damaged = content.is_none() && path.metadata().is_ok_and(|found| found.len() > 0);
+            if is_damaged || lost.iter().any(|(lost, _)| *lost == file) {
+                installation.missing.push(name.clone());
+            }
+            installation.files.extend(content.map(|content| NamedBytes { name, content }));
+        }
+    }
+
+    fn add_twins(&self, installation: &mut Installation) {
+        let home = self.manager.home();
+        // Only `client.toml` says which of the files are in use.
+        let config = match Config::from_file(&home.client_config()) {
+            Ok(config) => config,
+            Err(ConfigError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => return,
             Err(_) => {
-                // Only `client.toml` says which of the files are in use.
                 if home.has_twin_files() {
                     installation.missing.push(format!("the twins' files ({CLIENT_CONFIG} can't be read)"));
                 }
-                Vec::new()
+                return;
             }
         };
-        let twins = twins.iter().filter_map(|path| {
-            let name = path.strip_prefix(home.path()).ok()?.to_str()?;
-            Home::parse_twin_path(name).map(|_| (name, path.clone()))
-        });
-        for (name, path) in paths.into_iter().chain(twins) {
+
+        for path in config.clusters.into_iter().filter_map(|cluster| cluster.twin) {
+            let Some(name) = twin_name(home, &path).map(str::to_owned) else { continue };
             match fs::read(&path) {
-                Ok(content) => {
-                    installation.files.push(NamedBytes { name: name.to_owned(), content: content.into() })
+                Ok(content) if is_intact_twin(&path) => {
+                    installation.files.push(NamedBytes { name, content: content.into() });
                 }
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => installation.missing.push(format!("{} ({error})", path.display())),
+                _ => installation.missing.push(name),
             }
         }
-        installation
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use sha2::{Digest, Sha256};
 use strongroom_model::{Blob, Handle, Profile, ReturnCode, Role, Service, limits};
-use strongroom_node::state::{Change, ClusterHandle, Expect, QuorumToken, Record, RecordKey};
+use strongroom_node::state::{Change, Expect, QuorumToken, Record, RecordKey};
 use strongroom_wire::Request;
 
 use crate::common::{Client, OFFICER};
@@ -110,17 +110,17 @@ fn a_signed_token_for_a_service_without_a_quorum_isnt_prolonged() {
 /// Another change deletes one of olga's tokens, while the node deletes all of them.
 #[test]
 fn all_tokens_of_a_program_end_with_it_even_if_one_is_deleted_meanwhile() {
-    let cluster = cluster(Profile::Standard, 1);
+    let cluster = Arc::new(cluster(Profile::Standard, 1));
     let (mut admin, mut olga) = (cluster.officer("admin", 1), cluster.officer("olga", 2));
     let first = RecordKey::Token(Sha256::digest(&*olga.token(Service::User)).into());
     olga.token(Service::Quorum);
     let mut otto = cluster.officer("otto", 3);
     otto.token(Service::User);
 
-    let fake_cluster = Arc::clone(&cluster.fake_cluster);
+    let same = Arc::clone(&cluster);
     cluster.meanwhile(move || {
-        let version = fake_cluster.read(|state| state.version(&first)).unwrap();
-        fake_cluster.commit(Change::default().and(first, Expect::Version(version), None)).unwrap();
+        let version = same.fake_cluster.read(|state| state.version(&first)).unwrap();
+        same.commit(Change::default().and(first, Expect::Version(version), None));
     });
     drop(olga);
 

@@ -3,7 +3,8 @@
 use std::fs::{self, File};
 use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
 use strongroom_os::files;
 
@@ -67,9 +68,12 @@ impl SledStore {
             Some(mut marker) => marker.accept(&trial.state, &dir).map(|()| marker)?,
             None => CommitMarker::create(&marker_path, &trial.state)?,
         };
+        let acknowledged = Arc::new(AtomicU64::new(trial.state.revision));
         let inner = Inner {
             database: Some(database),
             poisoned: false,
+            data_len: files::status_of(&data).map_or(0, |data| data.len),
+            is_overwritten: false,
             data,
             marker,
             state: trial.state,
@@ -78,7 +82,7 @@ impl SledStore {
             #[cfg(test)]
             hooks: super::tests::Hooks::default(),
         };
-        Ok(Self { dir, inner: Mutex::new(inner), _lock: lock })
+        Ok(Self { dir, inner: Arc::new(Mutex::new(inner)), acknowledged, _lock: lock })
     }
 
     /// Makes the state in `dir` the acknowledged one, whatever its commit marker says.

@@ -150,3 +150,46 @@ fn copy_for_a_full_disk_is_read_with_the_data_file_unlocked() {
     Database::wait_until_closed(&store.dir).unwrap();
     assert_eq!(store.commit(1, &[put("a", "2")]).unwrap(), 2);
 }
+
+#[test]
+#[cfg(unix)]
+fn no_commit_is_acknowledged_after_a_file_was_removed_or_replaced() {
+    use std::fs;
+
+    type Harm = fn(&Path, &[u8]) -> io::Result<()>;
+    let harms: [Harm; 4] = [
+        |file, _| fs::remove_file(file),
+        |file, _| fs::write(file, ""),
+        |file, earlier| fs::write(file, earlier),
+        |file, earlier| fs::remove_file(file).and_then(|()| fs::write(file, earlier)),
+    ];
+    for name in ["store/db", "store.witness"] {
+        for (number, harm) in harms.iter().enumerate() {
+            let home = tempfile::tempdir().unwrap();
+            let file = files::canonical(home.path()).unwrap().join(name);
+            let store = SledStore::open(&home.path().join("store")).unwrap();
+            store.commit(0, &[put("a", "1")]).unwrap();
+            let earlier = fs::read(&file).unwrap();
+            store.commit(1, &[put("a", "2")]).unwrap();
+            assert_eq!(store.watch().detached_file(), None);
+
+            harm(&file, &earlier).unwrap();
+            let refused = store.commit(2, &[put("a", "3")]);
+            assert!(matches!(refused, Err(StoreError::Detached { .. })), "{name}, {number}: {refused:?}");
+            assert_eq!(store.watch().detached_file(), Some(file));
+        }
+    }
+}
+
+#[test]
+#[cfg(unix)]
+fn store_continues_when_its_file_is_moved_back() {
+    let home = tempfile::tempdir().unwrap();
+    let store = SledStore::open(&home.path().join("store")).unwrap();
+    let [file, away] = ["store/db", "away"].map(|name| home.path().join(name));
+
+    std::fs::rename(&file, &away).unwrap();
+    store.commit(0, &[put("a", "1")]).unwrap_err();
+    std::fs::rename(&away, &file).unwrap();
+    store.commit(0, &[put("a", "1")]).unwrap();
+}

@@ -81,7 +81,7 @@ fn create(
     }
 
     // No key depends on these files, and users may have deleted them on purpose.
-    let harmless = ListedFile::OF_COMMANDS.map(ListedFile::name);
+    let harmless = ListedFile::OF_USERS.map(ListedFile::name);
     if made.parts.missing.iter().all(|part| harmless.contains(&part.as_str())) {
         return Ok(text.with(data));
     }

@@ -1,30 +1,41 @@
 //! Compares the inventory with the disk. Clusters and records that were lost before the daemon's start are
 //! unserved, and have troubles of their own.
 
+use std::path::Path;
+
 use strongroom_daemon_control::{Part, Severity, Trouble};
-use strongroom_daemon_home::{AwsApi, ListedFile};
+use strongroom_daemon_home::ListedFile;
 
 use crate::manager::ClusterManager;
-use crate::manager::unserved::restore_or_give_up;
+use crate::manager::listed_files::Loss;
+use crate::manager::unserved::{restore_command, restore_or_give_up};
 
 pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
 
 pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     let mut troubles = Vec::new();
 
-    for part in served_without_files(manager) {
-        let remedy = "The daemon serves it from memory, and loses it when it stops. Run `strongroom backup create` \
-                      now, then restart the daemon, and restore that backup";
-        troubles.push(Trouble::of_daemon(
-            Severity::Bad,
-            format!("The store of {part} has disappeared"),
-            remedy,
-        ));
+    // A move or a deletion removes the files last, so the look at them comes first.
+    for (part, file) in manager.local_stores.detached() {
+        if is_served_locally(manager, &part) {
+            troubles.push(of_store(&part, &file));
+        }
     }
 
     // Under a wrong root key, every CA seems lost.
     if manager.check_root_key().is_ok() {
-        troubles.extend(manager.lost_files().into_iter().map(|file| of_file(manager, file)));
+        troubles.extend(manager.lost_files().into_iter().map(|(file, loss)| of_file(manager, file, loss)));
+    }
+    troubles
+        .extend(manager.lost_twins().into_iter().map(|(cluster, file)| of_twin(manager, &cluster, &file)));
+
+    if manager.inventory().get().has_lost_backups {
+        let remedy = format!(
+            "{} lacks the newest backup, and may lack others. Put back any copy of it, and run `strongroom backup \
+             create`",
+            manager.home().backups().display()
+        );
+        troubles.push(Trouble::of_daemon(Severity::Warning, "Backups have disappeared", remedy));
     }
 
     if manager.inventory().get().is_rebuilt {
@@ -38,46 +49,63 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     troubles
 }
 
-fn served_without_files(manager: &ClusterManager) -> Vec<Part> {
-    let mut parts = Vec::new();
-
-    // A move or a deletion removes the files last, so the look at them comes first.
-    for name in manager.inventory().get().clusters.into_keys() {
-        if !manager.home().cluster(&name).exists()
-            && manager.served(&name).is_some_and(|service| !service.cluster().is_shared())
-        {
-            parts.push(Part::Cluster(name));
-        }
+fn is_served_locally(manager: &ClusterManager, part: &Part) -> bool {
+    match part {
+        Part::Cluster(name) => manager.served(name).is_some_and(|service| !service.cluster().is_shared()),
+        Part::Api(api) => manager.apis().is_some_and(|apis| apis.service(*api).is_some()),
+        Part::Files => false,
     }
-
-    for api in AwsApi::ALL {
-        if manager.has_lost_records(api) && manager.apis().is_some_and(|apis| apis.service(api).is_some()) {
-            parts.push(Part::Api(api));
-        }
-    }
-    parts
 }
 
-fn of_file(manager: &ClusterManager, file: ListedFile) -> Trouble {
+fn of_store(part: &Part, file: &Path) -> Trouble {
+    let state = if file.exists() { "was replaced" } else { "has disappeared" };
+    let remedy = format!(
+        "{} isn't the file that the daemon has opened, so the daemon serves the data from memory, and refuses \
+         changes. Run `strongroom backup create` now, then restart the daemon, and follow its advice",
+        file.display()
+    );
+    Trouble::of_daemon(Severity::Bad, format!("The store of {part} {state}"), remedy)
+}
+
+fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
+    let (state, detail) = match loss {
+        Loss::Missing => ("missing", ""),
+        Loss::Damaged => ("damaged", ""),
+        Loss::Incomplete => ("incomplete", ": it was lost and written again, or lacks a cluster that it had"),
+    };
     let (text, what_works) = match file {
         ListedFile::CustomerCa | ListedFile::AwsRoot | ListedFile::ManufacturerRoot => {
-            (UNUSABLE_CA, "Existing clusters and their certificates still work")
+            (UNUSABLE_CA.to_owned(), "Existing clusters and their certificates still work")
         }
         ListedFile::ApiChain => {
-            ("The CA for HTTPS can't be used", "Clients that trust customerCA.crt still connect")
+            ("The CA for HTTPS can't be used".to_owned(), "Clients that trust customerCA.crt still connect")
         }
-        ListedFile::ClientConfig => ("The clients' configuration is missing", "The clusters still run"),
+        ListedFile::ClientConfig => {
+            (format!("The clients' configuration is {state}"), "The clusters still run")
+        }
         ListedFile::SavedPasswords => {
-            ("The saved passwords are missing", "Users who know theirs can still log in")
+            (format!("The saved passwords are {state}"), "Users who know theirs can still log in")
+        }
+        ListedFile::DaemonConfig => {
+            (format!("The daemon's configuration is {state}"), "The daemon reads it only when it starts")
         }
     };
 
-    let path = file.path(manager.home());
-    let state = if path.exists() { "damaged" } else { "missing" };
-    let remedy = restore_or_give_up(&Part::Files, manager.backups());
-    Trouble::of_daemon(
-        Severity::Warning,
-        text,
-        format!("{} is {state}. {what_works}. {remedy}", path.display()),
-    )
+    let mut remedy = restore_or_give_up(&Part::Files, manager.backups());
+    // A restore leaves out the settings that a stranger's image could abuse.
+    if matches!(file, ListedFile::ClientConfig | ListedFile::DaemonConfig) {
+        remedy = remedy.replacen("--only files", "--only files --all-settings", 1);
+    }
+    let cause = format!("{} is {state}{detail}. {what_works}. {remedy}", file.path(manager.home()).display());
+    Trouble::of_daemon(Severity::Warning, text, cause)
+}
+
+fn of_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Trouble {
+    let remedy = format!(
+        "{} is missing or damaged, so applications can't load the module. {} restores it, and so does the \
+         cluster's `up` line",
+        file.display(),
+        restore_command(&Part::Files, manager.backups())
+    );
+    Trouble::of_daemon(Severity::Warning, format!("The file of the twin {cluster} can't be used"), remedy)
 }

@@ -100,7 +100,8 @@ impl<'a> Planner<'a> {
         let allowed = self.allowed_settings(whole, filtered, &home.client_config(), files);
 
         let (restored, _) = plan.restored_and_kept(self.home);
-        if let Some((content, warnings)) = slots::merge(present, &allowed, &restored) {
+        let is_recreated = self.home.inventory.recreated.contains(&ListedFile::ClientConfig);
+        if let Some((content, warnings)) = slots::merge(present, is_recreated, &allowed, &restored) {
             files.listed.insert(ListedFile::ClientConfig, content);
             files.warnings.extend(warnings);
         }

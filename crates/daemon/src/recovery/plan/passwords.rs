@@ -33,7 +33,9 @@ impl Planner<'_> {
                 merged.set_approval_key(cluster, officer, Some(key.clone()));
             }
         }
-        (merged != present).then(|| merged.to_file())
+
+        // A lost file comes back even if it has no entries.
+        (merged != present || (plan.has_files && file.is_none())).then(|| merged.to_file())
     }
 
     /// Returns whether a cluster accepts a password after the restore.

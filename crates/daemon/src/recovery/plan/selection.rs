@@ -177,7 +177,7 @@ impl Planner<'_> {
         let mut inventory = self.image.lacking.clone();
         for cluster in self.image.clusters.iter().filter(|cluster| !is_managed_cluster(&cluster.name)) {
             let serial = Some(cluster.lineage.serial.clone());
-            let listed = ListedCluster { serial, nodes: cluster.nodes.clone(), is_shared: false };
+            let listed = ListedCluster { serial, nodes: cluster.nodes.clone(), ..ListedCluster::default() };
             inventory.clusters.insert(cluster.name.clone(), listed);
         }
 

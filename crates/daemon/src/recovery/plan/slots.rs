@@ -7,13 +7,22 @@ use toml::{Table, Value};
 use super::settings::{name_of, parse};
 
 /// Returns the new content, and a warning for each slot that changes. Returns `None` if the file stays.
-pub(super) fn merge(present: Option<&Blob>, backup: &Blob, restored: &[Part]) -> Option<(Blob, Vec<String>)> {
+/// `is_recreated` says that a command has written the present file in place of a lost one.
+pub(super) fn merge(
+    present: Option<&Blob>,
+    is_recreated: bool,
+    backup: &Blob,
+    restored: &[Part],
+) -> Option<(Blob, Vec<String>)> {
     let backup = parse(backup)?;
     let mut config = present.and_then(parse).unwrap_or_default();
     let here = tables(&config);
     let former = tables(&backup);
 
-    let merged = if here.iter().all(|table| is_restored(table, restored)) {
+    let merged = if is_recreated {
+        config = backup;
+        former.iter().chain(here.iter().filter(|table| slot_in(&former, table).is_none())).cloned().collect()
+    } else if here.iter().all(|table| is_restored(table, restored)) {
         config = backup;
         former.clone()
     } else if is_partial_restore(&here, &former, restored) {
@@ -22,7 +31,7 @@ pub(super) fn merge(present: Option<&Blob>, backup: &Blob, restored: &[Part]) ->
         // Applications may use the present slots.
         here.iter().chain(former.iter().filter(|table| slot_in(&here, table).is_none())).cloned().collect()
     };
-    if merged == here {
+    if merged == here && !is_recreated {
         return None;
     }
 
@@ -86,7 +95,7 @@ mod tests {
             ("x", "ab", Some(("xab", 2))),
         ] {
             let restored: Vec<_> = restored.chars().map(|name| Part::Cluster(name.into())).collect();
-            let merged = merge(Some(&file(present)), &file("ab"), &restored);
+            let merged = merge(Some(&file(present)), false, &file("ab"), &restored);
             assert_eq!(
                 merged.map(|(content, warnings)| (parse(&content), warnings.len())),
                 expected.map(|(names, warnings)| (parse(&file(names)), warnings))

@@ -55,7 +55,7 @@ fn home(clusters: &[(&str, &str, PresentCluster)]) -> HomeFacts {
         home.clusters.insert((*name).to_owned(), state.clone());
         home.inventory.clusters.insert(
             (*name).to_owned(),
-            ListedCluster { serial: Some((*serial).to_owned()), nodes: vec![4, 5], is_shared: false },
+            ListedCluster { serial: Some((*serial).to_owned()), nodes: vec![4, 5], ..Default::default() },
         );
     }
     home

@@ -1,0 +1,243 @@
+"""Removes, empties, garbles and rolls back each file of docs/internals/storage.md, with the daemon stopped and running.
+
+Either nothing is lost, or `status` reports the loss, and its advice repairs it. The table of that page decides which
+files there are, and lost_disk.py checks that the table is complete. `ONLY` selects cases by a regular expression.
+"""
+
+import json
+import os
+import random
+import re
+import shutil
+import signal
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from installation import NO_SCHEDULE, PIN, ROOT, Case, Home, advised, files_of, main, section, wait_until
+
+WORKERS = 3
+SETTINGS = "secrets.json", "client.toml", "config.toml", "twins/twin/device.toml", "authorities/customerCA.crt"
+
+
+def listed_names():
+    rows = re.findall(r"^\| (`.*?) \|", section("docs/internals/storage.md", "Files"), re.MULTILINE)
+    return [name for row in rows for name in re.findall("`(.*?)`", row)]
+
+
+def example_of(name):
+    """Returns a path for a name of the table."""
+    name = name.replace("NAME", "default").replace("TIME", "1700000000").replace("*", "x")
+    return re.sub(r"\bN\b", "0", name).rstrip("/")
+
+
+def regular_files(path):
+    return [file for file in path.rglob("*") if file.is_file()] if path.is_dir() else [path]
+
+
+def overwrite(path, content_for):
+    """Overwrites a file, or all files of a directory. A file that only exists at times is created."""
+    for file in regular_files(path):
+        if file.is_socket():
+            file.unlink()
+        file.parent.mkdir(0o700, exist_ok=True)
+        file.touch(0o600)
+        file.write_bytes(content_for(file.stat().st_size))
+
+
+def remove(path, _earlier):
+    shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
+def empty(path, _earlier):
+    overwrite(path, lambda _: b"")
+
+
+def garble(path, _earlier):
+    overwrite(path, lambda size: random.Random(size).randbytes(size or 64))
+
+
+def roll_back(path, earlier):
+    remove(path, earlier)
+    shutil.copytree(earlier, path) if earlier.is_dir() else shutil.copy2(earlier, path)
+
+
+class Installation:
+    """A home directory in which all parts have changed since an earlier copy. Its newest backup has everything."""
+
+    def __init__(self, folder):
+        self.home = home = Home(folder, "home")
+        self.earlier, self.intact = folder / "earlier", folder / "intact"
+        home.configure(NO_SCHEDULE)
+        home.fill("--officer olga --quorum 2")
+        shutil.copy(ROOT / "crates/twin/profiles/standard/1-token.toml", folder / "device.toml")
+        home.run(f"up --cluster twin --nodes 1 --profile device.toml --crypto-user {PIN}")
+        self.first_backup = home.run("backup create")["id"]
+        home.down()
+        home.shell("cp -a home earlier")
+
+        home.up()
+        home.run(f"up --cluster later --nodes 1 --crypto-user {PIN}")
+        home.create_key("late")
+        home.run("node add")
+        home.create_kms_key()
+        home.create_authority()
+        home.create_cloudhsm_cluster()
+        settings = home.path / "client.toml"
+        settings.write_text(settings.read_text().replace('name = "another"', 'name = "another"\nretry = "off"'))
+        home.run("root-keys rotate")
+        home.up()
+        self.expected = self.state()
+        home.down()
+        home.shell("cp -a home intact")
+
+    def state(self):
+        home = self.home
+        state = home.describe_all() | {"later": home.keys("later")}
+        state["default"] = [key for key in state["default"] if key["attributes"]["label"] != "meanwhile"]
+        state["addresses"] = [node["address"] for node in home.run("node list")["nodes"]]
+        return state | {name: (home.path / name).read_text() for name in SETTINGS}
+
+    def changes_anything(self, name, harm):
+        path, earlier = self.intact / name, self.earlier / name
+        if harm is not roll_back:
+            return harm is not remove or path.exists() or name.endswith(".sock")
+        if path.is_dir():
+            return earlier.is_dir() and files_of(path) != files_of(earlier)
+        return path.is_file() and earlier.is_file() and path.read_bytes() != earlier.read_bytes()
+
+    def try_case(self, name, harm, is_running):
+        home = self.home
+        self.reports = []
+        self.pid = None
+        home.reset_to("intact")
+        path = home.path / name
+        try:
+            if is_running:
+                self.pid = home.up()["pid"]
+            if harm is not remove or path.exists():
+                harm(path, self.earlier / name)
+
+            is_acknowledged = False
+            if is_running:
+                line = "key generate-symmetric aes --label meanwhile --key-length-bytes 32"
+                is_acknowledged = home.attempt(line, STRONGROOM_PIN=PIN, STRONGROOM_ROLE="crypto-user")[0]
+                self.follow_advice(name)
+            self.restart(name)
+            self.follow_advice(name)
+            self.check(name, harm, is_acknowledged)
+        finally:
+            self.stop()
+
+    def check(self, name, harm, is_acknowledged):
+        found = self.state()
+        lost = {part for part, expected in self.expected.items() if found[part] != expected}
+        # docs/reference/troubles.md lists these limits.
+        if (name, harm) == ("client.toml", roll_back):
+            lost.discard(name)
+        is_noticed_late = (name, harm) == ("clusters/default", garble) and self.reports
+        if is_acknowledged and not is_noticed_late and "meanwhile" not in self.home.labels():
+            lost.add("an acknowledged key")
+        if not self.home.attempt(f"backup verify --id {self.first_backup}")[0] and not (
+            name == "backups" and self.reports
+        ):
+            lost.add("the first backup")
+        assert not lost, f"lost {lost} after {self.reports}"
+
+    def stop(self):
+        self.home.down()
+        # `down` needs the control socket and the lock.
+        if self.pid and self.is_alive():
+            os.kill(self.pid, signal.SIGTERM)
+            wait_until(lambda: not self.is_alive())
+
+    def is_alive(self):
+        try:
+            return str(self.home.path).encode() in Path(f"/proc/{self.pid}/cmdline").read_bytes()
+        except OSError:
+            return False
+
+    def restart(self, name):
+        """Restarts the daemon. If it refuses to start, it must name the file, which then is moved away or put back."""
+        home = self.home
+        self.stop()
+        succeeded, refusal = home.attempt(f"up --aws {home.address}")
+        if not succeeded and not home.run("status")["running"]:
+            assert name in refusal, refusal
+            self.reports.append(refusal)
+            self.repair_by_hand(name, refusal)
+            succeeded, refusal = home.attempt(f"up --aws {home.address}")
+        self.pid = home.run("status").get("pid")
+        assert self.pid, refusal
+
+    def repair_by_hand(self, name, text):
+        if advised(text) and advised(text)[0].startswith("backup restore"):
+            self.home.run(advised(text)[0])
+        elif name in ("root.key", "maker.key"):
+            shutil.copy2(self.intact / name, self.home.path / name)
+        else:
+            remove(self.home.path / name, None)
+
+    def follow_advice(self, name):
+        home = self.home
+        for _ in range(8):
+            succeeded, status = home.attempt("status")
+            causes = home.causes() if succeeded and status["running"] else {}
+            if not causes:
+                return
+            text, cause = next(iter(causes.items()))
+            self.reports.append(f"{text}: {cause}")
+            self.follow(name, cause)
+        raise AssertionError(f"the advice doesn't help: {self.reports}")
+
+    def follow(self, name, cause):
+        home = self.home
+        if name in ("root.key", "maker.key") and (self.intact / name).read_bytes() != files_of(home.path).get(name):
+            assert name in cause, cause
+            self.repair_by_hand(name, "")
+            self.restart(name)
+            return
+
+        # Commands after "instead" give the part up.
+        lines = advised(cause.partition("instead")[0])
+        assert lines, cause
+        for line in lines:
+            ended = home.execute(["sh", "-c", f"strongroom {line}"])
+            assert ended.returncode in (0, 3), f"{line}: {ended.stdout} after {self.reports}"
+        if "restart the daemon" in cause:
+            self.restart(name)
+
+
+class EveryFile(Case):
+    def test_no_loss_of_a_listed_file_is_silent(self):
+        cases = [
+            (example_of(name), harm, is_running)
+            for name in listed_names()
+            for harm in (remove, empty, garble, roll_back)
+            for is_running in (False, True)
+        ]
+        self.assertGreater(len(cases), 400)
+
+        with ThreadPoolExecutor(WORKERS) as pool:
+            results = pool.map(self.try_cases, [cases[worker::WORKERS] for worker in range(WORKERS)])
+            outcomes = {title: outcome for result in results for title, outcome in result.items()}
+        failures = {title: outcome for title, outcome in outcomes.items() if outcome not in ("reported", "harmless")}
+        print(f"{len(outcomes)} cases, {list(outcomes.values()).count('reported')} reported")
+        self.assertFalse(failures, json.dumps(failures, indent=1, sort_keys=True))
+
+    def try_cases(self, cases):
+        installation = Installation(Path(tempfile.mkdtemp(dir=self.folder)))
+        outcomes = {}
+        for name, harm, is_running in cases:
+            title = f"{name} {harm.__name__} {'running' if is_running else 'stopped'}"
+            if re.search(os.environ.get("ONLY", ""), title) and installation.changes_anything(name, harm):
+                try:
+                    installation.try_case(name, harm, is_running)
+                    outcomes[title] = "reported" if installation.reports else "harmless"
+                except Exception as error:  # noqa: BLE001 (the test reports all cases)
+                    outcomes[title] = repr(error)
+        return outcomes
+
+
+if __name__ == "__main__":
+    main()

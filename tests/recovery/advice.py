@@ -27,7 +27,7 @@ TYPED_BY = {
     "daemon/src/manager/unserved.rs": "damaged_cluster_gets stores_without services_create lost_cluster lost_ca",
     "daemon/src/monitoring/troubles/backups.rs": "damaged_and_incomplete_backups",
     "daemon/src/monitoring/troubles/clock.rs": "deletions_wait_for_a_confirmed_clock",
-    "daemon/src/recovery/consistency/inventory.rs": "lost_inventory store_that_disappears",
+    "daemon/src/recovery/consistency/inventory.rs": "lost_inventory store_that_disappears no_loss_of_a_listed_file",
     "daemon/src/recovery/consistency/root_keys.rs": "lost_maker_key lost_key_ring damaged_files",
     "daemon/src/recovery/plan/warnings.rs": "ca_revokes_later_certificates damaged_and_incomplete_backups",
     "daemon/src/recovery/plan/summary.rs": "api_cluster_and_its_records",

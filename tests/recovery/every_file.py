@@ -11,13 +11,15 @@ import re
 import shutil
 import signal
 import tempfile
+import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from clocks import later
 from installation import NO_SCHEDULE, PIN, ROOT, Case, Home, advised, files_of, main, section, wait_until
 
 WORKERS = 3
-SETTINGS = "secrets.json", "client.toml", "config.toml", "twins/twin/device.toml", "authorities/customerCA.crt"
+SETTINGS = "secrets.json", "config.toml", "twins/twin/device.toml", "authorities/customerCA.crt"
 
 
 def listed_names():
@@ -65,9 +67,10 @@ def roll_back(path, earlier):
 class Installation:
     """A home directory in which all parts have changed since an earlier copy. Its newest backup has everything."""
 
-    def __init__(self, folder):
-        self.home = home = Home(folder, "home")
+    def __init__(self, home):
+        self.home, folder = home, home.folder
         self.earlier, self.intact = folder / "earlier", folder / "intact"
+        self.reports, self.pid = [], None
         home.configure(NO_SCHEDULE)
         home.fill("--officer olga --quorum 2")
         shutil.copy(ROOT / "crates/twin/profiles/standard/1-token.toml", folder / "device.toml")
@@ -96,6 +99,7 @@ class Installation:
         state = home.describe_all() | {"later": home.keys("later")}
         state["default"] = [key for key in state["default"] if key["attributes"]["label"] != "meanwhile"]
         state["addresses"] = [node["address"] for node in home.run("node list")["nodes"]]
+        state["client.toml"] = tomllib.loads((home.path / "client.toml").read_text())
         return state | {name: (home.path / name).read_text() for name in SETTINGS}
 
     def changes_anything(self, name, harm):
@@ -120,7 +124,7 @@ class Installation:
 
             is_acknowledged = False
             if is_running:
-                line = "key generate-symmetric aes --label meanwhile --key-length-bytes 32"
+                line = "key generate-symmetric aes --label meanwhile --key-length-bytes 32 --cluster default"
                 is_acknowledged = home.attempt(line, STRONGROOM_PIN=PIN, STRONGROOM_ROLE="crypto-user")[0]
                 self.follow_advice(name)
             self.restart(name)
@@ -138,9 +142,8 @@ class Installation:
         is_noticed_late = (name, harm) == ("clusters/default", garble) and self.reports
         if is_acknowledged and not is_noticed_late and "meanwhile" not in self.home.labels():
             lost.add("an acknowledged key")
-        if not self.home.attempt(f"backup verify --id {self.first_backup}")[0] and not (
-            name == "backups" and self.reports
-        ):
+        is_reported = name == "backups" and self.reports
+        if not is_reported and not self.home.attempt(f"backup verify --id {self.first_backup}")[0]:
             lost.add("the first backup")
         assert not lost, f"lost {lost} after {self.reports}"
 
@@ -165,15 +168,13 @@ class Installation:
         if not succeeded and not home.run("status")["running"]:
             assert name in refusal, refusal
             self.reports.append(refusal)
-            self.repair_by_hand(name, refusal)
+            self.repair_by_hand(name)
             succeeded, refusal = home.attempt(f"up --aws {home.address}")
         self.pid = home.run("status").get("pid")
         assert self.pid, refusal
 
-    def repair_by_hand(self, name, text):
-        if advised(text) and advised(text)[0].startswith("backup restore"):
-            self.home.run(advised(text)[0])
-        elif name in ("root.key", "maker.key"):
+    def repair_by_hand(self, name):
+        if name in ("root.key", "maker.key"):
             shutil.copy2(self.intact / name, self.home.path / name)
         else:
             remove(self.home.path / name, None)
@@ -194,8 +195,12 @@ class Installation:
         home = self.home
         if name in ("root.key", "maker.key") and (self.intact / name).read_bytes() != files_of(home.path).get(name):
             assert name in cause, cause
-            self.repair_by_hand(name, "")
+            self.repair_by_hand(name)
             self.restart(name)
+            return
+
+        if deletion := re.search(r"delete (/\S+)", cause):
+            os.unlink(deletion[1])
             return
 
         # Commands after "instead" give the part up.
@@ -226,7 +231,9 @@ class EveryFile(Case):
         self.assertFalse(failures, json.dumps(failures, indent=1, sort_keys=True))
 
     def try_cases(self, cases):
-        installation = Installation(Path(tempfile.mkdtemp(dir=self.folder)))
+        home = Home(Path(tempfile.mkdtemp(dir=self.folder)), "home")
+        self.addCleanup(home.down)
+        installation = Installation(home)
         outcomes = {}
         for name, harm, is_running in cases:
             title = f"{name} {harm.__name__} {'running' if is_running else 'stopped'}"
@@ -237,6 +244,98 @@ class EveryFile(Case):
                 except Exception as error:  # noqa: BLE001 (the test reports all cases)
                     outcomes[title] = repr(error)
         return outcomes
+
+
+class SeveralFiles(Case):
+    """Losses that need more than one file, or a change of the daemon's state between the loss and its report."""
+
+    def setUp(self):
+        super().setUp()
+        self.used = home = self.home(config=NO_SCHEDULE)
+        home.run(f"up --crypto-user {PIN}")
+        home.down()
+        home.shell("cp -a home earlier")
+        home.run("up")
+        home.create_key("late")
+
+    def restart_with(self, script):
+        self.used.down()
+        self.used.shell(f"cd home && {script}")
+        self.used.attempt("up")
+
+    def advice(self, index=0):
+        [cause] = self.used.causes().values()
+        return advised(cause)[index]
+
+    def test_rollback_with_the_commit_marker_needs_accept(self):
+        home = self.used
+        self.restart_with("rm -r clusters && cp -a ../earlier/clusters .")
+        self.assertFalse(home.serves("default"))
+        home.run(self.advice(-1))
+        self.restart_with("true")
+        self.assertEqual((home.labels(), home.causes()), (set(), {}))
+
+    def test_rollback_with_the_inventory_is_found_by_the_backup(self):
+        home = self.used
+        home.run("backup create")
+        self.restart_with("rm -r clusters && cp -a ../earlier/clusters ../earlier/inventory.json .")
+        self.restart_with("true")
+        home.run(self.advice())
+        self.assertEqual((home.labels(), home.causes()), ({"late"}, {}))
+
+    def test_store_of_a_deleted_namesake_is_not_served(self):
+        home = self.used
+        home.down()
+        home.shell("cp -a home/clusters former")
+        home.run("up")
+        home.run("cluster delete --cluster default --yes")
+        home.run("up")
+        self.restart_with("rm -r clusters && mv ../former clusters")
+        self.assertIn("another cluster of that name", home.refusal("status --check"))
+
+    def test_backup_without_its_entry_is_listed_and_advised(self):
+        home = self.used
+        home.run("backup create")
+        home.create_key("latest")
+        newest = home.run("backup create")["id"]
+        self.restart_with(f": > backups/{newest}.json && : > clusters/default/db")
+        home.run(self.advice())
+        self.assertEqual((home.labels(), home.causes()), ({"late", "latest"}, {}))
+
+    def test_last_backup_with_the_saved_passwords_does_not_expire(self):
+        home = self.used
+        intact = json.loads((home.path / "secrets.json").read_text())["default"]
+        good = home.run("backup create")["id"]
+        (home.path / "secrets.json").unlink()
+        home.run("up --cluster other")
+        other = home.run("backup create")
+        self.assertEqual(other["missing"], ["secrets.json"])
+
+        home.down()
+        home.env |= later(200)
+        home.run("up")
+        home.run("clock confirm")
+        home.run("backup create")
+        wait_until(lambda: {one["id"]: one["state"] for one in home.backups()}[other["id"]] != "READY", home.backups)
+        line = advised(home.causes()["The saved passwords are incomplete"])[0]
+        self.assertEqual(home.run(line)["backup"], good)
+        saved = json.loads((home.path / "secrets.json").read_text())
+        self.assertEqual((saved["default"], "other" in saved), (intact, True))
+
+    def test_up_creates_no_cluster_over_an_unfinished_restore(self):
+        home = self.used
+        (home.path / "restoring.json").write_text('{"id": "backup-a", "parts": [{"Cluster": "other"}]}')
+        self.assertIn("backup-a was interrupted", home.refusal("up --cluster other"))
+        self.assertFalse((home.path / "clusters/other").exists())
+
+    def test_oversized_inventory_is_rebuilt_in_little_memory(self):
+        home = self.used
+        for count in 120_000, 2_000_000:
+            home.down()
+            (home.path / "inventory.json").write_text('{"checksum":"0","inventory":{"a":[' + '{"a":0},' * count + "0]}}")
+            status = Path(f"/proc/{home.run('up')['pid']}/status").read_text()
+            self.assertLess(int(re.search(r"VmHWM:\s*(\d+)", status)[1]), 100 * 1024)
+            self.assertEqual((home.labels(), list(home.causes())), ({"late"}, ["The inventory was missing or damaged"]))
 
 
 if __name__ == "__main__":

@@ -15,7 +15,7 @@ from daemon import WERROR, main
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 # The changelog's versions, and the commits that have introduced a format. Earlier ones have no kits.
-COMMITS = ["61c8099", "bf8ac1bf", "1c07e228", "8e248dbe", "147184c8", "252093cb", "a2c6157c"]
+COMMITS = ["61c8099", "bf8ac1bf", "1c07e228", "8e248dbe", "147184c8", "252093cb", "a2c6157c", "c82ccfcd"]
 PROFILES = ["standard", "cloudhsm"]
 JUNIT = "/usr/share/java/junit-platform-console-standalone.jar"
 PYTHON = """

@@ -10,7 +10,6 @@ use strongroom_daemon_home::files::FileError;
 use strongroom_model::SECONDS_PER_DAY;
 use strongroom_os::files::{self, Stamp};
 
-use super::inventory::has_all_files;
 use super::{BackupError, Backups, ImageFile, lineage};
 
 /// How long a check of an unchanged image holds.
@@ -116,8 +115,15 @@ impl Backups {
                 self.first_usable(lineage::backups_of(&all, name, inventory.serial(name)))
             }
             Part::Api(api) => self.first_usable(all.iter().rev().filter(|info| info.has_api(api.name()))),
-            Part::Files => self.first_usable(all.iter().rev().filter(|info| has_all_files(info))),
+            Part::Files => self.first_usable(
+                all.iter().rev().filter(|info| info.parts.is_installation && info.parts.missing.is_empty()),
+            ),
         }
+    }
+
+    /// Returns the newest backup of the installation that doesn't lack the file with this name.
+    pub fn newest_with_file(&self, name: &str) -> Option<Arc<BackupInfo>> {
+        self.first_usable(lineage::backups_with_file(&self.list(None), name))
     }
 
     fn first_usable<'a>(

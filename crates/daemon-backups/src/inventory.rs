@@ -1,7 +1,6 @@
 //! Reads from backups what an installation must have, and keeps the inventory up to date with them.
 
 use std::collections::BTreeSet;
-use std::slice;
 use std::sync::Arc;
 
 use strongroom_cluster::{Image, RestoreOptions};
@@ -164,14 +163,6 @@ pub(super) fn of_list(all: &[Arc<BackupInfo>]) -> Inventory {
         }
     }
     inventory
-}
-
-/// Returns whether a backup has all CAs and files of its installation. It may lack stores and other backups.
-pub(super) fn has_all_files(info: &BackupInfo) -> bool {
-    let is_file = |phrase: &String| {
-        !phrase.starts_with("backup-") && named_in(slice::from_ref(phrase)) == Inventory::default()
-    };
-    info.parts.is_installation && !info.parts.missing.iter().any(is_file)
 }
 
 /// Returns the clusters and APIs among the phrases that say what a backup lacks.

@@ -4,10 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use strongroom_daemon_control::BackupInfo;
-use strongroom_daemon_home::{AwsApi, Inventory};
+use strongroom_daemon_home::{AwsApi, Inventory, ListedFile};
 use strongroom_model::is_managed_cluster;
-
-use super::inventory::has_all_files;
 
 /// Returns the backups that contain the cluster with this name and serial number, the newest first. `all` has
 /// the oldest first.
@@ -34,8 +32,17 @@ pub(super) fn backups_of<'a>(
     })
 }
 
+/// Returns the backups of the installation that don't lack a file, the newest first.
+pub(super) fn backups_with_file<'a>(
+    all: &'a [Arc<BackupInfo>],
+    name: &'a str,
+) -> impl Iterator<Item = &'a Arc<BackupInfo>> {
+    let has_file = move |info: &&Arc<BackupInfo>| info.parts.missing.iter().all(|missing| missing != name);
+    all.iter().rev().filter(|info| info.parts.is_installation).filter(has_file)
+}
+
 /// Returns the IDs of the backups that must not expire: the newest good one with each listed cluster, with
-/// each API, and with all files.
+/// each API, and with each file of users.
 pub(super) fn needed(all: &[Arc<BackupInfo>], inventory: &Inventory, is_shared: bool) -> BTreeSet<String> {
     let mut clusters = BTreeSet::new();
     for name in inventory.clusters.keys() {
@@ -60,6 +67,8 @@ pub(super) fn needed(all: &[Arc<BackupInfo>], inventory: &Inventory, is_shared: 
     for api in AwsApi::ALL {
         needed.extend(all.iter().rfind(|info| info.is_ready_original() && info.has_api(api.name())));
     }
-    needed.extend(all.iter().rfind(|info| info.is_ready_original() && has_all_files(info)));
+    for file in ListedFile::OF_USERS.into_iter().filter(|file| inventory.files.contains(file)) {
+        needed.extend(backups_with_file(all, file.name()).find(|info| info.is_ready_original()));
+    }
     needed.into_iter().map(|info| info.id.clone()).collect()
 }

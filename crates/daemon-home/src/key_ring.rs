@@ -62,7 +62,8 @@ impl KeyRing {
             Some(stored) => load_files(home, stored)?,
             None => RootKeys::load_or_make(home)?,
         };
-        let mut ring = Self::checked(Arc::new(keys), stored.as_ref(), source);
+        let mut ring =
+            Self::checked(Arc::new(keys), stored.as_ref(), source).or_from_copy(home, stored.as_ref());
         // Somebody prepares a restore by copying keys into an unused home directory.
         ring.changed = ring.changed.filter(|_| is_in_use(home));
         Ok(ring)
@@ -74,7 +75,18 @@ impl KeyRing {
         if let Some(stored) = stored.as_ref().filter(|_| !source.is_external()) {
             check_has_files(home, stored)?;
         }
-        Ok(Self::checked(Arc::new(source.read(home)?), stored.as_ref(), source))
+        Ok(Self::checked(Arc::new(source.read(home)?), stored.as_ref(), source)
+            .or_from_copy(home, stored.as_ref()))
+    }
+
+    /// Returns the ring of `keyring.copy` if `keyring.json`, which has given `stored`, is from before a rotation.
+    fn or_from_copy(self, home: &Home, stored: Option<&KeyRingFile>) -> Self {
+        let Some(stored) = stored.filter(|_| self.changed.is_some()) else { return self };
+        let [_, copy] = home.key_ring();
+        let ring = fs::read(copy).ok().and_then(|copy| Self::published(&self.present, &copy, &self.source));
+
+        let follows = |ring: &Self| ring.all.iter().any(|pair| stored.names(KeyFile::Root, &pair.root));
+        ring.filter(follows).unwrap_or(self)
     }
 
     fn checked(keys: Arc<RootKeys>, stored: Option<&KeyRingFile>, source: &KeySource) -> Self {

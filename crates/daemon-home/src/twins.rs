@@ -20,6 +20,8 @@ impl Home {
         make_directory(&folder, HOME_MODE)?;
         make_directory(&folder.join(cluster), HOME_MODE)?;
         let path = folder.join(cluster).join(name);
+        // An empty file counts as damaged.
+        let content = if content.is_empty() { b"\n" } else { content };
         files::replace(&path, content, MODE).map_err(|error| HomeError::io("write", &path, error))?;
         Ok(format!("{FOLDER}/{cluster}/{name}"))
     }

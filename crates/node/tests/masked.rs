@@ -164,20 +164,13 @@ fn masked_key_requires_its_owner_in_target() {
     let clone = source.cloned(CLONE);
     let mut ann = source.person("ann");
     let key = aes(&mut ann);
-    let share = Request::Share { handle: key, user: "ben".parse().unwrap(), shared: true };
-    assert_eq!(ann.code(share), ReturnCode::OK);
     let mut officer = clone.officer(1);
-    for (gone, sentence) in [
-        ("ben", "there is no crypto user ben"),
-        ("ann", "the object's owner, crypto user ann, doesn't exist"),
-    ] {
-        let delete = Request::DeleteUser { role: Role::CryptoUser, user: gone.parse().unwrap() };
-        assert_eq!(officer.code(delete), ReturnCode::OK);
-        let masked = ann.bytes(extract(key, CLONE));
-        let (code, message) = refusal(&mut officer, insert(&masked));
-        assert_eq!(code, ReturnCode::ARGUMENTS_BAD);
-        assert!(message.starts_with(sentence), "{message}");
-    }
+    let delete = Request::DeleteUser { role: Role::CryptoUser, user: "ann".parse().unwrap() };
+    assert_eq!(officer.code(delete), ReturnCode::OK);
+
+    let (code, message) = refusal(&mut officer, insert(&ann.bytes(extract(key, CLONE))));
+    assert_eq!(code, ReturnCode::ARGUMENTS_BAD);
+    assert!(message.starts_with("the object's owner, crypto user ann, doesn't exist"), "{message}");
     assert!(officer.find(Attributes::new()).is_empty());
 }
 

@@ -15,7 +15,7 @@ use strongroom_os::socket::has_whole_loopback_network;
 
 /// The number of ports, from the configured one on, that nodes use if there are fewer addresses than nodes.
 const SHARED_PORTS: u16 = 1024;
-/// The extension of the file that stands in for a damaged list.
+/// The extension of the file that stands in for a lost list.
 const COPY: &str = "copy";
 /// The number of loopback networks to try for a cluster.
 const NETWORKS: usize = 64;
@@ -59,7 +59,7 @@ pub struct InterfaceError(Ipv4Addr);
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "it isn't a valid list of nodes' addresses ({0}): repair it, or remove it to give the nodes new addresses"
+    "it isn't a valid list of nodes' addresses ({0}): repair it, or remove it and addresses.copy to give the nodes new addresses"
 )]
 struct DamagedAddresses(serde_json::Error);
 
@@ -106,19 +106,27 @@ impl Addresses {
     /// [`HomeError::DamagedSettings`] for a damaged file, [`HomeError::Io`].
     pub(crate) fn open(home: &Home, network: Network) -> Result<Self, HomeError> {
         let file = home.addresses();
-        let given = match std::fs::read(&file) {
+        let copy = std::fs::read(file.with_extension(COPY)).ok();
+        let copy: Option<Given> = copy.and_then(|text| serde_json::from_slice(&text).ok());
+
+        let mut given = match std::fs::read(&file) {
             Ok(text) => serde_json::from_slice(&text).or_else(|error| {
                 let error = HomeError::damaged(&file, DamagedAddresses(error));
-                let copy = std::fs::read(file.with_extension(COPY)).ok();
-                let Some(given) = copy.and_then(|text| serde_json::from_slice(&text).ok()) else {
-                    return Err(error);
-                };
+                let Some(given) = copy.clone() else { return Err(error) };
                 tracing::warn!("{error}. Until then the nodes keep their last addresses");
                 Ok(given)
             })?,
-            Err(error) if error.kind() == ErrorKind::NotFound => Given::new(),
+            Err(error) if error.kind() == ErrorKind::NotFound => copy.clone().unwrap_or_default(),
             Err(error) => return Err(HomeError::io("read", &file, error)),
         };
+
+        // An older file lacks the newer nodes. A cluster that it lacks may have been taken out on purpose.
+        for (cluster, mut nodes) in copy.unwrap_or_default() {
+            if let Some(known) = given.get_mut(&cluster) {
+                nodes.append(known);
+                *known = nodes;
+            }
+        }
         Ok(Self { network, file, machine: OnceLock::new(), given: Mutex::new(given) })
     }
 

@@ -133,9 +133,9 @@ pub(crate) fn is_intact(file: ListedFile, content: &[u8]) -> bool {
     }
 }
 
-/// Returns whether the file of a twin can be read.
+/// Returns whether the file of a twin can be read. An emptied one would silently have no rules.
 pub(crate) fn is_intact_twin(path: &Path) -> bool {
-    Answers::read(path).is_ok()
+    path.metadata().is_ok_and(|found| found.len() > 0) && Answers::read(path).is_ok()
 }
 
 /// Returns the name that a twin's file has in images, or `None` if it isn't in the home directory.

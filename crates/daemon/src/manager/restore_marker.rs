@@ -1,25 +1,30 @@
 //! `restoring.json`. While it exists, the parts that it names may be incomplete.
 
-use std::fs;
+use std::path::PathBuf;
+use std::{fmt, fs};
 
 use serde::{Deserialize, Serialize};
 use strongroom_daemon_control::Part;
 use strongroom_daemon_home::{Home, HomeError, files};
 
 /// A restore that has begun and not ended.
-#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
-#[error(
-    "the restore of {id} was interrupted: run the same `strongroom backup restore` again, which continues it"
-)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct RestoreMarker {
     pub(crate) id: String,
     pub(crate) parts: Vec<Part>,
+    /// The file, if it can't be parsed.
+    #[serde(skip)]
+    damaged: Option<PathBuf>,
 }
 
 impl RestoreMarker {
+    pub(crate) const fn new(id: String) -> Self {
+        Self { id, parts: Vec::new(), damaged: None }
+    }
+
     pub(crate) fn read(home: &Home) -> Option<Self> {
         let text = fs::read(home.restoring()).ok()?;
-        let unknown = || Self { id: "a backup".to_owned(), parts: Vec::new() };
+        let unknown = || Self { damaged: Some(home.restoring()), ..Self::new("a backup".to_owned()) };
         Some(serde_json::from_slice(&text).unwrap_or_else(|_| unknown()))
     }
 
@@ -40,3 +45,22 @@ impl RestoreMarker {
         saved.map_err(|error| HomeError::io("write", &path, error))
     }
 }
+
+impl fmt::Display for RestoreMarker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.damaged {
+            None => write!(
+                f,
+                "the restore of {} was interrupted: run the same `strongroom backup restore` again, which continues it",
+                self.id
+            ),
+            Some(file) => write!(
+                f,
+                "the marker of a restore is damaged: repeat the last restore, or if that has ended, delete {}",
+                file.display()
+            ),
+        }
+    }
+}
+
+impl std::error::Error for RestoreMarker {}

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use strongroom_cluster::ClusterError;
 use strongroom_daemon_backups::Backups;
-use strongroom_daemon_control::Part;
-use strongroom_daemon_home::{AwsApi, HomeError};
+use strongroom_daemon_control::{BackupInfo, Part};
+use strongroom_daemon_home::{AwsApi, HomeError, ListedFile};
 use strongroom_daemon_machines::MachinesError;
 use strongroom_model::ReturnCode;
 use strongroom_os::files::is_device_error;
@@ -160,7 +160,7 @@ impl fmt::Display for Unserved {
                 restore(),
                 accept_command(&self.part)
             ),
-            Remedy::RestoreOrGiveUp => write!(f, ". {}", restore_or_give_up(&self.part, &self.backups)),
+            Remedy::RestoreOrGiveUp => write!(f, ". {}", restore_or_give_up(&self.part, &restore())),
         }
     }
 }
@@ -175,10 +175,6 @@ impl std::error::Error for Unserved {}
 
 /// Returns the command that restores a part from its newest intact backup.
 pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
-    let source = match backups.newest_with(part) {
-        Some(backup) => format!("--id {}", backup.id),
-        None => "--file FILE --keys FOLDER".to_owned(),
-    };
     let selection = match part {
         Part::Cluster(name) => {
             let nodes = backups.inventory().get().clusters.get(name).map_or(0, |listed| listed.nodes.len());
@@ -189,16 +185,33 @@ pub(crate) fn restore_command(part: &Part, backups: &Backups) -> String {
         Part::Api(api) => format!("--only {}", api.name()),
         Part::Files => "--only files".to_owned(),
     };
+    restore_from(backups.newest_with(part), &selection)
+}
+
+/// Returns the command that restores the files from the newest backup that has the file with this name.
+pub(crate) fn restore_file_command(name: &str, backups: &Backups) -> String {
+    // Without the option, a restore leaves out the settings that a stranger's image could abuse.
+    let has_settings =
+        [ListedFile::ClientConfig, ListedFile::DaemonConfig].iter().any(|file| file.name() == name);
+    restore_from(
+        backups.newest_with_file(name),
+        if has_settings { "--only files --all-settings" } else { "--only files" },
+    )
+}
+
+fn restore_from(backup: Option<Arc<BackupInfo>>, selection: &str) -> String {
+    let source =
+        backup.map_or_else(|| "--file FILE --keys FOLDER".to_owned(), |backup| format!("--id {}", backup.id));
     format!("`strongroom backup restore {source} {selection}`")
 }
 
 /// Returns the advice for a part that the inventory lists, and that is gone.
-pub(crate) fn restore_or_give_up(part: &Part, backups: &Backups) -> String {
+pub(crate) fn restore_or_give_up(part: &Part, restore: &str) -> String {
     let give_up = match part {
         Part::Cluster(name) => format!("`strongroom cluster delete --cluster {name}`"),
         Part::Api(_) | Part::Files => accept_command(part),
     };
-    format!("{} restores it. To give it up instead, run {give_up}", restore_command(part, backups))
+    format!("{restore} restores it. To give it up instead, run {give_up}")
 }
 
 fn accept_command(part: &Part) -> String {

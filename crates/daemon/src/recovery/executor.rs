@@ -118,8 +118,7 @@ impl Recovery<'_> {
     fn run_with_marker(&self, mut run: Run<'_>) -> Result<Restored, RecoveryError> {
         let home = self.manager.home();
         let earlier = RestoreMarker::read(home);
-        let mut marker =
-            earlier.unwrap_or_else(|| RestoreMarker { id: run.done.plan.backup.clone(), parts: Vec::new() });
+        let mut marker = earlier.unwrap_or_else(|| RestoreMarker::new(run.done.plan.backup.clone()));
         marker.parts.extend(run.plan.restored());
         marker.save(home)?;
         let written =
@@ -207,6 +206,8 @@ impl Recovery<'_> {
         let manager = self.manager;
         let home = manager.home();
 
+        // Somebody may have removed the directory of the CAs while the daemon runs.
+        home.prepare()?;
         if let Some(chain) = plan.listed.get(&ListedFile::ApiChain) {
             aside.take(home.api_chain()).map_err(|error| aside.move_error(error))?;
             write(&home.api_chain(), chain, files::PUBLIC)?;

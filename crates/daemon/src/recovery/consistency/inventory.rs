@@ -7,8 +7,8 @@ use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::ListedFile;
 
 use crate::manager::ClusterManager;
-use crate::manager::listed_files::Loss;
-use crate::manager::unserved::{restore_command, restore_or_give_up};
+use crate::manager::listed_files::{Loss, twin_name};
+use crate::manager::unserved::{restore_command, restore_file_command, restore_or_give_up};
 
 pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
 
@@ -80,9 +80,10 @@ fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
         ListedFile::ApiChain => {
             ("The CA for HTTPS can't be used".to_owned(), "Clients that trust customerCA.crt still connect")
         }
-        ListedFile::ClientConfig => {
-            (format!("The clients' configuration is {state}"), "The clusters still run")
-        }
+        ListedFile::ClientConfig => (
+            format!("The clients' configuration is {state}"),
+            "The clusters still run, but a new file can give them other slots",
+        ),
         ListedFile::SavedPasswords => {
             (format!("The saved passwords are {state}"), "Users who know theirs can still log in")
         }
@@ -91,21 +92,20 @@ fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
         }
     };
 
-    let mut remedy = restore_or_give_up(&Part::Files, manager.backups());
-    // A restore leaves out the settings that a stranger's image could abuse.
-    if matches!(file, ListedFile::ClientConfig | ListedFile::DaemonConfig) {
-        remedy = remedy.replacen("--only files", "--only files --all-settings", 1);
-    }
+    let restore = match file.authority() {
+        Some(_) => restore_command(&Part::Files, manager.backups()),
+        None => restore_file_command(file.name(), manager.backups()),
+    };
+    let remedy = restore_or_give_up(&Part::Files, &restore);
     let cause = format!("{} is {state}{detail}. {what_works}. {remedy}", file.path(manager.home()).display());
     Trouble::of_daemon(Severity::Warning, text, cause)
 }
 
 fn of_twin(manager: &ClusterManager, cluster: &str, file: &Path) -> Trouble {
     let remedy = format!(
-        "{} is missing or damaged, so applications can't load the module. {} restores it, and so does the \
-         cluster's `up` line",
+        "{} is missing or damaged. {} restores it, and so does the cluster's `up` line",
         file.display(),
-        restore_command(&Part::Files, manager.backups())
+        restore_file_command(twin_name(manager.home(), file).unwrap_or_default(), manager.backups())
     );
     Trouble::of_daemon(Severity::Warning, format!("The file of the twin {cluster} can't be used"), remedy)
 }

@@ -8,7 +8,7 @@ use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
-use strongroom_os::files::{self, IfExists, PRIVATE};
+use strongroom_os::files::{self, Identity, IfExists, PRIVATE};
 
 use crate::disk::sync_dir;
 use crate::fingerprint::{Hash, State};
@@ -32,6 +32,7 @@ struct Mark {
 pub(crate) struct CommitMarker {
     path: PathBuf,
     file: File,
+    identity: Identity,
     newest: Mark,
 }
 
@@ -63,7 +64,7 @@ impl CommitMarker {
             .filter_map(|(slot, at)| Mark::decode(slot).filter(|mark| mark.generation % 2 == at))
             .max_by_key(|mark| mark.generation)
             .ok_or_else(|| StoreError::damaged(path, "neither of its two slots is valid"))?;
-        Ok(Some(Self { path: path.to_owned(), file, newest }))
+        Self::new(path, file, newest).map(Some)
     }
 
     /// Creates the marker of a store. After a crash, the file is complete or doesn't exist.
@@ -79,7 +80,12 @@ impl CommitMarker {
         if let Some(parent) = path.parent() {
             sync_dir(parent)?;
         }
-        Ok(Self { path: path.to_owned(), file, newest })
+        Self::new(path, file, newest)
+    }
+
+    fn new(path: &Path, file: File, newest: Mark) -> Result<Self, StoreError> {
+        let identity = files::status_of(&file).map_err(|error| StoreError::io("stat", path, error))?.identity;
+        Ok(Self { path: path.to_owned(), file, identity, newest })
     }
 
     /// Returns the last acknowledged revision.
@@ -119,11 +125,13 @@ impl CommitMarker {
 
     /// Checks that the path still leads to this file, and that the file has the last acknowledged state.
     pub(crate) fn check_file(&self) -> Result<(), StoreError> {
-        let expected = self.newest.encode();
-        let mut slot = vec![0; expected.len()];
-        let is_read = files::read_at(&self.file, &mut slot, self.newest.offset()).is_ok();
+        let is_at_path = files::status(&self.path).is_ok_and(|found| found.identity == self.identity);
+        let mut digest = Hash::default();
+        let offset = self.newest.offset() + (BODY - digest.len()) as u64;
+        let has_state =
+            files::read_at(&self.file, &mut digest, offset).is_ok() && digest == self.newest.digest;
 
-        if !is_read || slot != expected || !files::is_at(&self.file, &self.path) {
+        if !is_at_path || !has_state {
             return Err(StoreError::Detached { file: self.path.clone() });
         }
         Ok(())

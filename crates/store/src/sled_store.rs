@@ -50,8 +50,8 @@ struct Inner {
     poisoned: bool,
     /// A second descriptor of sled's data file. Flushing it makes the data durable, and reports errors.
     data: File,
-    /// The length of the data file when it was last checked.
-    data_len: u64,
+    /// The identity of the data file, and its length when it was last checked.
+    data_status: files::Status,
     /// Whether another program has written into the data file.
     is_overwritten: bool,
     marker: CommitMarker,
@@ -145,7 +145,7 @@ impl SledStore {
             };
         }
         inner.state = prepared.state;
-        inner.data_len = files::status_of(&inner.data).map_or(0, |data| data.len);
+        inner.data_status = files::status_of(&inner.data).unwrap_or(inner.data_status);
         self.acknowledged.store(inner.state.revision, Ordering::Relaxed);
         Ok(inner.state.revision)
     }

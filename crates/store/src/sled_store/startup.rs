@@ -72,7 +72,8 @@ impl SledStore {
         let inner = Inner {
             database: Some(database),
             poisoned: false,
-            data_len: files::status_of(&data).map_or(0, |data| data.len),
+            data_status: files::status_of(&data)
+                .map_err(|error| StoreError::io("stat", &dir.join("db"), error))?,
             is_overwritten: false,
             data,
             marker,

@@ -63,16 +63,17 @@ impl Inner {
     /// Checks that the next start would open the files that this store writes.
     pub(super) fn check_files(&mut self, dir: &Path) -> Result<(), StoreError> {
         let path = dir.join("db");
-        let own = files::status_of(&self.data).map_err(|error| StoreError::io("stat", &path, error))?;
-        if self.is_overwritten || !files::status(&path).is_ok_and(|found| found.identity == own.identity) {
+        let found = files::status(&path).ok().filter(|found| found.identity == self.data_status.identity);
+        let Some(found) = found.filter(|_| !self.is_overwritten) else {
             return Err(StoreError::Detached { file: path });
-        }
+        };
         self.marker.check_file()?;
 
         // `cp` writes into the same file. Only its content can tell a shorter copy from the work of sled's
         // cleaner, which may have shortened the file and then written more.
-        let is_cut = own.len < self.data_len && (own.len == 0 || !own.len.is_multiple_of(SEGMENT));
-        self.data_len = own.len;
+        let is_cut =
+            found.len < self.data_status.len && (found.len == 0 || !found.len.is_multiple_of(SEGMENT));
+        self.data_status = found;
         if is_cut && !self.poisoned {
             let reopened = self.reopen(dir);
             self.is_overwritten = matches!(reopened, Err(StoreError::Damaged { .. }));

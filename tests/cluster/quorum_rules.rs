@@ -12,6 +12,8 @@ use strongroom_tests::conversation::{Approver, Conversation, edit};
 
 const MISSING: &str = "Quorum approval is required for this operation";
 const INVALID: &str = "Invalid username-signature pair for quorum authorization";
+const ENDED: &str =
+    "the quorum token was used already, or a deletion, a logout, a new password or a restart ended it";
 
 /// A cluster whose officers are registered: `admin` and as many others, `o1` and so on.
 struct World {
@@ -77,6 +79,11 @@ fn tokens(conversation: &mut Conversation) -> usize {
 }
 
 /// Values are 1, which is off, to 8; any officer sets them; the requester's own approval counts, but isn't needed.
+/// Returns a refusal without its remedy.
+fn cause(refusal: &str) -> &str {
+    refusal.split(": ").next().unwrap_or_default()
+}
+
 #[test]
 fn values_are_one_to_eight_and_any_officer_sets_them() {
     let world = World::new(8);
@@ -147,7 +154,7 @@ fn each_gated_operation_takes_approvals_of_its_own() {
         world.token(&mut admin, "user", &file, 2);
         admin.must(&format!("{command} --approval {file}"));
         assert_eq!(tokens(&mut admin), 0, "the token is still there after {command}");
-        assert_eq!(admin.fails(&format!("{command} --approval {file}")), INVALID, "twice: {command}");
+        assert_eq!(cause(&admin.fails(&format!("{command} --approval {file}"))), ENDED, "twice: {command}");
     }
     let listed = admin.must("user list");
     let alice = listed["users"].as_array().expect("users").iter().find(|user| user["username"] == "alice");
@@ -205,12 +212,12 @@ fn tokens_end_with_the_session_and_the_time() {
     gone(&mut o1);
     let mut admin = world.officer("admin");
     for file in ["ended.json", "killed.json"] {
-        assert_eq!(admin.fails(&format!("{} --approval {file}", create("carol"))), INVALID);
+        assert_eq!(cause(&admin.fails(&format!("{} --approval {file}", create("carol")))), ENDED);
     }
     world.token(&mut admin, "user", "password.json", 2);
     admin.must("user change-password --username admin --role admin --password admins-secret");
     gone(&mut o1);
-    assert_eq!(admin.fails(&format!("{} --approval password.json", create("carol"))), INVALID);
+    assert_eq!(cause(&admin.fails(&format!("{} --approval password.json", create("carol")))), ENDED);
 
     // Seconds to be used after it was drawn, unless enough have approved.
     let mut admin = world.officer("admin");
@@ -277,7 +284,7 @@ fn values_and_approvers_survive_and_reach_new_nodes() {
     world.cluster.start_again();
     world.cluster.add_node();
     let mut admin = world.officer("admin");
-    assert_eq!(admin.fails(&format!("{} --approval before.json", set("user", 2))), INVALID);
+    assert_eq!(cause(&admin.fails(&format!("{} --approval before.json", set("user", 2)))), ENDED);
     let values = admin.must("quorum token-sign list-quorum-values");
     assert_eq!(values, json!({"user": 1, "quorum": 2}));
     // Nor does what a killed daemon had no time to end stand in the way of the next.
@@ -415,7 +422,10 @@ fn one_token_serves_once_however_many_come_at_once() {
     let mut second = world.officer("admin");
     let refused = second.fails("quorum token-sign generate --service user --token other.json");
     assert!(refused.contains("already has a quorum token for user"), "{refused}");
-    assert_eq!(second.fails(&format!("{} --approval raced.json", create("carol"))), INVALID);
+    assert_eq!(
+        cause(&second.fails(&format!("{} --approval raced.json", create("carol")))),
+        "only the program that generated the quorum token can use it"
+    );
     let commands: Vec<String> =
         (0..20).map(|number| format!("{} --approval raced.json", create(&format!("n{number}")))).collect();
     let made = admin.say_all(&commands).into_iter().filter(Result::is_ok).count();

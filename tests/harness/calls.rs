@@ -57,10 +57,8 @@ fn a_key_is_on_one_node_only() {
     load_example(&cluster, "A key is on one node only");
     let said = play(&cluster, &["sign", "6"]);
     // The nodes take turns, and the search for the key has taken some.
-    assert_eq!(
-        said.replace("ok KeyHandleInvalid", "KeyHandleInvalid ok"),
-        ["KeyHandleInvalid ok"; 3].join(" ")
-    );
+    let sequences = ["KeyHandleInvalid ok", "ok KeyHandleInvalid"].map(|pair| [pair; 3].join(" "));
+    assert!(sequences.contains(&said), "{said}");
 }
 
 #[test]

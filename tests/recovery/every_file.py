@@ -11,10 +11,10 @@ import re
 import shutil
 import signal
 import tempfile
-import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import tomllib
 from clocks import later
 from installation import NO_SCHEDULE, PIN, ROOT, Case, Home, advised, files_of, main, section, wait_until
 
@@ -332,7 +332,9 @@ class SeveralFiles(Case):
         home = self.used
         for count in 120_000, 2_000_000:
             home.down()
-            (home.path / "inventory.json").write_text('{"checksum":"0","inventory":{"a":[' + '{"a":0},' * count + "0]}}")
+            (home.path / "inventory.json").write_text(
+                '{"checksum":"0","inventory":{"a":[' + '{"a":0},' * count + "0]}}"
+            )
             status = Path(f"/proc/{home.run('up')['pid']}/status").read_text()
             self.assertLess(int(re.search(r"VmHWM:\s*(\d+)", status)[1]), 100 * 1024)
             self.assertEqual((home.labels(), list(home.causes())), ({"late"}, ["The inventory was missing or damaged"]))

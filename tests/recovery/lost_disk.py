@@ -1,6 +1,7 @@
 """One backup and two keys bring back a whole installation."""
 
 import fnmatch
+import json
 import os
 import re
 
@@ -31,6 +32,14 @@ def layout(home):
         return [(node["node"], node["address"]) for node in home.run(f"node list --cluster {cluster['name']}")["nodes"]]
 
     return [(one["name"], one["profile"], nodes(one)) for one in home.run("status")["clusters"]]
+
+
+def listed_parts(content):
+    """Returns an inventory without the revisions and the backup, which a restore changes."""
+    inventory = json.loads(content)["inventory"]
+    for cluster in inventory["clusters"].values():
+        cluster.pop("revision", None)
+    return {name: value for name, value in inventory.items() if name not in ("api_revisions", "newest_backup")}
 
 
 class LostDisk(Case):
@@ -79,7 +88,9 @@ class LostDisk(Case):
             if "expendable" in fates or re.search(r"/(snap\.|blobs/)", name):
                 continue
             self.assertIn(name, set(after))
-            if "/" not in name and not name.endswith(".witness") or name.endswith(".crt"):
+            if name == "inventory.json":
+                self.assertEqual(listed_parts(after[name]), listed_parts(content))
+            elif "/" not in name and not name.endswith(".witness") or name.endswith(".crt"):
                 self.assertEqual(after[name], content, name)
 
     def test_schedule_writes_whole_backups_and_replaces_damaged_ones(self):

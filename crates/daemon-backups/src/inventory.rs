@@ -21,8 +21,10 @@ impl Backups {
     pub fn compare_with_inventory(&self) {
         self.relist_images();
         // With etcd, other machines add and delete backups.
-        let known = self.inventory.get().newest_backup.filter(|_| !self.home.store_settings().exists());
-        let Some(known) = known else { return };
+        if self.home.store_settings().exists() {
+            return;
+        }
+        let Some(known) = self.inventory.get().newest_backup else { return };
 
         let all = self.list(None);
         let position = all.iter().position(|info| info.id == known);

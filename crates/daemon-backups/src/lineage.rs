@@ -37,8 +37,9 @@ pub(super) fn backups_with_file<'a>(
     all: &'a [Arc<BackupInfo>],
     name: &'a str,
 ) -> impl Iterator<Item = &'a Arc<BackupInfo>> {
-    let has_file = move |info: &&Arc<BackupInfo>| info.parts.missing.iter().all(|missing| missing != name);
-    all.iter().rev().filter(|info| info.parts.is_installation).filter(has_file)
+    all.iter()
+        .rev()
+        .filter(move |info| info.parts.is_installation && info.parts.missing.iter().all(|part| part != name))
 }
 
 /// Returns the IDs of the backups that must not expire: the newest good one with each listed cluster, with

@@ -101,9 +101,10 @@ impl Inventory {
         let file: File = serde_json::from_str(&strongroom_text::decode(content).ok()?).ok()?;
 
         // Without the checksum, a damaged name would pass for a lost cluster.
-        let inventory = file.inventory;
-        (inventory.clusters.len() <= MAX_CLUSTERS && file.checksum == checksum(&json!(inventory)))
-            .then_some(inventory)
+        if file.inventory.clusters.len() > MAX_CLUSTERS || file.checksum != checksum(&json!(file.inventory)) {
+            return None;
+        }
+        Some(file.inventory)
     }
 
     /// Returns the content of the file.
@@ -153,7 +154,7 @@ impl ListedFile {
     pub const OF_AUTHORITIES: [Self; 4] =
         [Self::CustomerCa, Self::AwsRoot, Self::ManufacturerRoot, Self::ApiChain];
     /// The files that commands and users write.
-    pub const OF_USERS: [Self; 3] = [Self::ClientConfig, Self::SavedPasswords, Self::DaemonConfig];
+    pub const OF_USERS: [Self; 3] = [Self::DaemonConfig, Self::ClientConfig, Self::SavedPasswords];
 
     /// Returns the path from the home directory, with slashes.
     pub const fn name(self) -> &'static str {

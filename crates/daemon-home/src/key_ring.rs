@@ -81,12 +81,21 @@ impl KeyRing {
 
     /// Returns the ring of `keyring.copy` if `keyring.json`, which has given `stored`, is from before a rotation.
     fn or_from_copy(self, home: &Home, stored: Option<&KeyRingFile>) -> Self {
-        let Some(stored) = stored.filter(|_| self.changed.is_some()) else { return self };
-        let [_, copy] = home.key_ring();
-        let ring = fs::read(copy).ok().and_then(|copy| Self::published(&self.present, &copy, &self.source));
+        if self.changed.is_some()
+            && let Some(stored) = stored
+            && let [_, copy] = home.key_ring()
+            && let Ok(copy) = fs::read(copy)
+            && let Some(ring) = Self::published(&self.present, &copy, &self.source)
+            && ring.follows(stored)
+        {
+            return ring;
+        }
+        self
+    }
 
-        let follows = |ring: &Self| ring.all.iter().any(|pair| stored.names(KeyFile::Root, &pair.root));
-        ring.filter(follows).unwrap_or(self)
+    /// Returns whether a stored ring names the present root key or a former one.
+    fn follows(&self, stored: &KeyRingFile) -> bool {
+        self.all.iter().any(|pair| stored.names(KeyFile::Root, &pair.root))
     }
 
     fn checked(keys: Arc<RootKeys>, stored: Option<&KeyRingFile>, source: &KeySource) -> Self {
@@ -171,7 +180,7 @@ impl KeyRing {
     pub fn rotated_elsewhere(&self, home: &Home, published: &[u8]) -> Option<Self> {
         let stored = KeyRingFile::read(home)?;
         let ring = Self::published(&self.present, published, &self.source)?;
-        ring.all.iter().any(|pair| stored.names(KeyFile::Root, &pair.root)).then_some(ring)
+        ring.follows(&stored).then_some(ring)
     }
 
     /// Returns this ring for a daemon with another source of the same keys.

@@ -291,9 +291,9 @@ fn backup_lists_twins_as_missing_if_client_toml_is_invalid() {
         other => panic!("{other:?}"),
     };
     fs::write(home.home.client_config(), "[[").unwrap();
-    assert_eq!(missing(), Vec::<String>::new());
+    assert_eq!(missing(), ["client.toml"]);
     home.home.write_twin("default", "token.toml", b"").unwrap();
-    assert_eq!(missing(), ["the twins' files (client.toml can't be read)"]);
+    assert_eq!(missing(), ["client.toml", "the twins' files (client.toml can't be read)"]);
 }
 
 #[test]

@@ -111,6 +111,8 @@ class Health(unittest.TestCase):
         (home / "clusters").rename(newer)
         older.rename(home / "clusters")
         self.restart()
+        for cluster in "aws-kms", CLUSTER:
+            self.service.strongroom("store", "accept", "--cluster", cluster)
         for words, whole, lacking in [
             ("aws-kms lacks the newest", kept, rotated),
             (f"{CLUSTER} lacks the", issuer.arn, younger.arn),

@@ -64,6 +64,7 @@ fn a_damaged_store_is_refused_by_name_and_with_a_remedy() {
     let store = cluster.home().join("clusters/default");
     let read = |file: PathBuf| (file.clone(), fs::read(file).expect("a file of the store"));
     let found: Vec<_> = files(&store).into_iter().map(read).collect();
+    let inventory = read(cluster.home().join("inventory.json"));
     for (file, whole) in &found {
         if whole.is_empty() {
             continue;
@@ -83,7 +84,9 @@ fn a_damaged_store_is_refused_by_name_and_with_a_remedy() {
             // A start that succeeds commits, so all files must go back together.
             fs::remove_dir_all(&store).expect("the store gone");
             fs::create_dir(&store).expect("a folder");
-            found.iter().for_each(|(file, whole)| fs::write(file, whole).expect("the file as it was"));
+            for (file, whole) in found.iter().chain([&inventory]) {
+                fs::write(file, whole).expect("the file as it was");
+            }
             ended.success()
         });
         eprintln!("{}: served with a wrong byte in the middle, at the end: {outcomes:?}", file.display());

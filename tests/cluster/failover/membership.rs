@@ -194,8 +194,9 @@ fn the_only_node_that_serves_is_not_removed() {
             load.go_on(20);
             let refused = cluster.try_remove_node(0).expect_failure();
             let why = "node 0 is the only working node of cluster default (node 1 is stopped, node 2 is disconnected), so it \
-                       can't be removed: run `strongroom fault node clear 1` first";
-            assert!(refused.stdout().contains(why), "{}", refused.report());
+                       can't be removed: run `strongroom fault node clear 1";
+            let why = format!("{why} --home {} --cluster default` first", cluster.home().display());
+            assert!(refused.stdout().contains(&why), "{}", refused.report());
             load.go_on(20);
         });
         report.expect_no_failure();

@@ -42,6 +42,7 @@ fn advised(place: &Place, home: &str) -> Command {
     let status = data(&mut place.strongroom(home, &["status"]));
     let problem = status["unserved"][0]["problem"].as_str().unwrap_or_else(|| panic!("{status}"));
     let command = problem.split('`').find_map(|part| part.strip_prefix("strongroom ")).expect("a command");
+    let command = command.strip_suffix(&format!(" --home {}", place.home(home).display())).expect("the home");
     place.strongroom(home, &command.split(' ').collect::<Vec<_>>())
 }
 

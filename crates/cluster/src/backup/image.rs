@@ -228,8 +228,9 @@ impl ImageCluster {
             }
             Record::Policy(policy) => {
                 self.label.clone_from(&policy.label);
-                self.cloudhsm_options =
-                    (policy.profile == Profile::CloudHsm).then_some(policy.cloudhsm_options);
+                if policy.profile == Profile::CloudHsm {
+                    self.cloudhsm_options = Some(policy.cloudhsm_options);
+                }
             }
             Record::Identity(identity) => {
                 self.certificate = identity.cluster.as_ref().map(|der| to_pem(PemKind::Certificate, der));

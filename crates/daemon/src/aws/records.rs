@@ -64,7 +64,7 @@ pub(super) fn open_records(manager: &ClusterManager, api: AwsApi) -> Result<Arc<
     let Some(stores) = manager.stores() else {
         let store =
             manager.early_stores.take(api).unwrap_or_else(|| SledStore::open(&path)).map_err(failed)?;
-        manager.local_stores.admit(part, &store).map_err(failed)?;
+        manager.local_stores.check_and_watch(part, &store).map_err(failed)?;
         manager.inventory().change(|inventory| {
             if inventory.apis.insert(api) {
                 inventory.api_revisions.remove(&api);

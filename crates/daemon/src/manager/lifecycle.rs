@@ -46,6 +46,7 @@ impl ClusterManager {
         }
         // The new cluster would be in the way of the rest of the restore.
         RestoreMarker::check(&self.home, None).map_err(ManagerError::Restoring)?;
+
         self.follow_key_files(true)?;
         let certificates = if own_ca {
             Issue::Awaiting(self.authorities.hardware()?)

@@ -104,7 +104,7 @@ impl ClusterManager {
                 .iter()
                 .any(|(name, listed)| listed.has_saved_passwords && saved.of(name).is_none())
         };
-        (lacks_cluster || inventory.recreated.contains(&file)).then_some(Loss::Incomplete)
+        if lacks_cluster || inventory.recreated.contains(&file) { Some(Loss::Incomplete) } else { None }
     }
 
     /// Returns false for the home directory's configuration if the daemon has read another.
@@ -116,7 +116,7 @@ impl ClusterManager {
 /// Reads a file that isn't a CA's key. Returns `None` if it's missing or damaged.
 pub(crate) fn read_intact(file: ListedFile, path: &Path) -> Option<Blob> {
     let content = Blob::from(read_regular(path, MAX_FILE_MIB).ok()?);
-    is_intact(file, &content).then_some(content)
+    if is_intact(file, &content) { Some(content) } else { None }
 }
 
 /// Returns whether the content of a file can be parsed. A wrong setting is no damage, and has its own message.

@@ -22,7 +22,7 @@ impl LocalStores {
     }
 
     /// Takes an existing store as that of a part, unless it's older than the inventory says.
-    pub(crate) fn admit(&self, part: Part, store: &SledStore) -> Result<(), StoreError> {
+    pub(crate) fn check_and_watch(&self, part: Part, store: &SledStore) -> Result<(), StoreError> {
         let acknowledged = listed_revision(&mut self.inventory.get(), &part).map_or(0, |revision| *revision);
         store.watch().check_revision(acknowledged)?;
 
@@ -38,7 +38,7 @@ impl LocalStores {
         watches.insert(part, watch);
     }
 
-    /// Makes the next call of [`Self::admit`] accept any store of a part.
+    /// Makes the next call of [`Self::check_and_watch`] accept any store of a part.
     pub(crate) fn forget(&self, part: &Part) {
         let mut watches = self.watches.lock();
         self.lower_revision(part, 0);

@@ -159,6 +159,7 @@ impl ClusterManager {
         // A plan may have moved the clock of a former cluster with this name.
         self.clocks.move_by(name, false, 0);
         self.protect_new_cluster(name);
+
         let stores = self.stores();
         check_socket_path(&self.home.socket(name, NodeId(last_node)))?;
         ending::finish_removal(&self.home, name).map_err(|error| ManagerError::LeftOver {
@@ -166,6 +167,7 @@ impl ClusterManager {
             path: self.home.cluster(name),
             error,
         })?;
+
         let (was_there, had_logs) = (self.home.cluster(name).exists(), self.home.audit_of(name).exists());
         let store = match &stores {
             Some(stores) => stores.store(name, true),
@@ -182,6 +184,7 @@ impl ClusterManager {
                 error.into()
             }
         })?;
+
         let service = ClusterService::start(
             &self.home,
             cluster,

@@ -47,7 +47,7 @@ pub(crate) enum OpenError {
     )]
     Lost(PathBuf),
     #[error("{} holds another cluster of that name than the one that was served last", .0.display())]
-    Namesake(PathBuf),
+    OtherCluster(PathBuf),
     #[error("{}{error}", place(path, error))]
     Unreadable { path: PathBuf, error: ClusterError },
     #[error(transparent)]
@@ -87,7 +87,7 @@ pub(crate) fn open(
     let started = Instant::now();
     // A crash may have come before these changes were listed.
     let may_be_other = accepted_marker(home, name).exists() || restoring_marker(home, name).exists();
-    let listed_serial = local_stores.listed_serial(name).filter(|_| !may_be_other);
+    let listed_serial = if may_be_other { None } else { local_stores.listed_serial(name) };
 
     let opened = open_store(&path, name, local_stores)
         .map(|store| disk_space.limit(Arc::new(store), &path))
@@ -109,7 +109,7 @@ pub(crate) fn open(
         Ok(cluster) if cluster.name() == name => {
             if listed_serial.is_some_and(|listed| listed != cluster.info().serial) {
                 local_stores.unwatch(&Part::Cluster(name.to_owned()));
-                return Ok(Opened::Unserved(OpenError::Namesake(path)));
+                return Ok(Opened::Unserved(OpenError::OtherCluster(path)));
             }
 
             let info = cluster.info();
@@ -140,7 +140,7 @@ fn open_store(path: &Path, name: &str, local_stores: &LocalStores) -> Result<Sle
     let store = SledStore::open(path)?;
     // The inventory reports a listed cluster with an empty store as lost, which has better advice.
     if store.watch().revision() > 0 {
-        local_stores.admit(Part::Cluster(name.to_owned()), &store)?;
+        local_stores.check_and_watch(Part::Cluster(name.to_owned()), &store)?;
     }
     Ok(store)
 }

@@ -67,6 +67,7 @@ impl ClusterManager {
         let keys = root_keys::with_lost_ring(home, &keys, &backups).map_or(keys, Arc::new);
         backups.set_keys(&keys);
         let root = keys.first_root();
+
         ending::finish(home)?;
         backups.load_inventory();
         // As late as possible, since an older version can't read the home directory any more. Each cluster
@@ -74,6 +75,7 @@ impl ClusterManager {
         home.raise_format()?;
         backups.compare_with_inventory();
         let local_stores = LocalStores::new(backups.inventory());
+
         leave(home, root)?;
         let (disk_space, clocks) = (Arc::default(), HsmClocks::default());
         let mut opened = Vec::new();
@@ -92,6 +94,7 @@ impl ClusterManager {
                 opened.push((name, cluster));
             }
         }
+
         let early_stores =
             if serves_aws && stores.is_none() { EarlyStores::open(home) } else { EarlyStores::default() };
         let names = cluster_names(home)?;
@@ -103,6 +106,7 @@ impl ClusterManager {
             let problem = OpenError::Lost(home.cluster(&name));
             (name, Opened::Unserved(problem))
         }));
+
         let found: Vec<_> = opened.iter().map(|(name, _)| name.clone()).collect();
         let needs_other_root = opened.iter().any(|(_, cluster)| cluster.needs_other_root());
         let opens_data =
@@ -110,6 +114,7 @@ impl ClusterManager {
         let keys = keys.trusting(home).filter(|_| opens_data).map_or_else(|| Arc::clone(&keys), Arc::new);
         backups.set_keys(&keys);
         root_keys::remember(home, &keys, || needs_other_root || backups.needs_other_keys());
+
         home.remove_sockets();
         let addresses = Arc::new(Addresses::open(home, network)?);
         if let Some(address) = stores.as_ref().and_then(|stores| own_address(stores.settings())) {
@@ -118,6 +123,7 @@ impl ClusterManager {
         let common: Arc<SharedState> = Arc::default();
         common.recorder.publish(home)?;
         let logs = Arc::new(Logs::new(home, root)?);
+
         let (mut served, mut not_served) = (BTreeMap::new(), BTreeMap::new());
         for (name, cluster) in opened {
             let problem = match cluster {
@@ -133,6 +139,7 @@ impl ClusterManager {
             };
             not_served.insert(name.clone(), Unserved::cluster(name, &problem, &backups));
         }
+
         let authorities = Authorities::new(home, backups.inventory(), &keys.roots());
         authorities.repair();
         let manager = Self {
@@ -165,6 +172,7 @@ impl ClusterManager {
             maintenance: Mutex::default(),
             lock,
         };
+
         manager.take_inventory(&found);
         Ok(manager)
     }

@@ -86,7 +86,7 @@ impl Unserved {
                 return Self::new(part, cause, Remedy::Restore, backups);
             }
             OpenError::Lost(_) => Remedy::RestoreOrGiveUp,
-            OpenError::Namesake(_) => Remedy::RestoreOrAccept,
+            OpenError::OtherCluster(_) => Remedy::RestoreOrAccept,
             OpenError::InEtcd(_) => Remedy::Restore,
             // Each attempt counts as a start of the cluster, so only a lack of space is retried.
             OpenError::Service(ServiceError::Start(HomeError::Io { error, .. }))

@@ -60,6 +60,7 @@ impl Replica {
             let message = format!("the password of {role} {name} can't be reset, because {why}: {advice}");
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
+
         let keeps_key = !(deregister_mfa && old.value.mfa);
         let user = User {
             failures: 0,

@@ -58,6 +58,7 @@ impl SledStore {
                 return Err(StoreError::damaged(&marker_path, what));
             }
         }
+
         let database = open_tried(&dir, &trial)?;
         let data = open_durable(&dir.join("db"))?;
         disk::sync_dir(&dir)?;
@@ -68,6 +69,7 @@ impl SledStore {
             Some(mut marker) => marker.accept(&trial.state, &dir).map(|()| marker)?,
             None => CommitMarker::create(&marker_path, &trial.state)?,
         };
+
         let acknowledged = Arc::new(AtomicU64::new(trial.state.revision));
         let inner = Inner {
             database: Some(database),

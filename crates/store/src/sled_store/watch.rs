@@ -63,9 +63,9 @@ impl Inner {
     /// Checks that the next start would open the files that this store writes.
     pub(super) fn check_files(&mut self, dir: &Path) -> Result<(), StoreError> {
         let path = dir.join("db");
-        let found = files::status(&path).ok().filter(|found| found.identity == self.data_status.identity);
-        let Some(found) = found.filter(|_| !self.is_overwritten) else {
-            return Err(StoreError::Detached { file: path });
+        let found = match files::status(&path) {
+            Ok(found) if found.identity == self.data_status.identity && !self.is_overwritten => found,
+            _ => return Err(StoreError::Detached { file: path }),
         };
         self.marker.check_file()?;
 

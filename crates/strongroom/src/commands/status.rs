@@ -28,6 +28,7 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
     {
         return Err(CliError::new(ErrorCode::Cluster, cluster.problem.as_str()));
     }
+
     let troubles = status.as_ref().map(|status| troubles(&home, status)).unwrap_or_default();
     let twins = twin::describe_all(&home);
     if arguments.check {
@@ -36,6 +37,7 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
             twins.get(&cluster.name).map(twin::load_described).transpose()?;
         }
     }
+
     Ok(match status {
         Some(mut status) if printer.is_text() => {
             mark_disconnected(&mut status, &troubles);
@@ -127,6 +129,7 @@ fn json(status: &Status, troubles: &[ClusterTroubles], twins: &twin::Twins, has_
         "troubles": troubles.collect::<Vec<_>>(),
         "unserved": status.unserved.iter().map(unserved).collect::<Vec<_>>(),
     });
+
     let saved_quorums = saved_quorums(status);
     for (at, cluster) in status.clusters.iter().enumerate() {
         described["clusters"][at]["saved_quorum"] = saved_quorums.contains(&cluster.name).into();
@@ -134,6 +137,7 @@ fn json(status: &Status, troubles: &[ClusterTroubles], twins: &twin::Twins, has_
             described["clusters"][at]["twin"] = twin;
         }
     }
+
     if let Some(file) = aws_ca_bundle(status) {
         described["aws_ca_bundle"] = json!(file.to_string_lossy());
     }

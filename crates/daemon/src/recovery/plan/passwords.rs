@@ -35,7 +35,7 @@ impl Planner<'_> {
         }
 
         // A lost file comes back even if it has no entries.
-        (merged != present || (plan.has_files && file.is_none())).then(|| merged.to_file())
+        if merged != present || (plan.has_files && file.is_none()) { Some(merged.to_file()) } else { None }
     }
 
     /// Returns whether a cluster accepts a password after the restore.

@@ -32,6 +32,7 @@ pub(super) fn describe(
             .flat_map(|cluster| cluster.troubles.iter().map(|trouble| row(&cluster.name, trouble)));
         text = text.gap().table(&[Label("cluster"), Prose("trouble"), Whole("since")], rows);
     }
+
     let rank = |cluster: &ClusterStatus| troubled.iter().position(|troubled| troubled.name == cluster.name);
     let mut clusters: Vec<_> = status.clusters.iter().collect();
     clusters.sort_by_key(|cluster| rank(cluster).unwrap_or(usize::MAX));
@@ -40,6 +41,7 @@ pub(super) fn describe(
         let is_wanted = status.clusters.len() <= FEW_CLUSTERS || rank(cluster).is_some();
         is_wanted && cluster.nodes.len() <= FEW_NODES
     };
+
     let (mut follows_table, mut has_all) = (true, true);
     for cluster in clusters {
         let has_table = text.width().is_none() || is_long(cluster);
@@ -52,6 +54,7 @@ pub(super) fn describe(
     if !has_all {
         text = text.gap().say("`strongroom node list --cluster NAME` shows the nodes of a cluster.");
     }
+
     for cluster in super::saved_quorums(status) {
         text = text.gap().say(secrets::saved_quorum_note(&cluster));
     }

@@ -161,9 +161,10 @@ fn check_user(
 /// Returns the warning for a crypto user whose PIN `up` can't print. The first crypto user has a warning of
 /// its own.
 fn unsaved(cluster: &str, name: &UserName, secrets: &Secrets) -> Option<String> {
-    let is_first = secrets.first(cluster, Role::CryptoUser).as_ref() == Some(name);
-    (!is_first)
-        .then(|| format!("The password of {name} isn't saved: add `--crypto-user {name}:-` to save it"))
+    if secrets.first(cluster, Role::CryptoUser).as_ref() == Some(name) {
+        return None;
+    }
+    Some(format!("The password of {name} isn't saved: add `--crypto-user {name}:-` to save it"))
 }
 
 /// A user that an option names, with the password if it has one, and whether that is unseen.

@@ -189,6 +189,7 @@ pub(super) fn bring_up_with(
     daemon::check_served(&status, &new.cluster)?;
     let twin_file = TwinFile::of(new)?;
     let mut secrets = Secrets::load(home)?;
+
     let mut warnings = Vec::new();
     if let Some(cluster) = find(&status, &new.cluster) {
         existing::check_same(new, home, cluster, secrets.of(&new.cluster))?;
@@ -203,6 +204,7 @@ pub(super) fn bring_up_with(
         own_clusters::adopt(home, &new.cluster)?;
         status = daemon::running_status(home)?;
     }
+
     if let Some(file) = twin_file {
         client_config::update(home, &status.clusters, &new.cluster)?;
         file.install(home, new)?;
@@ -210,6 +212,7 @@ pub(super) fn bring_up_with(
     if let Some(plan) = plan {
         plan.load(home, &new.cluster)?;
     }
+
     let mut described = activate(home, module, new, &secrets, status)?;
     add_warnings(&mut described, warnings);
     if let Some(mut twin) = twin::describe_all(home).remove(&new.cluster) {
@@ -236,6 +239,7 @@ pub(super) fn activate(
             .map_err(refused(ErrorCode::Cluster))?;
         status = daemon::running_status(home)?;
     }
+
     let slot_index = client_config::update(home, &status.clusters, &new.cluster)?;
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
@@ -246,6 +250,7 @@ pub(super) fn activate(
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
         described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
     }
+
     if let Some(port) = new.remote_faults {
         let cluster = new.cluster.clone();
         let port = port.unwrap_or(FAULT_PORT);
@@ -256,6 +261,7 @@ pub(super) fn activate(
         let port: Option<u16> = call(home, request).map_err(refused(ErrorCode::FaultPlan))?;
         described["remote_faults"] = json!({ "port": port });
     }
+
     described["aws_endpoint"] = super::status::aws_endpoint(&status);
     if let Some(file) = super::status::aws_ca_bundle(&status) {
         described["aws_ca_bundle"] = json!(file.to_string_lossy());

@@ -121,7 +121,8 @@ impl Client {
         }
     }
 
-    /// Reports whether a request serves a plan, a recording or a cache. It must not change what later calls meet.
+    /// Reports whether a request serves a plan, a recording or a cache. It must not change what later calls
+    /// meet.
     pub(crate) fn only_observes(&self, request: &Request, extras: Option<&Extras>) -> bool {
         matches!(request, Request::Announce(_) | Request::Ping) || self.only_records(request, extras)
     }

@@ -165,8 +165,8 @@ impl Client {
         self.revision.load(Ordering::Acquire)
     }
 
-    /// Returns the revision as [`Self::revision`] does, after asking a node if the last check is a second old.
-    /// A cache that compares revisions thereby notices changes by other processes.
+    /// Returns the revision as [`Self::revision`] does, after asking a node if the last check is a second
+    /// old. A cache that compares revisions thereby notices changes by other processes.
     pub fn recent_revision(&self) -> u64 {
         let now = self.now_ms();
         if now.saturating_sub(self.revision_checked_at.load(Ordering::Acquire)) >= MAX_REVISION_AGE_MS {

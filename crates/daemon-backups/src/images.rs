@@ -45,7 +45,8 @@ impl Images {
 
     /// Creates a temporary file in the folder.
     pub(super) fn draft(&self) -> io::Result<ImageFile> {
-        // Somebody may have removed the folder while the daemon runs. The next step reports any other problem.
+        // Somebody may have removed the folder while the daemon runs. The next step reports any other
+        // problem.
         let _ = make_directory(&self.folder, PRIVATE_FOLDER);
         ImageFile::create(&self.path(&new_id()).with_extension("new"))
     }

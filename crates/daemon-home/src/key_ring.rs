@@ -79,7 +79,8 @@ impl KeyRing {
             .or_from_copy(home, stored.as_ref()))
     }
 
-    /// Returns the ring of `keyring.copy` if `keyring.json`, which has given `stored`, is from before a rotation.
+    /// Returns the ring of `keyring.copy` if `keyring.json`, which has given `stored`, is from before a
+    /// rotation.
     fn or_from_copy(self, home: &Home, stored: Option<&KeyRingFile>) -> Self {
         if self.changed.is_some()
             && let Some(stored) = stored

@@ -28,7 +28,8 @@ use crate::{ServeError, logging, process, temporary};
 const ALLOW_HSM1: &str = "STRONGROOM_ALLOW_HSM1";
 /// How often the daemon looks whether a backup is due.
 const BACKUP_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the inventory gets the revisions of the stores. It also gets them with each backup, and at the end.
+/// How often the inventory gets the revisions of the stores. It also gets them with each backup, and at the
+/// end.
 const INVENTORY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the daemon retries the clusters and APIs that it can't serve.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);

@@ -21,8 +21,8 @@ pub struct NameCollision {
 }
 
 impl Replica {
-    /// Returns the collisions among public objects, and among the private keys that one user can use. They are sorted,
-    /// labels first. CloudHSM has other rules for searches, so that profile has none.
+    /// Returns the collisions among public objects, and among the private keys that one user can use. They
+    /// are sorted, labels first. CloudHSM has other rules for searches, so that profile has none.
     pub fn name_collisions(&self) -> Vec<NameCollision> {
         let crypto_users = self.users().filter(|(role, ..)| *role == Role::CryptoUser).count();
         if crypto_users < 2 || self.profile() == Profile::CloudHsm {
@@ -83,8 +83,8 @@ pub(crate) fn colliding_classes<'a>(
     colliding
 }
 
-/// Returns bytes that are equal for copies of one object. The value of a secret key is sealed, so each secret key
-/// counts as different.
+/// Returns bytes that are equal for copies of one object. The value of a secret key is sealed, so each secret
+/// key counts as different.
 fn value_of(object: &StoredObject) -> &[u8] {
     let value = if object.class().is_key() { A::PUBLIC_KEY_INFO } else { A::VALUE };
     object.attributes.bytes(value).or(object.attributes.bytes(A::UNIQUE_ID)).unwrap_or_default()

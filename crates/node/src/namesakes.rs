@@ -103,8 +103,8 @@ impl<'a> Namesakes<'a> {
         group
     }
 
-    /// Returns whether the search may be for the public key or the certificate of this private key. A client that
-    /// names a subject, an issuer or another label wants somebody else's, for example to build a chain.
+    /// Returns whether the search may be for the public key or the certificate of this private key. A client
+    /// that names a subject, an issuer or another label wants somebody else's, for example to build a chain.
     fn may_mean(&self, private_key: &StoredObject) -> bool {
         if self.template.contains(A::SUBJECT) || self.template.contains(A::ISSUER) {
             return false;

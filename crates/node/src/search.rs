@@ -83,7 +83,8 @@ impl Caller<'_> {
         Ok(Response::Found(page(objects, limit)))
     }
 
-    /// Returns the filter for other users' namesakes, if one applies. CloudHSM finds the public objects of all users.
+    /// Returns the filter for other users' namesakes, if one applies. CloudHSM finds the public objects of
+    /// all users.
     fn namesakes<'a>(&'a self, replica: &'a Replica, template: &'a Attributes) -> Option<Namesakes<'a>> {
         if self.profile == Profile::CloudHsm {
             return None;
@@ -91,8 +92,9 @@ impl Caller<'_> {
         Some(Namesakes::new(replica, self.crypto_user()?, template))
     }
 
-    /// Returns the classes that a search for a label or an ID hides before a login. The node can't know then which
-    /// user's object the client means. A listing stays complete, because clients don't repeat that after a login.
+    /// Returns the classes that a search for a label or an ID hides before a login. The node can't know then
+    /// which user's object the client means. A listing stays complete, because clients don't repeat that
+    /// after a login.
     fn ambiguous_classes(&self, replica: &Replica, template: &Attributes) -> Vec<ObjectClass> {
         let has_name = [A::LABEL, A::ID]
             .into_iter()

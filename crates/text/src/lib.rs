@@ -1,5 +1,6 @@
 //! Reads text and PEM files as people, editors and Windows save them. All files and lines that a user can write go through this
-//! crate, so that each of them can have any of these forms. It also builds the commands that messages suggest.
+//! crate, so that each of them can have any of these forms. It also builds the commands that messages
+//! suggest.
 
 #![forbid(unsafe_code)]
 

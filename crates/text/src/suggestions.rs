@@ -1,5 +1,5 @@
-//! Builds the commands that messages suggest. Without `--home` and `--cluster`, such a command could act on another
-//! cluster than the one that the message is about.
+//! Builds the commands that messages suggest. Without `--home` and `--cluster`, such a command could act on
+//! another cluster than the one that the message is about.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -12,8 +12,8 @@ const PROGRAM: &str = "strongroom ";
 /// The commands that act on the first cluster unless `--cluster` names another.
 const OF_CLUSTER: [&str; 10] =
     ["audit", "cluster", "crypto", "fault", "interactive", "key", "node", "quorum", "trace", "user"];
-/// The other commands that act on a home directory. `invite` and `join` are missing, because messages suggest them
-/// for another machine.
+/// The other commands that act on a home directory. `invite` and `join` are missing, because messages suggest
+/// them for another machine.
 const OF_HOME: [&str; 10] =
     ["backup", "clock", "console", "down", "import", "root-keys", "serve", "status", "store", "up"];
 /// The subcommands of those that act on a file only.
@@ -71,8 +71,8 @@ impl CommandTarget {
         line
     }
 
-    /// Passes each command that a message has between backticks through [`Self::command`]. So the code that writes a
-    /// message needn't know how its reader has selected the target.
+    /// Passes each command that a message has between backticks through [`Self::command`]. So the code that
+    /// writes a message needn't know how its reader has selected the target.
     pub fn complete<'a>(&self, message: &'a str) -> Cow<'a, str> {
         if !message.contains(PROGRAM) {
             return message.into();

@@ -1,4 +1,5 @@
-//! Tries certificates as a handshake would, so that a command can refuse those that no handshake would accept.
+//! Tries certificates as a handshake would, so that a command can refuse those that no handshake would
+//! accept.
 
 use std::time::Duration;
 
@@ -18,8 +19,8 @@ pub fn check_trust_anchor(anchor: &[u8]) -> Result<(), TlsError> {
     Anchors::new(&[anchor.to_vec()]).map(drop)
 }
 
-/// Checks that a client which trusts `anchor` accepts a node with `certificate`. Both are in DER, and `now` is in
-/// seconds since 1970.
+/// Checks that a client which trusts `anchor` accepts a node with `certificate`. Both are in DER, and `now`
+/// is in seconds since 1970.
 ///
 /// # Errors
 ///

@@ -20,7 +20,8 @@ pub struct ClientTrust {
     pub anchors: Vec<Vec<u8>>,
     /// True if the node rejects a client without such a certificate.
     pub enforced: bool,
-    /// Algorithms for the signatures of those certificates, besides *ring*'s. The daemon has more than the libraries.
+    /// Algorithms for the signatures of those certificates, besides *ring*'s. The daemon has more than the
+    /// libraries.
     pub algorithms: &'static [&'static dyn SignatureVerificationAlgorithm],
 }
 

@@ -417,11 +417,11 @@ pub enum Request {
         /// The key, if the service protects keys.
         key: Option<Handle>,
     },
-    /// Does nothing. The client only needs the revision in the reply, to check its caches. Injected faults don't
-    /// apply to this request.
+    /// Does nothing. The client only needs the revision in the reply, to check its caches. Injected faults
+    /// don't apply to this request.
     Ping,
-    /// The other users' objects that [`Request::Find`] hides from a crypto user, because the user has an object with
-    /// the same label or ID: [`Response::Found`](crate::Response::Found).
+    /// The other users' objects that [`Request::Find`] hides from a crypto user, because the user has an
+    /// object with the same label or ID: [`Response::Found`](crate::Response::Found).
     FindNamesakes {
         /// The attributes.
         template: Attributes,

@@ -1,5 +1,5 @@
-//! `C_GetAttributeValue`: one request for the whole template. Nothing is cached, because another process can change
-//! or destroy the object between two calls.
+//! `C_GetAttributeValue`: one request for the whole template. Nothing is cached, because another process can
+//! change or destroy the object between two calls.
 
 use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::{AttributeType, Error, Handle, Result, ReturnCode};

@@ -7,7 +7,8 @@ use strongroom_model::{Error, KeyType};
 use super::Certificate;
 use crate::Key;
 
-/// The sizes of a CA's RSA key, in bits (AWS CloudHSM User Guide, "Register a trust anchor with CloudHSM CLI":
+/// The sizes of a CA's RSA key, in bits (AWS CloudHSM User Guide, "Register a trust anchor with CloudHSM
+/// CLI":
 /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-cluster-mtls-register-trust-anchor.html>).
 const RSA_BITS: [u32; 3] = [2048, 3072, 4096];
 /// The curves of a CA's EC key.
@@ -32,8 +33,8 @@ pub enum AuthorityError {
     Signature(Error),
 }
 
-/// Checks that a certificate can issue others. The signature is checked if there is an `issuer`, which for a root
-/// is the certificate itself. The caller checks the validity period.
+/// Checks that a certificate can issue others. The signature is checked if there is an `issuer`, which for a
+/// root is the certificate itself. The caller checks the validity period.
 ///
 /// # Errors
 ///

@@ -37,8 +37,8 @@ pub(super) fn algorithm_of(key: &Key) -> Result<(AlgorithmIdentifierOwned, Mecha
     Ok((AlgorithmIdentifierOwned { oid: algorithm.oid, parameters }, Mechanism::plain(algorithm.mechanism)))
 }
 
-/// Returns whether a certificate's signature is valid, for a TLS library that has parsed the certificates. Both
-/// algorithms are the content of an AlgorithmIdentifier, without tag and length. `key` is the signer's
+/// Returns whether a certificate's signature is valid, for a TLS library that has parsed the certificates.
+/// Both algorithms are the content of an AlgorithmIdentifier, without tag and length. `key` is the signer's
 /// subjectPublicKey.
 pub fn is_valid_signature(
     key_algorithm: &[u8],

@@ -12,8 +12,8 @@ use strongroom_tls::pki_types::{
 };
 use strongroom_tls::{ClientTrust, Pair, ServerTls};
 
-/// ECDSA with each curve and hash that a trust anchor may use. *ring* has neither P-521 nor SHA-512, and reads no
-/// compressed points.
+/// ECDSA with each curve and hash that a trust anchor may use. *ring* has neither P-521 nor SHA-512, and
+/// reads no compressed points.
 static ECDSA: [&dyn SignatureVerificationAlgorithm; 9] = {
     use alg_id::{ECDSA_P256, ECDSA_P384, ECDSA_P521, ECDSA_SHA256, ECDSA_SHA384, ECDSA_SHA512};
     [

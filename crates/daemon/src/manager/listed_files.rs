@@ -119,7 +119,8 @@ pub(crate) fn read_intact(file: ListedFile, path: &Path) -> Option<Blob> {
     if is_intact(file, &content) { Some(content) } else { None }
 }
 
-/// Returns whether the content of a file can be parsed. A wrong setting is no damage, and has its own message.
+/// Returns whether the content of a file can be parsed. A wrong setting is no damage, and has its own
+/// message.
 pub(crate) fn is_intact(file: ListedFile, content: &[u8]) -> bool {
     match file {
         ListedFile::CustomerCa | ListedFile::AwsRoot | ListedFile::ManufacturerRoot => true,

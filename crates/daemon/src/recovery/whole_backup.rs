@@ -117,8 +117,8 @@ impl Recovery<'_> {
         installation
     }
 
-    /// Adds the files that can be used. One that is incomplete also counts as missing, so that the last backup
-    /// with all of it doesn't expire.
+    /// Adds the files that can be used. One that is incomplete also counts as missing, so that the last
+    /// backup with all of it doesn't expire.
     fn add_listed_files(&self, installation: &mut Installation) {
         let manager = self.manager;
         manager.list_files(&ListedFile::OF_USERS);

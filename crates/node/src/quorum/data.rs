@@ -50,8 +50,8 @@ impl TokenPart<'_> {
     }
 }
 
-/// Replaces the id of a part with a hash of the other fields, its position and a cluster's serial number. This
-/// mark only selects the message for a token that the cluster doesn't have. It proves nothing.
+/// Replaces the id of a part with a hash of the other fields, its position and a cluster's serial number.
+/// This mark only selects the message for a token that the cluster doesn't have. It proves nothing.
 pub(super) fn with_mark(mut part: [u8; PART], position: usize, serial: &str) -> [u8; PART] {
     let hash = digest(
         Hash::Sha256,

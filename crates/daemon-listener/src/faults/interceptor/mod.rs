@@ -82,8 +82,8 @@ pub(crate) struct Announced {
 }
 
 /// Reports whether a request isn't the application's, but announces or reports one of its calls, checks the
-/// client's caches, or asks what AWS CloudHSM would answer. Such requests meet no faults and aren't counted, so
-/// that applications and figures are the same with and without an observer.
+/// client's caches, or asks what AWS CloudHSM would answer. Such requests meet no faults and aren't counted,
+/// so that applications and figures are the same with and without an observer.
 pub(crate) fn is_observers(envelope: &Envelope) -> bool {
     matches!(envelope.request, Request::Announce(_) | Request::Record(_) | Request::Ping)
         || envelope.extras.as_ref().is_some_and(|extras| extras.is_rehearsal)

@@ -26,7 +26,8 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     ambiguous.map(|(problem, remedy)| Trouble::of_daemon(Severity::Warning, problem, remedy)).collect()
 }
 
-/// Reports the labels and IDs that mean different objects of different users. The trouble describes the first.
+/// Reports the labels and IDs that mean different objects of different users. The trouble describes the
+/// first.
 pub(super) fn of_objects(service: &ClusterService) -> Option<Trouble> {
     let collisions = service.cluster().read(Replica::name_collisions);
     let NameCollision { attribute, name, class, owners } = collisions.first()?;

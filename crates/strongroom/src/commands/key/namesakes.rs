@@ -23,8 +23,8 @@ pub(super) fn warn_of_hidden(session: &Session, hidden: &[ObjectInfo]) {
     }
 }
 
-/// Warns if other users have different public keys with the label or the ID of a key. With a `recipient`, only that
-/// user's keys count.
+/// Warns if other users have different public keys with the label or the ID of a key. With a `recipient`,
+/// only that user's keys count.
 pub(super) fn warn_of_collisions(session: &Session, key: &ObjectInfo, recipient: Option<&UserName>) {
     match colliding_keys(session, key, recipient) {
         Ok(others) if others.is_empty() => {}

@@ -11,8 +11,8 @@ use crate::session::Session;
 
 /// Returns all keys that match, ordered by reference. Other processes don't see session keys.
 ///
-/// Like a PKCS#11 client, the command doesn't find other users' namesakes of its user's keys, unless the filter has a
-/// reference. It names them on standard error.
+/// Like a PKCS#11 client, the command doesn't find other users' namesakes of its user's keys, unless the
+/// filter has a reference. It names them on standard error.
 pub(crate) fn find(session: &Session, filter: &Filter) -> Result<Vec<ObjectInfo>, CliError> {
     let mut keys = find_visible(session, filter)?;
     if filter.reference.is_none() {
@@ -104,7 +104,8 @@ pub(super) fn find_hidden(session: &Session, filter: &Filter) -> Result<Vec<Obje
     }
 }
 
-/// Collects the keys on all pages. `read_page` gets the template, the last handle so far, and the size of a page.
+/// Collects the keys on all pages. `read_page` gets the template, the last handle so far, and the size of a
+/// page.
 fn read_pages(
     filter: &Filter,
     read_page: impl Fn(Attributes, Option<Handle>, u32) -> Result<Found, CliError>,

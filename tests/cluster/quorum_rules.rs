@@ -265,8 +265,7 @@ fn a_full_store_gives_up_what_has_expired() {
     assert!(refused.contains("1024") || refused.contains("1,024"), "{refused}");
     let mut admin = world.officer("admin");
     assert!(admin.fails("quorum token-sign generate --service user --token full.json").contains("token"));
-    admin.must("quorum token-sign set-timeout --generated 1");
-    world.move_clock("+1m");
+    world.move_clock("+11m");
     alice.must(&generate(1025));
     admin.must("quorum token-sign delete --scope all");
     assert_eq!(tokens(&mut admin), 0);

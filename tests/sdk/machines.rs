@@ -281,11 +281,9 @@ fn an_installation_that_uses_the_apis_moves_to_etcd_and_back() {
         use_private_ca(&[api]);
         run(&mut command("a", &["up", "--store", &store]));
         let refused = run_any(&mut command("a", &["invite"])).expect_failure();
-        assert!(
-            refused.report().contains("run `strongroom down` and `strongroom up`"),
-            "{}",
-            refused.report()
-        );
+        let advice =
+            format!("run `strongroom down --home {0}` and `strongroom up --home {0}`", home("a").display());
+        assert!(refused.report().contains(&advice), "{}", refused.report());
         run(&mut command("a", &["down"]));
         let first = start("a", &[]);
         let invitation = run(&mut command("a", &["invite"])).stdout();

@@ -64,14 +64,16 @@ impl CommitMarker {
             .filter_map(|(slot, at)| Mark::decode(slot).filter(|mark| mark.generation % 2 == at))
             .max_by_key(|mark| mark.generation)
             .ok_or_else(|| StoreError::damaged(path, "neither of its two slots is valid"))?;
-        Self::new(path, file, newest).map(Some)
+
+        let identity = files::status_of(&file).map_err(|error| StoreError::io("stat", path, error))?.identity;
+        Ok(Some(Self { path: path.to_owned(), file, identity, newest }))
     }
 
     /// Creates the marker of a store. After a crash, the file is complete or doesn't exist.
     pub(crate) fn create(path: &Path, state: &State) -> Result<Self, StoreError> {
         let failed = |error| StoreError::io("create", path, error);
         let fresh = path.with_extension("witness.new");
-        let file = files::create_readable(&fresh, PRIVATE, IfExists::Truncate).map_err(failed)?;
+        let file = files::create(&fresh, PRIVATE, IfExists::Truncate).map_err(failed)?;
         files::write_at(&file, &[0; 2 * SLOT], 0).map_err(failed)?;
         let newest = Mark::of(state);
         files::write_at(&file, &newest.encode(), newest.offset()).map_err(failed)?;
@@ -80,12 +82,10 @@ impl CommitMarker {
         if let Some(parent) = path.parent() {
             sync_dir(parent)?;
         }
-        Self::new(path, file, newest)
-    }
 
-    fn new(path: &Path, file: File, newest: Mark) -> Result<Self, StoreError> {
-        let identity = files::status_of(&file).map_err(|error| StoreError::io("stat", path, error))?.identity;
-        Ok(Self { path: path.to_owned(), file, identity, newest })
+        // On some systems, a descriptor from before the rename has another identity than the path.
+        drop(file);
+        Self::open(path)?.ok_or_else(|| StoreError::Detached { file: path.to_owned() })
     }
 
     /// Returns the last acknowledged revision.

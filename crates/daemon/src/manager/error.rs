@@ -90,7 +90,7 @@ pub enum ManagerError {
     /// Other machines need the records of the AWS APIs, which are in this home directory.
     #[error(
         "the records of the AWS APIs are still in {}: run `strongroom down` and `strongroom up`, which moves them to etcd, and \
-         then `strongroom invite`",
+         then this command again",
         .0.display()
     )]
     RecordsNotShared(PathBuf),

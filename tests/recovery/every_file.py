@@ -322,6 +322,17 @@ class SeveralFiles(Case):
         saved = json.loads((home.path / "secrets.json").read_text())
         self.assertEqual((saved["default"], "other" in saved), (intact, True))
 
+    def test_typing_error_is_reported_with_its_line_until_it_is_corrected(self):
+        home = self.used
+        file = home.path / "config.toml"
+        intact = file.read_text()
+        home.run("backup create")
+        file.write_text(intact + "retention_days 30\n")
+        self.assertIn("line 4", home.causes()["The daemon's configuration is damaged"])
+
+        file.write_text("\ufeff" + intact.replace("\n", "\r\n"))
+        self.assertEqual(home.causes(), {})
+
     def test_up_creates_no_cluster_over_an_unfinished_restore(self):
         home = self.used
         (home.path / "restoring.json").write_text('{"id": "backup-a", "parts": [{"Cluster": "other"}]}')

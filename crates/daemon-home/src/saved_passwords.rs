@@ -105,12 +105,8 @@ impl SavedPasswords {
 
     /// Parses the content of a file. One that is damaged has no passwords.
     pub fn parse(content: &[u8]) -> Self {
-        Self::try_parse(content).unwrap_or_default()
-    }
-
-    /// Parses the content of a file. Returns `None` if it's damaged.
-    pub fn try_parse(content: &[u8]) -> Option<Self> {
-        strongroom_text::from_json(&strongroom_text::decode(content).ok()?).ok()
+        let text = strongroom_text::decode(content).ok();
+        text.and_then(|text| strongroom_text::from_json(&text).ok()).unwrap_or_default()
     }
 
     /// Returns the content of the file.

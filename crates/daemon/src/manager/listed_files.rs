@@ -119,19 +119,44 @@ pub(crate) fn read_intact(file: ListedFile, path: &Path) -> Option<Blob> {
     if is_intact(file, &content) { Some(content) } else { None }
 }
 
-/// Returns whether the content of a file can be parsed. A wrong setting is no damage, and has its own
-/// message.
+/// Returns whether the content of a file can be parsed.
 pub(crate) fn is_intact(file: ListedFile, content: &[u8]) -> bool {
-    match file {
-        ListedFile::CustomerCa | ListedFile::AwsRoot | ListedFile::ManufacturerRoot => true,
-        ListedFile::ApiChain => ApiChain::from_pem(content).is_some(),
-        ListedFile::SavedPasswords => SavedPasswords::try_parse(content).is_some(),
-        ListedFile::ClientConfig | ListedFile::DaemonConfig => {
-            let text = strongroom_text::decode(content);
-            !content.is_empty()
-                && text.is_ok_and(|text| strongroom_text::from_toml::<IgnoredAny>(&text).is_ok())
-        }
+    damage_in(file, content).is_none()
+}
+
+/// Returns why a file can't be read or parsed, as a clause. It doesn't check the keys of CAs.
+pub(crate) fn damage_of(file: ListedFile, home: &Home) -> Option<String> {
+    match read_regular(&file.path(home), MAX_FILE_MIB) {
+        Ok(content) => damage_in(file, &Blob::from(content)),
+        Err(error) => Some(error.to_string()),
     }
+}
+
+/// Returns why the content of a file can't be parsed. A wrong setting is no damage, and has its own message.
+fn damage_in(file: ListedFile, content: &[u8]) -> Option<String> {
+    if file.authority().is_some() {
+        return None;
+    }
+    if content.is_empty() {
+        return Some("it's empty".to_owned());
+    }
+    if file == ListedFile::ApiChain {
+        return if ApiChain::from_pem(content).is_some() {
+            None
+        } else {
+            Some("it has no valid chain".to_owned())
+        };
+    }
+
+    let text = match strongroom_text::decode(content) {
+        Ok(text) => text,
+        Err(why) => return Some(format!("it {why}")),
+    };
+    let error = match file {
+        ListedFile::SavedPasswords => strongroom_text::from_json::<SavedPasswords>(&text).err(),
+        _ => strongroom_text::from_toml::<IgnoredAny>(&text).err(),
+    };
+    error.map(|error| error.to_string())
 }
 
 /// Returns whether the file of a twin can be read. An emptied one would silently have no rules.

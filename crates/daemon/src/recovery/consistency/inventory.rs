@@ -7,7 +7,7 @@ use strongroom_daemon_control::{Part, Severity, Trouble};
 use strongroom_daemon_home::ListedFile;
 
 use crate::manager::ClusterManager;
-use crate::manager::listed_files::{Loss, twin_name};
+use crate::manager::listed_files::{Loss, damage_of, twin_name};
 use crate::manager::unserved::{restore_command, restore_file_command, restore_or_give_up};
 
 pub(super) const UNUSABLE_CA: &str = "A CA of the home directory can't be used";
@@ -69,10 +69,15 @@ fn of_store(part: &Part, file: &Path) -> Trouble {
 
 fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
     let (state, detail) = match loss {
-        Loss::Missing => ("missing", ""),
-        Loss::Damaged => ("damaged", ""),
-        Loss::Incomplete => ("incomplete", ": it was lost and written again, or lacks a cluster that it had"),
+        Loss::Missing => ("missing", None),
+        Loss::Damaged => ("damaged", damage_of(file, manager.home())),
+        Loss::Incomplete => {
+            ("incomplete", Some("it was lost and written again, or lacks a cluster that it had".to_owned()))
+        }
     };
+    // A parser's message must not look like a command.
+    let detail = detail.map(|detail| format!(" ({})", detail.replace('`', "\""))).unwrap_or_default();
+
     let (text, what_works) = match file {
         ListedFile::CustomerCa | ListedFile::AwsRoot | ListedFile::ManufacturerRoot => {
             (UNUSABLE_CA.to_owned(), "Existing clusters and their certificates still work")

@@ -33,6 +33,8 @@ const PAGE: i64 = 500;
 const ELECTION: Duration = Duration::from_secs(10);
 /// What a member says while it knows no leader.
 const NO_LEADER: &str = "no leader";
+/// The problem of a call that has timed out.
+const TIMED_OUT: &str = "it took too long";
 /// The time before the members are asked again for a leader.
 const LEADER_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The time before a watch is begun again.
@@ -109,7 +111,7 @@ impl Connection {
         loop {
             match connection.check_versions(address) {
                 Err(ConnectError::NoAnswer { problem, .. })
-                    if problem.contains(NO_LEADER) && Instant::now() < deadline =>
+                    if may_be_election(&problem) && Instant::now() < deadline =>
                 {
                     std::thread::sleep(LEADER_RETRY_DELAY);
                 }
@@ -136,7 +138,7 @@ impl Connection {
                 // Only recent versions keep their status from users without the role `root`.
                 Ok(Err(error)) if describe(&error).contains(PERMISSION_DENIED) => Ok(()),
                 Ok(Err(error)) => Err(describe(&error)),
-                Err(_) => Err("it took too long".to_owned()),
+                Err(_) => Err(TIMED_OUT.to_owned()),
             };
 
             match answer {
@@ -144,8 +146,8 @@ impl Connection {
                     self.go_to(number);
                     answered = true;
                 }
-                // A missing leader says more about etcd than a member that is unreachable.
-                Err(why) if !problem.contains(NO_LEADER) => problem = why,
+                // An election says more about etcd than a member that is unreachable.
+                Err(why) if why.contains(NO_LEADER) || !may_be_election(&problem) => problem = why,
                 _ => {}
             }
         }
@@ -163,7 +165,7 @@ impl Connection {
         let mut member = self.members[number].clone();
         let result = match self.runtime.block_on(async { timeout(CALL_TIMEOUT, call(&mut member)).await }) {
             Ok(result) => result.map_err(|error| judge(&error)),
-            Err(_) => Err(EtcdError::NoAnswer("it took too long".to_owned())),
+            Err(_) => Err(EtcdError::NoAnswer(TIMED_OUT.to_owned())),
         };
         if matches!(result, Err(EtcdError::NoAnswer(_))) && self.present.load(Ordering::Relaxed) == number {
             self.go_to((number + 1) % self.members.len());
@@ -352,6 +354,13 @@ fn end_of(prefix: &[u8]) -> Vec<u8> {
     }
     // To etcd, this is the end of all keys.
     vec![0]
+}
+
+/// Returns whether a leader election can explain the problem of a call.
+///
+/// A member that has just started accepts connections, but doesn't respond until a leader is elected.
+fn may_be_election(problem: &str) -> bool {
+    problem.contains(NO_LEADER) || problem == TIMED_OUT
 }
 
 /// Decides what an error says about the call.

@@ -4,9 +4,12 @@ use std::env;
 use std::thread::sleep;
 use std::time::Duration;
 
+use rustix::process::Signal;
 use strongroom_testkit::{Background, run, run_with, wait_until};
-use strongroom_tests::alone_with_own_network;
 use strongroom_tests::installation::{PATIENCE, install, wait_until_all_agree};
+use strongroom_tests::{alone, alone_with_own_network};
+
+use super::place::{Place, refused};
 
 #[test]
 fn starting_daemon_waits_for_a_leader_but_not_forever() {
@@ -25,5 +28,25 @@ fn starting_daemon_waits_for_a_leader_but_not_forever() {
         sites[1].start_etcd();
         assert!(up.wait(PATIENCE).success());
         wait_until_all_agree(&sites);
+    });
+}
+
+#[test]
+fn starting_daemon_waits_for_a_silent_member_but_not_forever() {
+    alone(|| {
+        // A restarted member accepts connections, and responds only after its election. These options
+        // make the election take 3 to 6 seconds, which is longer than the timeout of one call.
+        let mut place = Place::new(&["--election-timeout=3000", "--initial-election-tick-advance=false"]);
+        run(&mut place.up("a"));
+        place.create_key("one");
+        run(&mut place.strongroom("a", &["down"]));
+
+        place.restart_etcd(|_| {});
+        run(&mut place.strongroom("a", &["up"]));
+        assert!(place.keys("a").contains("one"));
+
+        run(&mut place.strongroom("a", &["down"]));
+        place.etcd.signal(Signal::STOP);
+        refused(&mut place.strongroom("a", &["up"]), "doesn't answer");
     });
 }

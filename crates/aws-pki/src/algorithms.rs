@@ -166,6 +166,7 @@ impl Signing {
         let algorithm = SignatureAlgorithm::of(scheme, hash).expect("the table has each signing algorithm");
         let oid = Oid(algorithm.oid.as_bytes().into());
         let kind = algorithm.mechanism;
+
         let (parameters, mechanism) = match scheme {
             Scheme::Pkcs1 => (Some(Any::null()), Mechanism::plain(kind)),
             Scheme::Ecdsa => (None, Mechanism::plain(kind)),
@@ -181,6 +182,7 @@ impl Signing {
                 (Some(Any::encode_from(&parameters)?), Mechanism { kind, params })
             }
         };
+
         Ok(Self {
             identifier: AlgorithmIdentifier { oid, parameters },
             mechanism,

@@ -84,6 +84,7 @@ impl Connection {
                 "etcd at {member} would be reached without TLS: start it with TLS, and name the certificate of its CA with --store-ca"
             )));
         }
+
         let failed = |error: &dyn std::fmt::Display| ConnectError::Settings(format!("etcd: {error}"));
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
@@ -91,6 +92,7 @@ impl Connection {
             .enable_all()
             .build()
             .map_err(|error| failed(&error))?;
+
         let scheme = if tls.is_some() { "https" } else { "http" };
         let mut options = ConnectOptions::new()
             .with_connect_timeout(CONNECT)
@@ -107,6 +109,7 @@ impl Connection {
         let members =
             Arc::new(address.nearest_first().into_iter().map(connect).collect::<Result<Vec<_>, _>>()?);
         let connection = Self { members, present: Arc::default(), changed: watch::Sender::new(0), runtime };
+
         let deadline = Instant::now() + ELECTION;
         loop {
             match connection.check_versions(address) {

@@ -56,6 +56,7 @@ impl Asked {
         let (subject, properties) = (request.subject(), request.properties());
         let (mut login, mut doomed, mut is_lookup) = (subject.login.cloned().map(Ok), None, false);
         let mut is_ambiguous_search = false;
+
         match request {
             Request::Find { template, .. } => {
                 is_ambiguous_search =
@@ -69,6 +70,7 @@ impl Asked {
             }
             _ => {}
         }
+
         Self {
             function: subject.function,
             handle: subject.handle,
@@ -94,6 +96,7 @@ impl Conversation<'_> {
         if asked.begun.is_none() && reply.result.is_ok() && !asked.is_ambiguous_search {
             return None;
         }
+
         match reply.readiness {
             Readiness::Disconnected => self.note_lost(),
             Readiness::Busy => {}
@@ -109,9 +112,11 @@ impl Conversation<'_> {
                 }
             }
         }
+
         let created = reply.result.as_ref().ok().and_then(|response| Response::objects(response).last());
         asked.handle = asked.handle.or(created.map(|object| object.handle));
         let done = self.ended(connection, asked, reply.result.as_ref().err());
+
         if done.work == Work::Password && is_failed_login(done.code) {
             let user = done.call.as_ref().and_then(|call| call.user.as_deref()).unwrap_or("an unnamed user");
             let cluster = &self.interceptor.cluster;

@@ -84,11 +84,13 @@ impl XksConfig {
         if let Some(problem) = api.problem() {
             return Err(failed(Cause::Api(problem)));
         }
+
         let pair =
             Pair::read(&self.certificate, &self.private_key).map_err(|error| failed(Cause::Tls(error)))?;
         manager.service_certificates().add_xks_proxy(&self.certificate);
         let anybody = ClientTrust::default();
         let tls = ServerTls::new(pair, &anybody, true).map_err(|error| failed(Cause::Tls(error)))?.config();
+
         let epoch = user_epoch(manager, &self.cluster, self.user.clone());
         let (manager, password) = (Arc::clone(manager), Blob::from(self.password.expose().as_bytes()));
         let connect = move || {
@@ -101,6 +103,7 @@ impl XksConfig {
             ))
         };
         let cluster = LazyHsm::new(connect, epoch);
+
         let (server, tls) = (XksServer::new(api, &self.path_prefix, cluster), Tls::Required(tls));
         let started =
             Server::start_with_tls("the XKS proxy", listen, Limits::default(), tls, Arc::new(server))

@@ -62,6 +62,7 @@ pub fn backup_command(
         info
     };
     let created = |id| OwnerAction::CreateBackup { id };
+
     let info = match command {
         BackupCommand::Create { cluster } => {
             let _recovery = Recovery::begin(manager);

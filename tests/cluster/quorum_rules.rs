@@ -78,12 +78,12 @@ fn tokens(conversation: &mut Conversation) -> usize {
     conversation.must("quorum token-sign list")["tokens"].as_array().expect("tokens").len()
 }
 
-/// Values are 1, which is off, to 8; any officer sets them; the requester's own approval counts, but isn't needed.
 /// Returns a refusal without its remedy.
 fn cause(refusal: &str) -> &str {
     refusal.split(": ").next().unwrap_or_default()
 }
 
+/// Values are 1, which is off, to 8; any officer sets them; the requester's own approval counts, but isn't needed.
 #[test]
 fn values_are_one_to_eight_and_any_officer_sets_them() {
     let world = World::new(8);

@@ -16,7 +16,7 @@ use crate::{module_path, password};
 /// The variable with the device's PIN.
 const OF_DEVICE: &str = "STRONGROOM_PROBE_PIN";
 /// The variable with which commands log in to a cluster, as `user:password`. The probe takes it, too.
-const OF_USERS: &str = "STRONGROOM_PIN";
+const OF_COMMANDS: &str = "STRONGROOM_PIN";
 /// The other variables that can have a cluster's PIN.
 const OF_CLUSTERS: [&str; 4] =
     ["CLOUDHSM_PIN", "PKCS11_PIN", "DESTINATION_STRONGROOM_PIN", "DESTINATION_CLOUDHSM_PIN"];
@@ -27,7 +27,7 @@ pub(super) enum PinSource {
     Nowhere,
     PinPad,
     Variable(&'static str, Zeroizing<String>),
-    /// The prompt. The flag is set if [`OF_USERS`] is ignored.
+    /// The prompt. The flag is set if [`OF_COMMANDS`] is ignored.
     Prompt(bool),
 }
 
@@ -35,7 +35,7 @@ impl PinSource {
     pub(super) fn choose(options: &Options, token: &TokenDescription) -> Result<Self, CliError> {
         let read =
             |name| Some((name, env::var(name).ok().map(Zeroizing::new).filter(|pin| !pin.is_empty())?));
-        let of_commands = read(OF_USERS);
+        let of_commands = read(OF_COMMANDS);
         // Commands accept no other form. Nothing tells whether a cluster, here or elsewhere, has that user.
         let is_of_cluster = of_commands.as_ref().is_some_and(|(_, pin)| pin.contains(':'))
             && !is_own_module(options.module.as_ref());
@@ -63,7 +63,7 @@ impl PinSource {
             Self::Variable(name, _) => format!("It comes from {name}."),
             Self::Prompt(false) => "The probe asks for it.".to_owned(),
             Self::Prompt(true) => {
-                format!("The probe asks for it, because {OF_USERS} looks like a cluster's PIN.")
+                format!("The probe asks for it, because {OF_COMMANDS} looks like a cluster's PIN.")
             }
         }
     }
@@ -91,7 +91,7 @@ impl PinSource {
 
 /// Keeps all PINs from the environment of a process that loads a foreign module.
 pub(super) fn hide_variables(command: &mut Command) {
-    for name in [OF_DEVICE, OF_USERS].into_iter().chain(OF_CLUSTERS) {
+    for name in [OF_DEVICE, OF_COMMANDS].into_iter().chain(OF_CLUSTERS) {
         command.env_remove(name);
     }
 }

@@ -228,6 +228,7 @@ class EveryFile(Case):
             outcomes = {title: outcome for result in results for title, outcome in result.items()}
         failures = {title: outcome for title, outcome in outcomes.items() if outcome not in ("reported", "harmless")}
         print(f"{len(outcomes)} cases, {list(outcomes.values()).count('reported')} reported")
+        self.assertTrue(outcomes, "no case was tried")
         self.assertFalse(failures, json.dumps(failures, indent=1, sort_keys=True))
 
     def try_cases(self, cases):

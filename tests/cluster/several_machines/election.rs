@@ -2,7 +2,7 @@
 
 use std::env;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use strongroom_testkit::{Background, run, run_with, wait_until};
@@ -41,8 +41,10 @@ fn starting_daemon_waits_for_a_silent_member_but_not_forever() {
         place.create_key("one");
         run(&mut place.strongroom("a", &["down"]));
 
+        let restarted = Instant::now();
         place.restart_etcd(|_| {});
         run(&mut place.strongroom("a", &["up"]));
+        assert!(restarted.elapsed() > Duration::from_secs(2), "etcd responded before a call could time out");
         assert!(place.keys("a").contains("one"));
 
         run(&mut place.strongroom("a", &["down"]));

@@ -206,6 +206,12 @@ fn an_error_ends_the_operation() {
 fn a_wrong_tag_or_padding_is_told_at_the_end() {
     let world = World::new();
     let aes = world.aes();
+
+    // Arbitrary bytes have valid padding under one key in 256. A plaintext that ends in zero never has.
+    let cbc = mechanism(MechanismType::AES_CBC, Params::Iv([0; 16].into()));
+    let mut encrypt = Run::new(&world, Ciphering::new(&world, Direction::Encrypt, cbc, aes).unwrap());
+    let wrong = encrypt.whole(|running, nodes, out| running.whole(nodes, input(&[0; 32]), out));
+
     let gcm = Params::Gcm { iv: [3; 12].into(), aad: [].into(), tag_bits: 128 };
     let pad = Params::Iv([0; 16].into());
     let cases = [mechanism(MechanismType::AES_GCM, gcm), mechanism(MechanismType::AES_CBC_PAD, pad)];
@@ -215,10 +221,9 @@ fn a_wrong_tag_or_padding_is_told_at_the_end() {
             Run::new(&world, operation)
         };
         let (mut single, mut parts) = (decrypt(), decrypt());
-        let result =
-            single.step(|running, nodes| running.whole(nodes, input(&[9; 32]), &Buffer::of(32).out()));
+        let result = single.step(|running, nodes| running.whole(nodes, input(&wrong), &Buffer::of(32).out()));
         assert_eq!(code(result), ReturnCode::ENCRYPTED_DATA_INVALID, "{how:?}");
-        parts.step(|running, nodes| running.update(nodes, input(&[9; 32]), &Buffer::of(32).out())).unwrap();
+        parts.step(|running, nodes| running.update(nodes, input(&wrong), &Buffer::of(32).out())).unwrap();
         let result = parts.step(|running, nodes| running.last(nodes, &Buffer::of(32).out()));
         assert_eq!(code(result), ReturnCode::ENCRYPTED_DATA_INVALID, "{how:?}");
         assert!(single.is_over() && parts.is_over());

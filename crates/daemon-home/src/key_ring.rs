@@ -181,7 +181,7 @@ impl KeyRing {
     pub fn rotated_elsewhere(&self, home: &Home, published: &[u8]) -> Option<Self> {
         let stored = KeyRingFile::read(home)?;
         let ring = Self::published(&self.present, published, &self.source)?;
-        ring.follows(&stored).then_some(ring)
+        if ring.follows(&stored) { Some(ring) } else { None }
     }
 
     /// Returns this ring for a daemon with another source of the same keys.

@@ -121,6 +121,7 @@ impl Secrets {
     /// Writes the passwords that the daemon has chosen in a restore. The caller holds the lock.
     pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
         files::or_set_aside(&home.secrets(), Self::load(home))?;
+        // `save` would make the daemon report the restored file as incomplete.
         files::replace(&home.secrets(), PRIVATE, &SavedPasswords::parse(content).to_file())
     }
 

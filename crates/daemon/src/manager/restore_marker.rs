@@ -24,8 +24,10 @@ impl RestoreMarker {
 
     pub(crate) fn read(home: &Home) -> Option<Self> {
         let text = fs::read(home.restoring()).ok()?;
-        let unknown = || Self { damaged: Some(home.restoring()), ..Self::new("a backup".to_owned()) };
-        Some(serde_json::from_slice(&text).unwrap_or_else(|_| unknown()))
+        match serde_json::from_slice(&text) {
+            Ok(marker) => Some(marker),
+            Err(_) => Some(Self { damaged: Some(home.restoring()), ..Self::new("a backup".to_owned()) }),
+        }
     }
 
     /// Fails while a restore is unfinished: any restore, or that of one part.

@@ -183,13 +183,9 @@ impl Recovery<'_> {
         manager.inventory().change(|inventory| inventory.extend(plan.expected.clone()));
         if plan.has_files {
             self.write_files(&plan.files, aside)?;
-
-            let missing = &image.installation.missing;
-            let is_restored = |file: &ListedFile| {
-                image.installation.file(file.name()).is_some()
-                    && !missing.iter().any(|name| name == file.name())
-            };
-            manager.inventory().change(|inventory| inventory.recreated.retain(|file| !is_restored(file)));
+            manager
+                .inventory()
+                .change(|inventory| inventory.recreated.retain(|file| !has_complete_file(image, *file)));
         }
 
         for (step, reservation) in plan.clusters.iter().zip(reservations) {
@@ -316,4 +312,10 @@ impl Recovery<'_> {
 
 fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), HomeError> {
     files::replace(path, content, mode).map_err(|error| HomeError::io("write", path, error))
+}
+
+/// Returns whether an image has a file, and doesn't mark the file as incomplete.
+fn has_complete_file(image: &Image, file: ListedFile) -> bool {
+    let installation = &image.installation;
+    installation.file(file.name()).is_some() && !installation.missing.iter().any(|name| name == file.name())
 }

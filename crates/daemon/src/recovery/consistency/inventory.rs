@@ -29,7 +29,8 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     troubles
         .extend(manager.lost_twins().into_iter().map(|(cluster, file)| of_twin(manager, &cluster, &file)));
 
-    if manager.inventory().get().has_lost_backups {
+    let inventory = manager.inventory().get();
+    if inventory.has_lost_backups {
         let remedy = format!(
             "{} lacks the newest backup, and may lack others. Put back any copy of it, and run `strongroom backup \
              create`",
@@ -38,7 +39,7 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
         troubles.push(Trouble::of_daemon(Severity::Warning, "Backups have disappeared", remedy));
     }
 
-    if manager.inventory().get().is_rebuilt {
+    if inventory.is_rebuilt {
         let remedy = format!(
             "The daemon has rebuilt {} from the disk and the newest backup, so it can't miss a part that neither \
              has. Check that all clusters are there, then run `strongroom backup create`",

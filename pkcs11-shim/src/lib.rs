@@ -10,6 +10,7 @@
 //! the log is on, has no exit handlers, and works also after `main` has returned.
 
 mod abi;
+mod configuration;
 mod device;
 mod events;
 mod library_name;

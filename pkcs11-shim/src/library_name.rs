@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use strongroom_client::{CLOUDHSM_FILE, Config, ConfigError};
+use strongroom_client::{CLOUDHSM_FILE, Caller};
 
 /// The name of a bound copy, without the extension. The kits for Python and Rust have it, too.
 const FILE_STEM: &str = "strongroom-bound";
@@ -23,12 +23,13 @@ pub(crate) fn config_path() -> Option<PathBuf> {
     config_beside(&strongroom_os::library::loaded_path()?)
 }
 
-/// Reads the configuration that belongs to the library's name.
-pub(crate) fn load_config() -> Result<Config, ConfigError> {
+/// Returns whose search order belongs to the library's name.
+pub(crate) fn caller() -> Caller<'static> {
     if is_of_aws() {
-        return Config::load_as_cloudhsm(CLOUDHSM_FILE, "configure-pkcs11");
+        Caller::AwsName { file: CLOUDHSM_FILE, tool: "configure-pkcs11" }
+    } else {
+        Caller::Module
     }
-    config_path().map_or_else(Config::load, |path| Config::from_file(&path))
 }
 
 /// Only the name decides. If the file's existence did, the copy of a deleted cluster would use another one.

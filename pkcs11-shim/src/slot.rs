@@ -6,10 +6,11 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 use strongroom_client::process_log::tell_user;
-use strongroom_client::{Client, ClusterConfig, Config, ConfigError, SendOptions};
+use strongroom_client::{Client, ClusterConfig, SendOptions};
 use strongroom_model::{Error, Limits, Profile, ProfileSettings, Result, ReturnCode, Role};
 use strongroom_wire::{ClusterInfo, MechanismEntry, Request};
 
+use crate::configuration;
 use crate::device::{DeviceChoice, Startup};
 use crate::events::ReportedPresence;
 use crate::handles::{HandleTable, Logouts, Rotation};
@@ -59,7 +60,7 @@ impl Slot {
     /// Returns the slots of a configuration: the file that the application has named, or else the one that a search finds. Without
     /// one, returns a slot that has no token yet.
     pub(crate) fn from_config(named: Option<Arc<Path>>) -> Result<Vec<Self>> {
-        match configuration(named.as_deref()) {
+        match configuration::load(named.as_deref()) {
             // AWS's library has no slot without a cluster, and its users don't know of STRONGROOM_LOG.
             config if library_name::is_of_aws() => config
                 .map_err(Error::from)
@@ -145,7 +146,7 @@ impl Slot {
                 "the token isn't initialized: call C_InitToken",
             ));
         }
-        let mut config = configuration(self.config.as_deref())
+        let mut config = configuration::load(self.config.as_deref())
             .map_err(|error| Error::new(ReturnCode::TOKEN_NOT_PRESENT, error.to_string()))?;
         if self.index >= config.clusters.len() {
             return Err(ReturnCode::TOKEN_NOT_PRESENT.into());
@@ -182,7 +183,7 @@ impl Slot {
         if let Some(client) = self.connected() {
             return format!("Strongroom cluster {}", client.config().name);
         }
-        let error = configuration(self.config.as_deref()).err();
+        let error = configuration::load(self.config.as_deref()).err();
         format!(
             "Strongroom: {}",
             error.map_or_else(|| "no configuration".to_owned(), |error| error.summary())
@@ -330,27 +331,6 @@ impl Slot {
             rotation: self.rotation.in_child(),
             ..Self::new(self.index, self.config.clone(), client)
         }
-    }
-}
-
-/// Reads the configuration that the application has named, or searches for one. If there is none any more, returns the first one that
-/// this process had: some applications clear the environment in their workers.
-fn configuration(named: Option<&Path>) -> std::result::Result<Config, ConfigError> {
-    static FIRST: OnceLock<Config> = OnceLock::new();
-    if let Some(named) = named {
-        return Config::from_file(named).inspect(|config| config.logging.iter().for_each(log::configured));
-    }
-    match library_name::load_config() {
-        Ok(config) => {
-            config.logging.iter().for_each(log::configured);
-            let _changing = state::changing();
-            FIRST.get_or_init(|| config.clone());
-            Ok(config)
-        }
-        Err(error @ (ConfigError::NotFound { .. } | ConfigError::NoAddress { .. })) => {
-            FIRST.get().cloned().ok_or(error)
-        }
-        Err(error) => Err(error),
     }
 }
 

@@ -100,6 +100,25 @@ class Installation(unittest.TestCase):
                 p11 --login --pin $PKCS11_PIN -O'
         """)
 
+    def test_run_keeps_earlier_options_but_revives_no_earlier_address(self):
+        self.play("""
+            strongroom cloudhsm on
+            run --profile cloudhsm --listen '
+                cp $STRONGROOM_HSM_CA_CERT /opt/cloudhsm/etc/customerCA.crt
+                configure-pkcs11 -a $STRONGROOM_HSM_IP --enable-certificate-storage'
+            fails 'the addresses are from /opt/cloudhsm/etc/cloudhsm-pkcs11.cfg' p11 -L
+
+            openssl x509 -in /opt/cloudhsm/etc/customerCA.crt -outform DER -out certificate
+            run --profile cloudhsm '
+                store() { p11 --login --pin $PKCS11_PIN --write-object certificate --type cert; }
+                store
+                sudo configure-pkcs11 --disable-key-availability-check
+                sudo configure-pkcs11 --default-retry-mode off
+                store' 2> errors || { cat errors; false; }
+            grep 'cloudhsm-pkcs11.cfg sets enable_certificate_storage' errors
+            strongroom cloudhsm off | grep 'These files stay.*cloudhsm-pkcs11.cfg'
+        """)
+
     def test_quirks_of_run_apply_to_clusters_of_the_api(self):
         self.play("""
             api() {

@@ -66,7 +66,7 @@ class SoftHsmImport(Reader):
         self.type("softhsm2-util --init-token --free --label old --pin former-pin --so-pin 1234-officer")
         self.type("softhsm2-util --import key.pem --token old --label moved --id 02 --pin former-pin")
         self.through("import softhsm", "(?i)slot", answers=[("PIN", Unseen("former-pin"))])
-        self.type("cat $STRONGROOM_HOME/client.toml", 'ec_point = "der"', 'name = "old"')
+        self.type("cat $STRONGROOM_HOME/client.toml", 'name = "old"', 'ec_point = "der"')
 
     def counterparts(self):
         rows = re.findall(r"(?m)^\| `(--[^`]+)` \| `([^`]+)`", (pages.ROOT / self.page).read_text())

@@ -124,7 +124,7 @@ class Installation:
 
             is_acknowledged = False
             if is_running:
-                line = "key generate-symmetric aes --label meanwhile --key-length-bytes 32 --cluster default"
+                line = "key generate-symmetric aes --label meanwhile --key-length-bytes 32"
                 is_acknowledged = home.attempt(line, STRONGROOM_PIN=PIN, STRONGROOM_ROLE="crypto-user")[0]
                 self.follow_advice(name)
             self.restart(name)

@@ -47,8 +47,11 @@ impl Client {
             _ => {
                 let code =
                     if reached_before { ReturnCode::DEVICE_ERROR } else { ReturnCode::TOKEN_NOT_PRESENT };
+                let file = self.config.file.as_ref();
+                let source = file.map(|file| format!("; the addresses are from {}", file.display()));
+                let source = source.unwrap_or_default();
                 let message = format!(
-                    "no node of cluster {name:?} can be reached: {reasons}; if the daemon isn't running, start it \
+                    "no node of cluster {name:?} can be reached: {reasons}{source}; if the daemon isn't running, start it \
                      with `strongroom up`"
                 );
                 Error::new(code, message)

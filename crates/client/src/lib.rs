@@ -49,9 +49,10 @@ pub use call::Call;
 pub use call_start::CallStart;
 pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
 pub use config::{
-    ADDRESS_PLACEHOLDER, CLOUDHSM_CLI_FILE, CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE,
-    CLOUDHSM_KSP_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE, ClusterConfig, Config, ConfigError,
-    EcPoint, Endpoint, Logging, MAX_CONFIG_MIB, Retry, STARTED_VARIABLE, Tls, TlsFiles,
+    ADDRESS_PLACEHOLDER, AddressRecord, CLOUDHSM_CLI_FILE, CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE,
+    CLOUDHSM_JCE_FILE, CLOUDHSM_KSP_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE, CONFIG_VARIABLE, Caller,
+    Choice, ClusterConfig, Config, ConfigError, EcPoint, Endpoint, HOME_VARIABLE, Logging, MAX_CONFIG_MIB,
+    Resolver, Retry, STARTED_VARIABLE, Step, Tls, TlsFiles,
 };
 pub use crypto_user::{CallError, CryptoUser, KeyIdentifier, KeyQuery, UserOptions};
 pub use json::to_json;

@@ -40,6 +40,7 @@ mod replication_link;
 mod sealed_store;
 #[cfg(any(test, feature = "simulator"))]
 pub mod simulator;
+mod slot;
 mod slow_commits;
 mod stale_records;
 mod stored;
@@ -63,5 +64,6 @@ pub use key_cipher::RecordKeyCipher;
 pub use keys::is_bookkeeping;
 pub use nodes::{NodeStatus, OtherNode};
 pub use sealed_store::SealedStore;
+pub use slot::Slot;
 pub use slow_commits::SlowCommit;
 pub use system_clock::SystemClock;

@@ -77,13 +77,13 @@ impl Persistent for Meta {
 
 impl Persistent for Members {
     fn encode(&self) -> Blob {
-        let Self { nodes, next, epoch } = self;
-        write(&v2::Members { nodes: numbers(nodes), next: *next, epoch: *epoch })
+        let Self { nodes, next, epoch, slot } = self;
+        write(&v2::Members { nodes: numbers(nodes), next: *next, epoch: *epoch, slot: slot.map(Into::into) })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
-        let v2::Members { nodes, next, epoch } = read(format, bytes)?;
-        Ok(Self { nodes: ids(nodes), next, epoch })
+        let v2::Members { nodes, next, epoch, slot } = read(format, bytes)?;
+        Ok(Self { nodes: ids(nodes), next, epoch, slot: slot.map(Into::into) })
     }
 }
 

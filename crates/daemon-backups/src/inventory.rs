@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use strongroom_cluster::{Image, RestoreOptions};
 use strongroom_daemon_control::{BackupInfo, BackupReason, Part};
-use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster};
+use strongroom_daemon_home::{AwsApi, Inventory, ListedCluster, ListedFile};
 use strongroom_formats::v2::Installation;
 use strongroom_model::is_managed_cluster;
 
@@ -137,6 +137,9 @@ pub fn lacking_parts(installation: &Installation) -> Inventory {
         if installation.is_whole && !is_authority && installation.file(file.name()).is_none() {
             lacking.files.insert(file);
         }
+    }
+    if lacking.files.contains(&ListedFile::ClientConfig) {
+        lacking.set_slots(listed.slots);
     }
     lacking
 }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
-use strongroom_daemon_home::ListedFile;
+use strongroom_daemon_home::{AwsApi, ListedFile};
 use strongroom_model::{Blob, CloudHsmOptions, HsmType, NodeId, Profile, Role, UserName};
 use strongroom_wire::QuorumSettings;
 
@@ -16,12 +16,12 @@ use super::fault_plan::{
 use super::machines::{Invited, StoreSettings};
 use super::restore::Restored;
 use super::seed::{SeedKms, SeededKms};
-use super::status::{ClusterStatus, Status};
+use super::status::{ClusterStatus, Slots, Status};
 use super::trouble::ClusterTroubles;
 use super::trouble::Trouble;
 use super::unfired::UnfiredFaults;
 
-pub use strongroom_cluster::{Certificates as ClusterCertificates, Officers, RENEWAL_PERIOD, Renewal};
+pub use strongroom_cluster::{Certificates as ClusterCertificates, Officers, RENEWAL_PERIOD, Renewal, Slot};
 
 /// The version of these messages. A command and a daemon with different versions return an error.
 pub(crate) const VERSION: u16 = 13;
@@ -268,6 +268,17 @@ pub enum ControlRequest {
     },
     /// Says that a command is about to write a file, which may be lost: [`ControlResponse::Done`].
     NoteWriting(ListedFile),
+    /// Records the slots that `client.toml` has now, and returns the record: [`ControlResponse::Slots`].
+    Slots,
+    /// Hides a cluster from applications, or lets it get a slot again: [`ControlResponse::Done`].
+    SetHidden {
+        /// The cluster's name.
+        cluster: String,
+        /// Whether to hide it.
+        is_hidden: bool,
+    },
+    /// Returns which of KMS and Private CA have keys but aren't served: [`ControlResponse::Apis`].
+    InactiveApis,
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -431,6 +442,10 @@ pub enum ControlResponse {
     QuorumSettings(QuorumSettings),
     /// The request has no result.
     Done,
+    /// The record of the slots.
+    Slots(Slots),
+    /// AWS APIs.
+    Apis(Vec<AwsApi>),
 }
 
 /// The result of comparing a password with a user's hash.

@@ -2,13 +2,14 @@
 
 use std::path::PathBuf;
 
+use strongroom_daemon_home::AwsApi;
 use strongroom_model::{Blob, NodeId};
 use strongroom_wire::QuorumSettings;
 
 use super::{
     AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse, FailedCall,
     FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, PasswordCheck, RecordedCalls, Restored,
-    RotatedKeys, SeededKms, Status, Trouble, UnfiredFaults, VerifiedBackup,
+    RotatedKeys, SeededKms, Slots, Status, Trouble, UnfiredFaults, VerifiedBackup,
 };
 
 /// The content of one kind of [`ControlResponse`].
@@ -51,6 +52,8 @@ from_response! {
     Option<u16>: FaultPort(port) => port,
     u32: Ending { pid } => pid,
     Vec<(String, String)>: AwsResources(resources) => resources,
+    Slots: Slots(slots) => slots,
+    Vec<AwsApi>: Apis(apis) => apis,
     SeededKms: SeededKms(seeded) => seeded,
     PasswordCheck: PasswordCheck(result) => result,
     QuorumSettings: QuorumSettings(settings) => settings,

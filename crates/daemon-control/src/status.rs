@@ -1,5 +1,6 @@
 //! The messages about the status of the daemon, its clusters and their nodes.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{SocketAddr, SocketAddrV4};
 use std::path::PathBuf;
@@ -8,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use strongroom_model::{CloudHsmOptions, NodeId, Profile};
 
 use super::backup::UnservedCluster;
+
+use super::Slot;
 
 /// The status of a daemon.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,6 +29,17 @@ pub struct Status {
     pub etcd: Option<String>,
     /// The clusters that it can't serve, by name.
     pub unserved: Vec<UnservedCluster>,
+}
+
+/// What is recorded about the slots of `client.toml`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Slots {
+    /// The name in each slot of this machine, as the file last had them.
+    pub order: Vec<String>,
+    /// The clusters that are hidden, and the slots of those that several machines can serve.
+    pub clusters: BTreeMap<String, Slot>,
+    /// Whether several clusters had slots in a lost file, and no record says which.
+    pub is_unknown: bool,
 }
 
 /// The status of a cluster.

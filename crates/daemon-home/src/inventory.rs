@@ -13,6 +13,8 @@ use crate::{AwsApi, Home, SavedPasswords};
 
 /// The most clusters that a file can list. The checksum needs about 2 KB of memory for each.
 const MAX_CLUSTERS: usize = 4096;
+/// The most bytes that the names of all slots can have.
+const MAX_SLOTS_LEN: usize = 160 * 1024;
 /// The size of the largest `clusters.json`, in bytes. Parsing it needs up to 100 times as much memory.
 const MAX_LEGACY_LEN: usize = 256 * 1024;
 
@@ -41,6 +43,9 @@ pub struct Inventory {
     /// The lost files that commands have written again. They lack what only the lost ones had.
     #[serde(skip_serializing_if = "is_default")]
     pub recreated: BTreeSet<ListedFile>,
+    /// The name in each slot of `client.toml`, also those of deleted clusters and of other installations.
+    #[serde(skip_serializing_if = "is_default")]
+    pub slots: Vec<String>,
 }
 
 /// The content of `inventory.json`.
@@ -141,6 +146,16 @@ impl Inventory {
         self.apis.extend(other.apis);
         self.files.extend(other.files);
         self.newest_backup = self.newest_backup.take().or(other.newest_backup);
+        if self.slots.is_empty() {
+            self.slots = other.slots;
+        }
+    }
+
+    /// Records the slots of `client.toml`. Names that would make the inventory too large to be read are
+    /// recorded as unknown.
+    pub fn set_slots(&mut self, names: Vec<String>) {
+        let fits = names.len() <= MAX_CLUSTERS && json!(names).to_string().len() <= MAX_SLOTS_LEN;
+        self.slots = if fits { names } else { Vec::new() };
     }
 
     /// Returns the serial number of a listed cluster, if it's known.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use parking_lot::Mutex;
 use strongroom_os::files::read_regular;
 
-use crate::{Home, Inventory, files};
+use crate::{Home, Inventory, ListedFile, files};
 
 /// What earlier builds of 0.5 had in the inventory's place.
 const LEGACY_FILE: &str = "clusters.json";
@@ -56,6 +56,13 @@ impl InventoryFile {
         if self.state.lock().is_saved {
             let _ = fs::remove_file(legacy);
         }
+    }
+
+    /// Reports whether the inventory on the disk lists a file, or is too damaged to tell.
+    pub fn may_list(&self, file: ListedFile) -> bool {
+        let content = read_regular(&self.path(), Inventory::MAX_FILE_MIB);
+        content
+            .is_ok_and(|content| Inventory::parse(&content).is_none_or(|listed| listed.files.contains(&file)))
     }
 
     /// Returns the file's path.

@@ -2,6 +2,7 @@
 
 #![forbid(unsafe_code)]
 
+mod client_file;
 mod error;
 pub mod files;
 mod format;
@@ -26,6 +27,7 @@ use strongroom_model::{CA_CLUSTER, KMS_CLUSTER, NodeId, is_managed_cluster};
 use strongroom_os::files::{Access, PRIVATE_FOLDER, access, create_folder, is_writable, set_mode};
 use strongroom_os::places;
 
+pub use client_file::{ClientFile, ClientFileError, Setting};
 pub use error::HomeError;
 pub use inventory::{Inventory, ListedCluster, ListedFile};
 pub use inventory_file::InventoryFile;
@@ -105,6 +107,11 @@ impl Home {
     pub fn new(path: impl AsRef<Path>) -> Self {
         let path = path.as_ref();
         Self(std::path::absolute(path).unwrap_or_else(|_| path.to_owned()))
+    }
+
+    /// Names the home directory that a file is in.
+    pub fn of_file(file: &Path) -> Self {
+        Self::new(file.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new(".")))
     }
 
     /// Returns the path of the directory.
@@ -270,6 +277,11 @@ impl Home {
     /// The directory of the nodes' sockets.
     pub fn sockets(&self) -> PathBuf {
         self.0.join("s")
+    }
+
+    /// The file with which version 0.5 marked a cluster without a slot.
+    pub fn legacy_slot_marker(&self, cluster: &str) -> PathBuf {
+        self.clusters().join(format!("{cluster}.no-slot"))
     }
 
     /// A node's socket.

@@ -63,7 +63,7 @@ impl AuditedRequest {
             | R::Objects { .. } | R::Keys { .. } | R::Troubles | R::FastPasswordHashes | R::FailedCalls { .. }
             | R::ReportRefusals | R::ServesHttps | R::RecordAwsCalls { .. } | R::AwsResources
             | R::IsUsed | R::UnfiredFaults | R::CheckPassword { .. } | R::QuorumSettings { .. }
-            | R::NoteWriting(_) => return None,
+            | R::NoteWriting(_) | R::Slots | R::SetHidden { .. } | R::InactiveApis => return None,
         })
     }
 

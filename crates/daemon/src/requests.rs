@@ -119,6 +119,11 @@ impl RequestHandler {
                 self.manager.note_writing(file);
                 Ok(ControlResponse::Done)
             }
+            ControlRequest::Slots => Ok(ControlResponse::Slots(self.manager.record_slots())),
+            ControlRequest::SetHidden { cluster, is_hidden } => {
+                self.manager.set_hidden(&cluster, is_hidden).map(|()| ControlResponse::Done)
+            }
+            ControlRequest::InactiveApis => Ok(ControlResponse::Apis(self.manager.inactive_apis())),
             ControlRequest::RotateMaskingKey { cluster } => {
                 self.manager.rotate_masking_key(&cluster).map(ControlResponse::Cluster)
             }

@@ -26,7 +26,8 @@ impl Handler for TokenControl {
         match request {
             R::Status | R::Troubles | R::FastPasswordHashes | R::ServesHttps | R::Shutdown | R::Certificates { .. }
             | R::Fault { .. } | R::FaultPlan { .. } | R::LimitCapacity { .. } | R::Calls { .. } | R::FailedCalls { .. }
-            | R::Monitor { .. } | R::StopConsole | R::Objects { .. } | R::Keys { .. } | R::AuditHeads | R::AuditKey => {
+            | R::Monitor { .. } | R::StopConsole | R::Objects { .. } | R::Keys { .. } | R::AuditHeads | R::AuditKey
+            | R::Slots => {
                 self.handler.handle(request)
             }
             _ => Err(RequestError::Failed(

@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use strongroom_model::Attributes;
 
 pub use backup::{Backup, BackupHeader, BackupRecord, CountedFailures};
-pub use cluster::{Cluster, Count, FormerKey, FormerKeys, Members, Missed, State, Version};
+pub use cluster::{Cluster, Count, FormerKey, FormerKeys, Members, Missed, Slot, State, Version};
 pub use image::{
     ApiRecords, ClusterLayout, Image, ImageItem, Installation, NamedBytes, NestedBackup, RawRecord,
 };

@@ -217,7 +217,10 @@ fn records_of_the_cluster() {
     check("cluster", &cluster);
     let restored = Cluster { token_serial: Some("a".to_owned()), ..cluster.clone() };
     assert_eq!(hex(&write(&restored)), format!("88{}f66161", &hex(&write(&cluster))[2..]));
-    check("members", &Members { nodes: vec![0, 300], next: 301, epoch: 5 });
+    let members = Members { nodes: vec![0, 300], next: 301, epoch: 5, slot: None };
+    check("members", &members);
+    check_newest(&Members { slot: Some(Slot::Hidden), ..members.clone() }, "84820019012c19012d05820080");
+    check_newest(&Members { slot: Some(Slot::At(2)), ..members }, "84820019012c19012d0582018102");
     check("count", &Count(1025));
     check("state", &State { count: 1, sum: SUM });
     check("missed-nothing", &Missed { has: None });
@@ -267,7 +270,7 @@ fn former_keys_keep_their_bytes() {
 #[test]
 fn installation_image_keeps_its_bytes() {
     let nodes = vec![(1, Some("b".to_owned())), (2, None)];
-    let layout = ClusterLayout { name: "a".to_owned(), nodes, next_node: 3, revision: 4 };
+    let layout = ClusterLayout { name: "a".to_owned(), nodes, next_node: 3, revision: 4, is_hidden: None };
     assert_eq!(hex(&write(&layout)), "84616182820161628202f60304");
     let named = |name: &str, byte| vec![NamedBytes { name: name.to_owned(), content: Blob::from([byte]) }];
     let (inventory, records) = (vec![("b".to_owned(), 3)], vec![RawRecord { key: vec![4], value: vec![5] }]);

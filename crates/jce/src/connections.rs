@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
 use strongroom_client::{
-    CLOUDHSM_JCE_FILE, ClusterConfig, Config, Endpoint, Logging, Tls, TlsFiles, process_log, trace_file,
+    CLOUDHSM_JCE_FILE, Caller, ClusterConfig, Config, Endpoint, Logging, Tls, TlsFiles, process_log,
+    trace_file,
 };
 use strongroom_model::{Error, Quirk, Result, ReturnCode};
 use strongroom_wire::Availability;
@@ -64,7 +65,7 @@ fn table() -> RwLockWriteGuard<'static, Table> {
 fn config_in_file(message: &mut Reader<'_>) -> Result<ClusterConfig> {
     let config = match message.text()? {
         Some(file) => Config::from_file(Path::new(&file))?,
-        None => Config::load_for(&[CLOUDHSM_JCE_FILE])?,
+        None => Config::load(Caller::Library { files: &[CLOUDHSM_JCE_FILE] })?,
     };
     config.logging.iter().for_each(process_log::configured);
     Ok(config.clusters.into_iter().next().expect("a file without a cluster is refused"))

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use strongroom_client::{CLOUDHSM_KSP_FILE, Config, process_log};
+use strongroom_client::{CLOUDHSM_KSP_FILE, Caller, Config, process_log};
 
 use crate::algorithm::Algorithm;
 use crate::credentials::Credentials;
@@ -40,8 +40,8 @@ impl Provider {
         flags::check(flags, 0)?;
         let is_asked = |known: &&str| name.is_none_or(|name| name.eq_ignore_ascii_case(known));
         let name = NAMES.into_iter().find(is_asked).ok_or(KspError::InvalidParameter)?;
-        let config =
-            Config::load_for(&[CLOUDHSM_KSP_FILE]).map_err(|error| KspError::Fail(error.to_string()))?;
+        let config = Config::load(Caller::Library { files: &[CLOUDHSM_KSP_FILE] })
+            .map_err(|error| KspError::Fail(error.to_string()))?;
         if let Some(logging) = &config.logging {
             process_log::configured(logging);
         }

@@ -1,45 +1,106 @@
-//! `client.toml`, the configuration of the module. A cluster's slot follows from the position of its table,
-//! so this code only appends tables.
+//! Keeps the home directory's `client.toml` in step with the daemon. A cluster's slot is the position of its
+//! table, so no table is ever moved or removed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use strongroom_client::MAX_CONFIG_MIB;
-use strongroom_daemon_control::{ClusterCertificates, ClusterStatus, ControlRequest, NodeStatus, call};
+use strongroom_client::{Config, ConfigError, Endpoint, MAX_CONFIG_MIB};
+use strongroom_daemon_control::{
+    ClusterCertificates, ClusterStatus, ControlRequest, Slot, Slots, Status, call,
+};
 use strongroom_daemon_home::files::PUBLIC;
-use strongroom_daemon_home::{Home, ListedFile};
-use strongroom_model::{ProfileSettings, is_service_cluster};
-use toml::{Table, Value};
+use strongroom_daemon_home::{ClientFile, Home, ListedFile};
+use strongroom_model::{NodeId, ProfileSettings, is_managed_cluster, is_service_cluster};
 
 use crate::error::{CliError, ErrorCode};
-use crate::{daemon, files, secrets, slotless};
+use crate::{daemon, files, secrets};
 
-/// The authority that certifies clusters, in the home directory. Programs need it for the nodes of other machines.
-const CUSTOMER_CA: &str = "authorities/customerCA.crt";
+/// How the name of a table starts that only fills a slot. No cluster's name has a period.
+pub(crate) const UNUSED: &str = "unused.";
 
-/// Writes the addresses of all clusters of a home directory, and leaves other settings alone. Returns the
-/// position of the cluster `wanted`.
-pub(crate) fn update(home: &Home, clusters: &[ClusterStatus], wanted: &str) -> Result<usize, CliError> {
-    let before = read(home)?;
-    let mut after = before.clone().unwrap_or_default();
+/// Writes the addresses of the daemon's clusters, and adds those that are for applications. The caller must
+/// hold the home directory's lock.
+pub(crate) fn update(home: &Home) -> Result<(), CliError> {
+    let slots = call(home, ControlRequest::Slots)?;
+    save(home, &updated(home, &daemon::running_status(home)?, &slots, None)?)
+}
 
-    slotless::unmark(home, wanted);
-    let mut clusters = clusters.to_vec();
-    clusters.retain(|cluster| !slotless::is_marked(home, &cluster.name));
+/// Does the same as [`update`], and also gives the cluster `name` a slot if it's hidden or a service's.
+/// Returns that cluster's position.
+pub(crate) fn give_slot(home: &Home, name: &str) -> Result<usize, CliError> {
+    let slots: Slots = call(home, ControlRequest::Slots)?;
+    let file = updated(home, &daemon::running_status(home)?, &slots, Some(name))?;
+    let slot = file.slot_of(name).ok_or_else(|| unusable(home, &format!("it has no cluster {name}")))?;
 
-    // A new file lists the clusters in the order in which they were created.
-    let came = |cluster: &ClusterStatus| {
-        fs::metadata(home.cluster(&cluster.name)).and_then(|made| made.created()).ok()
-    };
-    clusters.sort_by_cached_key(came);
-    let slot = enter(&mut after, &clusters, wanted)
-        .ok_or_else(|| damaged(home, "`cluster` isn't a list of tables"))?;
-    name_anchors(home, &mut after, &clusters);
-    name_twins(home, &mut after, &clusters);
-    if before.as_ref() != Some(&after) {
-        write(home, &after)?;
+    if slots.clusters.get(name) == Some(&Slot::Hidden) {
+        set_hidden(home, name, false)?;
     }
+    save(home, &file)?;
     Ok(slot)
+}
+
+/// Keeps a cluster out of the file on all machines, or ends that.
+pub(crate) fn set_hidden(home: &Home, name: &str, is_hidden: bool) -> Result<(), CliError> {
+    let request = ControlRequest::SetHidden { cluster: name.to_owned(), is_hidden };
+    call(home, request).map_err(daemon::refused(ErrorCode::Cluster))
+}
+
+/// Returns the configuration for a command that uses the cluster `wanted`, or else the first. What the file
+/// lacks comes from the daemon. Returns `None` if the daemon can add nothing.
+pub(crate) fn load(home: &Home, wanted: Option<&str>) -> Result<Option<Config>, CliError> {
+    let path = home.client_config();
+    let saved = Config::from_file(&path);
+    if saved.as_ref().is_ok_and(|config| leads_to_node(config, wanted)) {
+        return Ok(saved.ok());
+    }
+    // A user who has no access to the daemon uses the file as it is.
+    let Ok(Some(status)) = daemon::status(home) else { return Ok(None) };
+
+    let slots: Slots = call(home, ControlRequest::Slots)?;
+    let file = updated(home, &status, &slots, wanted)?;
+    let Some(name) = wanted.map(str::to_owned).or_else(|| file.slots().into_iter().next()) else {
+        return Ok(None);
+    };
+    daemon::check_served(&status, &name)?;
+
+    // No command here creates the clusters of the CloudHSM API or of other machines. Applications get them
+    // when a command first uses them.
+    let is_from_elsewhere = |cluster: &ClusterStatus| cluster.is_shared || is_managed_cluster(&cluster.name);
+    let cluster = status.clusters.iter().find(|cluster| cluster.name == name);
+    let is_lost = saved.is_err() && !slots.order.is_empty();
+    if !is_lost && cluster.is_some_and(is_from_elsewhere) && is_for_applications(&name, &slots) {
+        let _alone = secrets::lock(home)?;
+        update(home)?;
+    }
+
+    if file.slots().is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(Config::check(&path, &file.text())?))
+}
+
+/// Returns the slot of a cluster, if the file has the cluster.
+pub(crate) fn slot_of(home: &Home, name: &str) -> Option<usize> {
+    read(home).ok()?.slot_of(name)
+}
+
+/// Changes the settings of a cluster. `change` gets the file and the cluster's slot.
+pub(crate) fn change(
+    home: &Home,
+    name: &str,
+    change: impl FnOnce(&mut ClientFile, usize),
+) -> Result<(), CliError> {
+    let mut file = read(home)?;
+    let slot = file.slot_of(name).ok_or_else(|| unusable(home, &format!("it has no cluster {name}")))?;
+    change(&mut file, slot);
+    file.check(&home.client_config())?;
+    save(home, &file)
+}
+
+/// Writes the content that a restore has planned. A damaged file is set aside.
+pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
+    files::or_set_aside(&home.client_config(), read(home))?;
+    files::replace(&home.client_config(), PUBLIC, content)
 }
 
 /// Returns the ID of the slot of a cluster at a position.
@@ -65,170 +126,142 @@ pub(crate) fn anchor_file(home: &Home, cluster: &str) -> Result<Option<PathBuf>,
     Ok(Some(path))
 }
 
-/// Makes programs check the nodes of other machines with each cluster's own trust anchor, unless the user has named a file.
-fn name_anchors(home: &Home, config: &mut Table, clusters: &[ClusterStatus]) {
-    for table in config.get_mut("cluster").and_then(Value::as_array_mut).into_iter().flatten() {
-        if let Some(cluster) =
-            clusters.iter().find(|cluster| cluster.is_shared && is_named(table, &cluster.name))
-            && let Some(file) = table.get_mut("ca_file").filter(|file| is_own_anchor(file))
-            && let Ok(Some(path)) = anchor_file(home, &cluster.name)
-        {
-            *file = path.strip_prefix(home.path()).unwrap_or(&path).display().to_string().into();
+/// Returns the file with the daemon's clusters, among them `wanted` in any case.
+fn updated(
+    home: &Home,
+    status: &Status,
+    slots: &Slots,
+    wanted: Option<&str>,
+) -> Result<ClientFile, CliError> {
+    let mut file = read(home)?;
+    if file.slots().is_empty() && slots.is_unknown {
+        let message = format!(
+            "{} is lost, and no record says which cluster had which slot. Restore it with `strongroom backup restore \
+             --id ID --only files`, or accept alphabetical order with `strongroom store accept --files`",
+            home.client_config().display()
+        );
+        return Err(CliError::new(ErrorCode::Config, message));
+    }
+
+    let names = status.clusters.iter().map(|cluster| cluster.name.as_str());
+    let names: Vec<_> =
+        names.filter(|name| is_for_applications(name, slots) || wanted == Some(name)).collect();
+    add_tables(&mut file, home, slots, &names);
+    for cluster in &status.clusters {
+        if let Some(slot) = file.slot_of(&cluster.name) {
+            set_addresses(&mut file, slot, home, cluster);
+        }
+    }
+
+    match file.check(&home.client_config()) {
+        Err(ConfigError::Invalid { message, .. }) if !file.slots().is_empty() => {
+            Err(unusable(home, &message))
+        }
+        _ => Ok(file),
+    }
+}
+
+/// Gives each of these clusters a table, in the recorded slot if that is free.
+fn add_tables(file: &mut ClientFile, home: &Home, slots: &Slots, names: &[&str]) {
+    // The table of a cluster that isn't served has a socket that nobody listens on.
+    let push = |file: &mut ClientFile, name: &str| {
+        let slot = file.push(name);
+        file.set_nodes(slot, home.path(), &[&home.socket(name, NodeId(0))]);
+    };
+    if file.slots().is_empty() {
+        for name in &slots.order {
+            push(file, name);
+        }
+    }
+
+    let recorded = |name: &str| match slots.clusters.get(name) {
+        Some(Slot::At(slot)) => Some(*slot as usize),
+        _ => None,
+    };
+    let mut missing: Vec<_> = names.iter().filter(|name| file.slot_of(name).is_none()).collect();
+    missing.sort_by_key(|name| recorded(name).unwrap_or(usize::MAX));
+
+    for name in missing {
+        let Some(slot) = recorded(name) else {
+            push(file, name);
+            continue;
+        };
+        for unused in file.slots().len()..=slot {
+            push(file, &format!("{UNUSED}{unused}"));
+        }
+        if file.slots()[slot].starts_with(UNUSED) {
+            file.set(slot, "name", *name);
+        } else {
+            push(file, name);
         }
     }
 }
 
-/// Names the files of twins again after `client.toml` was lost, so that they don't silently become `standard`.
-fn name_twins(home: &Home, config: &mut Table, clusters: &[ClusterStatus]) {
-    for table in config.get_mut("cluster").and_then(Value::as_array_mut).into_iter().flatten() {
-        if let Some(cluster) = clusters.iter().find(|cluster| is_named(table, &cluster.name))
-            && let Some(file) = home.twin_files(&cluster.name).pop()
-            && let Some(table) = table.as_table_mut()
-        {
-            table.entry("twin").or_insert(file.into());
+/// Sets the values that commands own: how to reach the cluster, and the file of its twin.
+fn set_addresses(file: &mut ClientFile, slot: usize, home: &Home, cluster: &ClusterStatus) {
+    let (own, others): (Vec<_>, Vec<_>) = cluster.nodes.iter().partition(|node| node.machine.is_none());
+    let sockets: Vec<_> = own.iter().map(|node| node.socket.as_path()).collect();
+    let addresses = others.iter().filter_map(|node| node.address);
+    let servers: Vec<_> = addresses.map(|address| (address.ip().to_string(), address.port())).collect();
+    if !sockets.is_empty() || !servers.is_empty() {
+        file.set_nodes(slot, home.path(), &sockets);
+    }
+
+    let settings = file.settings(slot);
+    if cluster.is_shared {
+        if file.has_own_anchor(slot) || !settings.contains_key("ca_file") {
+            let anchor =
+                anchor_file(home, &cluster.name).ok().flatten().unwrap_or_else(|| home.customer_ca());
+            let anchor = anchor.strip_prefix(home.path()).unwrap_or(&anchor);
+            file.set(slot, "ca_file", anchor.display().to_string());
         }
+        // A running program learns the other machines from the nodes here. One that starts while this daemon
+        // is down needs them in the file.
+        file.set_servers(slot, &servers);
+    } else if file.has_own_anchor(slot) {
+        file.unset(slot, "ca_file");
+        file.unset(slot, "servers");
+    }
+
+    // After the loss of the file, a twin must not silently become `standard`.
+    if let Some(twin) = home.twin_files(&cluster.name).pop()
+        && !settings.contains_key("twin")
+    {
+        file.set(slot, "twin", twin);
     }
 }
 
-fn is_own_anchor(file: &Value) -> bool {
-    file.as_str().is_some_and(|file| file == CUSTOMER_CA || file.starts_with("authorities/cluster-"))
+/// Returns whether a cluster gets a slot although no command has named it.
+fn is_for_applications(name: &str, slots: &Slots) -> bool {
+    !is_service_cluster(name) && slots.clusters.get(name) != Some(&Slot::Hidden)
 }
 
-/// Sets an option of a cluster that the configuration has.
-pub(crate) fn set(home: &Home, cluster: &str, option: &str, value: impl Into<Value>) -> Result<(), CliError> {
-    change(home, cluster, |table| drop(table.insert(option.to_owned(), value.into())))
+/// Returns whether the configuration has the cluster `wanted`, or else a first one, with a server or with a
+/// socket that exists.
+fn leads_to_node(config: &Config, wanted: Option<&str>) -> bool {
+    let cluster = config.clusters.iter().find(|cluster| wanted.is_none_or(|wanted| cluster.name == wanted));
+    let is_there = |node: &Endpoint| !matches!(node, Endpoint::Unix(socket) if !socket.exists());
+    cluster.is_some_and(|cluster| cluster.nodes.iter().any(is_there))
 }
 
-/// Changes the table of a cluster that the configuration has.
-pub(crate) fn change(home: &Home, cluster: &str, change: impl FnOnce(&mut Table)) -> Result<(), CliError> {
-    let mut config = read(home)?.unwrap_or_default();
-    let mut tables = config.get_mut("cluster").and_then(Value::as_array_mut).into_iter().flatten();
-    let table = tables.find(|table| is_named(table, cluster)).and_then(Value::as_table_mut);
-    let table = table.ok_or_else(|| damaged(home, &format!("it has no cluster {cluster}")))?;
-    let before = table.clone();
-    change(table);
-    if *table == before { Ok(()) } else { write(home, &config) }
+fn read(home: &Home) -> Result<ClientFile, CliError> {
+    let content = files::read_within(&home.client_config(), MAX_CONFIG_MIB)?.unwrap_or_default();
+    ClientFile::parse(&content).map_err(|error| unusable(home, &error.to_string()))
 }
 
-/// Writes the content that a restore has planned. A damaged file is set aside.
-pub(crate) fn restore(home: &Home, content: &[u8]) -> Result<(), CliError> {
-    files::or_set_aside(&home.client_config(), read(home))?;
-    files::replace(&home.client_config(), PUBLIC, content)
-}
-
-/// Reads the configuration. Returns `None` if there is no file.
-fn read(home: &Home) -> Result<Option<Table>, CliError> {
-    let Some(content) = files::read_within(&home.client_config(), MAX_CONFIG_MIB)? else { return Ok(None) };
-    let text = String::from_utf8(content).map_err(|_| damaged(home, "it isn't text"))?;
-    strongroom_text::from_toml(&text).map(Some).map_err(|error| damaged(home, &format!("{error}")))
-}
-
-fn write(home: &Home, config: &Table) -> Result<(), CliError> {
-    let text = toml::to_string(config).map_err(|error| damaged(home, &format!("{error}")))?;
-    daemon::note_writing(home, ListedFile::ClientConfig);
-    files::replace(&home.client_config(), PUBLIC, text.as_bytes())
-}
-
-/// Updates the configuration if the selected cluster is missing or has no socket that exists, because the AWS API can create and
-/// recreate clusters. Without a running daemon it changes nothing.
-pub(crate) fn refresh(home: &Home, wanted: Option<&str>) -> Result<(), CliError> {
-    if knows(home, wanted) {
+fn save(home: &Home, file: &ClientFile) -> Result<(), CliError> {
+    if !file.is_changed() {
         return Ok(());
     }
-    // A user who has no access to the daemon uses the configuration as it is.
-    let Ok(Some(status)) = daemon::status(home) else { return Ok(()) };
-    // Without the file, an unserved cluster may have been the first, and no other may take its place.
-    let unserved = status.unserved.iter().map(|cluster| &cluster.name).find(|name| !is_service_cluster(name));
-    if let Some(name) = wanted.map(str::to_owned).or_else(|| first(home)).or(unserved.cloned()) {
-        daemon::check_served(&status, &name)?;
-    }
-    let meant = status.clusters.iter().find(|cluster| {
-        wanted.is_none_or(|wanted| cluster.name == wanted)
-            && is_for_applications(cluster, wanted)
-            && !slotless::is_marked(home, &cluster.name)
-    });
-    let Some(meant) = meant else { return Ok(()) };
-    let _alone = secrets::lock(home)?;
-    update(home, &status.clusters, &meant.name).map(drop)
+
+    daemon::note_writing(home, ListedFile::ClientConfig);
+    files::replace(&home.client_config(), PUBLIC, &file.to_bytes())?;
+    // A daemon that has stopped meanwhile records the slots at its next start.
+    let _ = call::<Slots>(home, ControlRequest::Slots);
+    Ok(())
 }
 
-/// Returns the name of the first cluster in the configuration.
-fn first(home: &Home) -> Option<String> {
-    let config = read(home).ok().flatten()?;
-    Some(config.get("cluster")?.as_array()?.first()?.get("name")?.as_str()?.to_owned())
-}
-
-/// Returns true if the configuration has the cluster and one of its sockets exists, or if it can't be parsed: the caller reports
-/// that later.
-fn knows(home: &Home, wanted: Option<&str>) -> bool {
-    let Some(text) = files::read_within(&home.client_config(), MAX_CONFIG_MIB).ok().flatten() else {
-        return false;
-    };
-    let Some(config) = String::from_utf8(text).ok().and_then(|text| text.parse::<Table>().ok()) else {
-        return true;
-    };
-    let tables = config.get("cluster").and_then(Value::as_array);
-    let mut tables = tables.into_iter().flatten();
-    let meant = match wanted {
-        Some(wanted) => tables.find(|table| is_named(table, wanted)),
-        None => tables.next(),
-    };
-    let nodes = meant.and_then(|table| table.get("nodes")).and_then(Value::as_array);
-    nodes.into_iter().flatten().filter_map(Value::as_str).any(|node| {
-        // Addresses that aren't sockets don't belong to this home directory.
-        node.strip_prefix("unix:").is_none_or(|path| Path::new(path).exists())
-    })
-}
-
-fn enter(config: &mut Table, clusters: &[ClusterStatus], wanted: &str) -> Option<usize> {
-    let tables = config.entry("cluster").or_insert_with(|| Value::Array(Vec::new())).as_array_mut()?;
-    for cluster in clusters.iter().filter(|cluster| is_for_applications(cluster, Some(wanted))) {
-        let own = cluster.nodes.iter().filter(|node| node.machine.is_none());
-        let nodes = own.map(|node| Value::from(format!("unix:{}", node.socket.display())));
-        let nodes = Value::Array(nodes.collect());
-        match tables.iter_mut().find(|table| is_named(table, &cluster.name)) {
-            Some(table) => {
-                table.as_table_mut()?.insert("nodes".into(), nodes);
-            }
-            None => tables.push(Value::Table(Table::from_iter([
-                ("name".to_string(), Value::from(cluster.name.as_str())),
-                ("nodes".to_string(), nodes),
-            ]))),
-        }
-        let table = tables.iter_mut().find(|table| is_named(table, &cluster.name))?.as_table_mut()?;
-        if cluster.is_shared {
-            table.entry("ca_file").or_insert_with(|| CUSTOMER_CA.into());
-            // A program that runs learns them from the nodes here. One that starts while the daemon is dead needs them.
-            table.insert("servers".into(), Value::Array(servers(cluster)));
-        } else if table.get("ca_file").is_some_and(is_own_anchor) {
-            ["ca_file", "servers"].iter().for_each(|key| drop(table.remove(*key)));
-        }
-    }
-    tables.iter().position(|table| is_named(table, wanted))
-}
-
-/// Returns the nodes of other machines.
-fn servers(cluster: &ClusterStatus) -> Vec<Value> {
-    let others = cluster.nodes.iter().filter(|node| node.machine.is_some());
-    let address = |node: &NodeStatus| {
-        let address = node.address?;
-        let host = Value::from(address.ip().to_string());
-        let port = Value::from(i64::from(address.port()));
-        Some(Value::Table(Table::from_iter([("host".to_owned(), host), ("port".to_owned(), port)])))
-    };
-    others.filter_map(address).collect()
-}
-
-/// Returns whether a cluster gets a slot. That of KMS or Private CA gets one only if a command names it.
-fn is_for_applications(cluster: &ClusterStatus, wanted: Option<&str>) -> bool {
-    !is_service_cluster(&cluster.name) || wanted == Some(&cluster.name)
-}
-
-fn is_named(table: &Value, name: &str) -> bool {
-    table.get("name").and_then(Value::as_str) == Some(name)
-}
-
-fn damaged(home: &Home, problem: &str) -> CliError {
+fn unusable(home: &Home, problem: &str) -> CliError {
     let path = home.client_config();
     CliError::new(
         ErrorCode::Config,
@@ -242,8 +275,9 @@ fn damaged(home: &Home, problem: &str) -> CliError {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_daemon_control::NodeState;
-    use strongroom_model::{NodeId, Profile};
+    use serde_json::json;
+    use strongroom_daemon_control::{NodeState, NodeStatus};
+    use strongroom_model::Profile;
 
     use super::*;
 
@@ -274,13 +308,39 @@ mod tests {
         }
     }
 
+    fn home() -> Home {
+        Home::new("/no-home")
+    }
+
+    /// Returns the slots after clusters were added to a file.
+    fn slots_after(present: &[&str], slots: &Slots, names: &[&str]) -> String {
+        let mut file = ClientFile::default();
+        for name in present {
+            file.push(name);
+        }
+        add_tables(&mut file, &home(), slots, names);
+        file.slots().join(" ")
+    }
+
     #[test]
     fn slots_stay_when_clusters_come() {
-        let mut config = Table::new();
-        assert_eq!(enter(&mut config, &[cluster("m", "/m")], "m"), Some(0));
-        let both = [cluster("a", "/a"), cluster("m", "/m")];
-        assert_eq!(enter(&mut config, &both, "a"), Some(1));
-        assert_eq!(enter(&mut config, &both, "m"), Some(0));
+        assert_eq!(slots_after(&["m"], &Slots::default(), &["a", "m"]), "m a");
+    }
+
+    #[test]
+    fn only_a_lost_file_gets_the_recorded_order() {
+        let slots = Slots { order: ["deleted", "m", "a"].map(str::to_owned).into(), ..Slots::default() };
+        assert_eq!(slots_after(&[], &slots, &["a", "b", "m"]), "deleted m a b");
+        assert_eq!(slots_after(&["a", "m"], &slots, &["a", "m"]), "a m");
+    }
+
+    #[test]
+    fn shared_clusters_get_their_recorded_slots_unless_taken() {
+        let clusters = [("a".to_owned(), Slot::At(2)), ("m".to_owned(), Slot::At(0))].into();
+        let slots = Slots { clusters, ..Slots::default() };
+        assert_eq!(slots_after(&[], &slots, &["a", "b", "m"]), "m unused.1 a b");
+        assert_eq!(slots_after(&["unused.0", "x"], &slots, &["a", "m"]), "m x a");
+        assert_eq!(slots_after(&["x"], &slots, &["m"]), "x m");
     }
 
     #[test]
@@ -293,24 +353,25 @@ mod tests {
             ..shared.nodes[0].clone()
         };
         shared.nodes.push(other);
-        let mut config = Table::new();
-        enter(&mut config, &[shared], "m").unwrap();
-        let expected: Table = "[[cluster]]\nname = \"m\"\nnodes = [\"unix:/m\"]\n\
-                               ca_file = \"authorities/customerCA.crt\"\nservers = [{ host = \"10.0.0.2\", port = 2224 }]\n"
-            .parse()
-            .unwrap();
-        assert_eq!(config, expected);
-        enter(&mut config, &[cluster("m", "/m")], "m").unwrap();
-        assert_eq!(config, "[[cluster]]\nname = \"m\"\nnodes = [\"unix:/m\"]\n".parse().unwrap());
+
+        let mut file = ClientFile::default();
+        file.push("m");
+        set_addresses(&mut file, 0, &home(), &shared);
+        let expected = json!({
+            "name": "m", "nodes": ["unix:/m"], "ca_file": "authorities/customerCA.crt",
+            "servers": [{ "host": "10.0.0.2", "port": 2224 }],
+        });
+        assert_eq!(json!(file.settings(0)), expected);
+
+        set_addresses(&mut file, 0, &home(), &cluster("m", "/m"));
+        assert_eq!(json!(file.settings(0)), json!({ "name": "m", "nodes": ["unix:/m"] }));
     }
 
     #[test]
     fn settings_stay_and_addresses_follow() {
-        let mut config: Table =
-            "[[cluster]]\nname = \"m\"\nnodes = [\"unix:/old\"]\nretry = \"off\"\n".parse().unwrap();
-        enter(&mut config, &[cluster("m", "/new")], "m").unwrap();
-        let expected: Table =
-            "[[cluster]]\nname = \"m\"\nnodes = [\"unix:/new\"]\nretry = \"off\"\n".parse().unwrap();
-        assert_eq!(config, expected);
+        let text = "[[cluster]]\nname = \"m\"\nnodes = [\"unix:/old\"]\nretry = \"off\"\n";
+        let mut file = ClientFile::parse(text.as_bytes()).unwrap();
+        set_addresses(&mut file, 0, &home(), &cluster("m", "/new"));
+        assert_eq!(file.text(), text.replace("/old", "/new"));
     }
 }

@@ -53,6 +53,14 @@ pub(crate) fn as_caller<T: Send>(path: &Path, work: impl FnOnce() -> T + Send) -
     }
 }
 
+/// Looks for a configuration with the rights of the user who has started the command.
+pub(crate) fn with_callers_rights<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    if entered().is_none() {
+        return work();
+    }
+    process::as_root(work).unwrap_or_else(|work| work())
+}
+
 fn entered() -> Option<PathBuf> {
     ENTERED.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }

@@ -52,9 +52,9 @@ impl TwinFile {
     /// Makes the cluster a twin of this file.
     pub(crate) fn install(&self, home: &Home, new: &NewCluster) -> Result<(), CliError> {
         let path = home.write_twin(&new.cluster, &self.name, &self.content)?;
-        client_config::change(home, &new.cluster, |table| {
-            table.insert("twin".to_owned(), path.as_str().into());
-            table.insert("weak_defaults".to_owned(), new.weak_defaults.into());
+        client_config::change(home, &new.cluster, |file, slot| {
+            file.set(slot, "twin", path.as_str());
+            file.set(slot, "weak_defaults", new.weak_defaults);
         })?;
         remove_files(home, &new.cluster, Some(&path))
     }
@@ -63,8 +63,9 @@ impl TwinFile {
 /// Keeps a new cluster from inheriting the twin of a deleted one, which has stayed for a restore.
 pub(crate) fn forget(home: &Home, cluster: &str) -> Result<(), CliError> {
     if describe_all(home).contains_key(cluster) {
-        client_config::change(home, cluster, |table| {
-            table.retain(|option, _| !["twin", "weak_defaults"].contains(&option))
+        client_config::change(home, cluster, |file, slot| {
+            file.unset(slot, "twin");
+            file.unset(slot, "weak_defaults");
         })?;
     }
     remove_files(home, cluster, None)

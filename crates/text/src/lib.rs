@@ -17,3 +17,4 @@ pub use hidden::{is_hidden, visible};
 pub use parse::{ParseError, from_json, from_toml};
 pub use pem::{Block, blocks, decode_pem, is_der, objects};
 pub use suggestions::CommandTarget;
+pub use toml::Spanned;

@@ -9,5 +9,6 @@ mod logouts;
 mod moves;
 mod place;
 mod refusals;
+mod slots;
 mod timeline;
 mod workload;

@@ -70,7 +70,9 @@ fn module_reads_cloudhsm_config_from_configure() {
     ));
     let (host, port) = cluster.addresses()[0].rsplit_once(':').expect("an address");
     let written: Value = serde_json::from_slice(&fs::read(&file).expect("a file")).expect("JSON");
+    let address_time = written["strongroom"]["address_time"].as_str().expect("a time");
     let expected = json!({
+        "strongroom": { "addresses": [format!("{host}:{port}")], "address_time": address_time },
         "clusters": [{ "type": "hsm1", "cluster": {
             "hsm_ca_file": ca,
             "cluster_id": "default",

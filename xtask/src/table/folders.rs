@@ -24,7 +24,7 @@ pub(crate) const CORE: &[&str] = &["crates/daemon-listener/", "crates/node/", "c
 #[rustfmt::skip]
 pub(crate) const DOCS: &[&str] = &[
     "manual", "pkcs11::functions::documented", "strongroom strongroom", "strongroom-node peers",
-    "strongroom-node tables", "workspace::wording",
+    "strongroom-node tables", "strongroom-client", "workspace::wording",
 ];
 
 /// A change in one of a row's paths selects its slow tests, too. Where a path is a crate's folder, a change

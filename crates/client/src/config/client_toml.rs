@@ -35,6 +35,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use strongroom_model::limits::DEFAULT_PORT;
+use strongroom_text::Spanned;
 use strongroom_wire::Availability;
 
 use super::tls::resolve;
@@ -49,26 +50,52 @@ const SOCKETS: &str = "s";
 
 /// Reads the file's text. Relative paths begin at `folder`.
 pub(super) fn parse(text: &str, folder: Option<&Path>) -> Result<Config, String> {
+    let clusters = parse_tables(text, |table| {
+        let tls = table.tls_files(folder)?.map(Tls::load).transpose();
+        let tls = tls.map_err(|error| format!("{error}; correct ca_file, client_cert or client_key"))?;
+        Ok(ClusterConfig { tls, ..table.check(folder)? })
+    })?;
+    Ok(Config { clusters, logging: None })
+}
+
+/// Does the checks of [`parse`] that need no other file.
+pub(super) fn check_settings(text: &str, folder: Option<&Path>) -> Result<(), String> {
+    parse_tables(text, |table| table.tls_files(folder).and_then(|_| table.check(folder))).map(drop)
+}
+
+/// Converts each table, and adds its name and line to the errors of `convert`.
+fn parse_tables(
+    text: &str,
+    convert: impl Fn(Table) -> Result<ClusterConfig, String>,
+) -> Result<Vec<ClusterConfig>, String> {
     let file: File = strongroom_text::from_toml(text).map_err(|error| error.to_string())?;
     if file.cluster.is_empty() {
         return Err("there is no cluster; add a [[cluster]] table with a name and nodes".to_owned());
     }
+
     let mut names = BTreeSet::new();
     let mut clusters = Vec::new();
     for table in file.cluster {
-        if !names.insert(table.name.clone()) {
-            return Err(format!("two clusters are named {:?}; rename or remove one", table.name));
+        let start = table.span().start;
+        let name = table.get_ref().name.clone();
+        let locate = |problem: String| {
+            let line = text.bytes().take(start).filter(|byte| *byte == b'\n').count() + 1;
+            format!("cluster {name:?} at line {line}: {problem}")
+        };
+
+        if !names.insert(name.clone()) {
+            return Err(locate("an earlier cluster has this name; rename or remove one".to_owned()));
         }
-        clusters.push(table.check(folder)?);
+        clusters.push(convert(table.into_inner()).map_err(locate)?);
     }
-    Ok(Config { clusters, logging: None })
+    Ok(clusters)
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
     #[serde(default)]
-    cluster: Vec<Table>,
+    cluster: Vec<Spanned<Table>>,
 }
 
 #[derive(Deserialize)]
@@ -121,34 +148,27 @@ struct Server {
 }
 
 impl Table {
+    /// Returns the cluster without its certificates.
     fn check(self, folder: Option<&Path>) -> Result<ClusterConfig, String> {
-        let tls = self.tls(folder).map_err(|problem| format!("cluster {:?}: {problem}", self.name))?;
-        let name = self.name;
         if self.nodes.is_empty() && self.servers.is_empty() {
-            return Err(format!(
-                "cluster {name:?} has no nodes; add at least one, as \"unix:/path/of/socket\" in `nodes` or as \
-                 {{ host = \"ADDRESS\" }} in `servers`"
-            ));
+            return Err("it has no nodes; add at least one, as \"unix:/path/of/socket\" in `nodes` or as \
+                        { host = \"ADDRESS\" } in `servers`"
+                .to_owned());
         }
-        let nodes: Result<Vec<Endpoint>, String> =
-            self.nodes.iter().map(|node| socket(node, folder)).collect();
         let spin_us = self.spin_us.unwrap_or(SPIN_US);
         if spin_us > MAX_SPIN_US {
-            return Err(format!("cluster {name:?}: spin_us is {spin_us}; it may be 0 to {MAX_SPIN_US}"));
+            return Err(format!("spin_us is {spin_us}; it may be 0 to {MAX_SPIN_US}"));
         }
+
+        let sockets = self.nodes.iter().map(|node| socket(node, folder));
+        let servers = (self.servers.into_iter())
+            .map(|Server { host, port }| Ok(Endpoint::Tcp { host, port: port.unwrap_or(DEFAULT_PORT) }));
         Ok(ClusterConfig {
-            nodes: nodes
-                .map_err(|message| format!("cluster {name:?}: {message}"))?
-                .into_iter()
-                .chain(
-                    self.servers.into_iter().map(|Server { host, port }| Endpoint::Tcp {
-                        host,
-                        port: port.unwrap_or(DEFAULT_PORT),
-                    }),
-                )
-                .collect(),
+            name: self.name,
+            file: None,
+            nodes: sockets.chain(servers).collect::<Result<_, _>>()?,
             cluster_id: self.cluster_id,
-            tls,
+            tls: None,
             reconnect_ms: self.reconnect_ms.unwrap_or(RECONNECT_MS),
             call_timeout_ms: self.call_timeout_ms.unwrap_or(CALL_TIMEOUT_MS),
             retry: self.retry,
@@ -168,23 +188,17 @@ impl Table {
                 Some(true) => Availability::TwoNodes,
                 Some(false) => Availability::OneNode,
             },
-            name,
         })
     }
 
-    fn tls(&self, folder: Option<&Path>) -> Result<Option<Tls>, String> {
+    fn tls_files(&self, folder: Option<&Path>) -> Result<Option<TlsFiles>, String> {
         let own = match (&self.client_cert, &self.client_key) {
             (Some(certificate), Some(key)) => Some((resolve(folder, certificate)?, resolve(folder, key)?)),
             (None, None) => None,
             _ => return Err("client_cert and client_key belong together: set both or neither".to_owned()),
         };
         match &self.ca_file {
-            Some(ca) => {
-                let files = TlsFiles { ca: resolve(folder, ca)?, own, tls12: self.tls12 };
-                Tls::load(files)
-                    .map(Some)
-                    .map_err(|error| format!("{error}; correct ca_file, client_cert or client_key"))
-            }
+            Some(ca) => Ok(Some(TlsFiles { ca: resolve(folder, ca)?, own, tls12: self.tls12 })),
             None if self.servers.is_empty() => Ok(None),
             None => Err(
                 "it has servers, but no ca_file: set ca_file to the certificate of the CA that signed the cluster's"

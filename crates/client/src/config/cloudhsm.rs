@@ -6,11 +6,13 @@
 
 use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use strongroom_model::limits::DEFAULT_PORT;
+use strongroom_os::files::stamp;
 use strongroom_os::places::client::CLOUDHSM_CERTIFICATES;
 use strongroom_wire::Availability;
 
+use super::file::read_aws_file;
 use super::tls::{Tls, TlsFiles, resolve};
 use super::{ClusterConfig, Config, Endpoint, Logging, Retry};
 
@@ -24,6 +26,17 @@ pub(super) struct File {
     clusters: Vec<Entry>,
     #[serde(default)]
     logging: Option<Logging>,
+    /// AWS's client doesn't have this key.
+    strongroom: Option<AddressRecord>,
+}
+
+/// When a file got its addresses. `configure` stores this if it changes only options, because the new time of
+/// the file would make `strongroom run` take an earlier address for its own.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct AddressRecord {
+    addresses: Vec<String>,
+    /// In the unit of a file's `Stamp`. It's a string, because tools for JSON round such large numbers.
+    address_time: String,
 }
 
 #[derive(Deserialize)]
@@ -79,6 +92,28 @@ pub(super) fn parse(text: &str, folder: Option<&Path>, tool: &str) -> Result<Con
     File::parse(text, tool)?.check(folder, tool)
 }
 
+/// Adds the options of files to a configuration from elsewhere. If they disagree, the first file wins.
+pub(super) fn add_options(files: Vec<File>, config: &mut Config) {
+    for entry in files.iter().rev().filter_map(|file| file.clusters.first()) {
+        for cluster in &mut config.clusters {
+            entry.cluster.options.apply(cluster);
+        }
+    }
+    config.logging = config.logging.take().or_else(|| files.into_iter().find_map(|file| file.logging));
+}
+
+impl AddressRecord {
+    /// Returns the record for `text`, which is about to replace the file at `path` and adds no address to it.
+    /// Returns `None` if there is no address.
+    pub fn for_change(path: &Path, text: &str) -> Option<Self> {
+        let recorded = read_aws_file(path, CONFIGURE).ok()?.recorded_address_time();
+        let time = recorded.or_else(|| Some(stamp(path).ok()?.changed))?;
+
+        let changed = File::parse(text, CONFIGURE).ok().filter(File::has_address)?;
+        Some(Self { addresses: changed.addresses(), address_time: time.to_string() })
+    }
+}
+
 impl File {
     pub(super) fn parse(text: &str, tool: &str) -> Result<Self, String> {
         strongroom_text::from_json(text)
@@ -105,18 +140,34 @@ impl File {
     }
 
     pub(super) fn has_address(&self) -> bool {
-        let mut servers = self.clusters.iter().flat_map(|entry| &entry.cluster.servers);
-        servers.any(|server| server.hostname != ADDRESS_PLACEHOLDER)
+        !self.addresses().is_empty()
     }
 
-    /// Adds its options to another configuration.
-    pub(super) fn add_options(self, config: &mut Config) {
-        if let Some(entry) = self.clusters.first() {
-            for cluster in &mut config.clusters {
-                entry.cluster.options.apply(cluster);
-            }
-        }
-        config.logging = config.logging.take().or(self.logging);
+    /// Returns the time in the file's [`AddressRecord`], unless somebody has changed the addresses since.
+    pub(super) fn recorded_address_time(&self) -> Option<i128> {
+        let record = self.strongroom.as_ref().filter(|record| record.addresses == self.addresses())?;
+        record.address_time.parse().ok()
+    }
+
+    /// Returns the options of the first cluster that differ from their defaults.
+    pub(super) fn option_names(&self) -> Vec<&'static str> {
+        let Some(Entry { cluster: Cluster { options, .. } }) = self.clusters.first() else {
+            return Vec::new();
+        };
+        let all = [
+            (options.disable_key_availability_check, "disable_key_availability_check"),
+            (options.retry_mode == Some(Retry::Off), "retry_mode off"),
+            (options.enable_clear_key_extraction_in_software, "enable_clear_key_extraction_in_software"),
+            (options.enable_ecdh_without_kdf, "enable_ecdh_without_kdf"),
+            (options.enable_certificate_storage, "enable_certificate_storage"),
+        ];
+        all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name).collect()
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        let servers = self.clusters.iter().flat_map(|entry| &entry.cluster.servers);
+        let configured = servers.filter(|server| server.hostname != ADDRESS_PLACEHOLDER);
+        configured.map(|server| format!("{}:{}", server.hostname, server.port)).collect()
     }
 }
 

@@ -52,6 +52,13 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
+    /// Returns the line of a mistake in the file, if it has one.
+    pub fn line(&self) -> Option<usize> {
+        let Self::Invalid { message, .. } = self else { return None };
+        // The parsers of TOML and JSON both write "at line 6".
+        message.split_once("at line ")?.1.split([',', ' ', ':']).next()?.parse().ok()
+    }
+
     /// Returns the cause in a few words, for a slot's description, which has 64 bytes.
     pub fn summary(&self) -> String {
         let name = |path: &Path| path.file_name().unwrap_or(path.as_os_str()).display().to_string();
@@ -64,9 +71,7 @@ impl ConfigError {
             Self::Read { path, source } => format!("can't read {}: {source}", name(path)),
             Self::Invalid { path, message } => {
                 let name = path.as_deref().map_or_else(|| FILE.to_owned(), name);
-                // The parsers of TOML and JSON both write "at line 6".
-                let place = message.split_once("at line ").map(|(_, rest)| rest);
-                match place.and_then(|place| place.split([',', ' ']).next()) {
+                match self.line() {
                     Some(line) => format!("error in {name}, line {line}"),
                     None => format!("{name}: {}", message.lines().next().unwrap_or_default()),
                 }

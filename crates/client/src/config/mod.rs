@@ -1,13 +1,14 @@
 //! The client's configuration: the clusters and their nodes' addresses. It comes from `client.toml`
-//! ([`client_toml`]) or from AWS CloudHSM's own file ([`cloudhsm`]); [`search`] has the order in which the
-//! client looks for them.
+//! ([`client_toml`]) or from AWS CloudHSM's own file ([`cloudhsm`]); [`search_order`] has the orders in
+//! which programs look for them.
 
 mod client_toml;
 mod cloudhsm;
-mod cloudhsm_search;
 mod error;
+mod file;
 mod logging;
 mod search;
+mod search_order;
 mod tls;
 
 use std::fmt;
@@ -22,11 +23,11 @@ use strongroom_wire::{Availability, quirks_file};
 
 use crate::TokenDaemon;
 
-pub use cloudhsm::ADDRESS_PLACEHOLDER;
-pub use cloudhsm_search::STARTED_VARIABLE;
+pub use cloudhsm::{ADDRESS_PLACEHOLDER, AddressRecord};
 pub use error::ConfigError;
 pub use logging::Logging;
-pub use search::CLOUDHSM_VARIABLE;
+pub use search::{Choice, Resolver};
+pub use search_order::{CLOUDHSM_VARIABLE, CONFIG_VARIABLE, Caller, HOME_VARIABLE, STARTED_VARIABLE, Step};
 pub use strongroom_os::places::client::{
     CLOUDHSM_CLI_FILE, CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE, CLOUDHSM_JCE_FILE, CLOUDHSM_KSP_FILE,
     CLOUDHSM_PROVIDER_FILE,
@@ -59,6 +60,8 @@ pub struct Config {
 pub struct ClusterConfig {
     /// The cluster's name in the configuration; only messages use it.
     pub name: String,
+    /// The file that the cluster comes from, for messages.
+    pub file: Option<PathBuf>,
     /// Addresses of nodes, at least one. The client learns the others from any of them.
     pub nodes: Vec<Endpoint>,
     /// How long a request waits for nodes that the client has reached before, in milliseconds.
@@ -141,6 +144,7 @@ impl ClusterConfig {
     pub fn new(name: impl Into<String>, nodes: Vec<Endpoint>) -> Self {
         Self {
             name: name.into(),
+            file: None,
             nodes,
             reconnect_ms: RECONNECT_MS,
             call_timeout_ms: CALL_TIMEOUT_MS,

@@ -22,7 +22,7 @@ use crate::meta::Meta;
 use crate::record_sealer::{Fingerprint, OVERHEAD, RecordSealer};
 use crate::registers::Machine;
 use crate::stored::Persistent;
-use crate::{Cluster, ClusterError};
+use crate::{Cluster, ClusterError, Slot};
 
 /// More handles than any cluster uses. So the clock yields a handle above all earlier ones, without a record of
 /// them. It stays below 2^53, the limit of JSON's numbers, for a thousand years.
@@ -47,6 +47,8 @@ pub struct RestoreOptions {
     pub skips_handles_until: Option<Duration>,
     /// The emulated HSM type, its mode and the quirks; `None` for those in the backup.
     pub cloudhsm_options: Option<CloudHsmOptions>,
+    /// Whether the cluster gets no slot.
+    pub is_hidden: bool,
 }
 
 impl RestoreOptions {
@@ -60,6 +62,7 @@ impl RestoreOptions {
             is_in_place: false,
             skips_handles_until: None,
             cloudhsm_options: None,
+            is_hidden: false,
         }
     }
 
@@ -83,7 +86,8 @@ impl RestoreOptions {
         let mut nodes: Vec<_> = self.nodes.iter().copied().map(NodeId).collect();
         nodes.sort_unstable();
         nodes.dedup();
-        Members { nodes, next: self.next_node.max(self.last_node() + 1), epoch: 1 }
+        let slot = if self.is_hidden { Some(Slot::Hidden) } else { None };
+        Members { nodes, next: self.next_node.max(self.last_node() + 1), epoch: 1, slot }
     }
 }
 

@@ -119,6 +119,23 @@ impl ClusterManager {
             || path.with_extension("witness").exists()
     }
 
+    /// Returns which of KMS and Private CA have keys, if the daemon was started without the AWS APIs.
+    pub(crate) fn inactive_apis(&self) -> Vec<AwsApi> {
+        if self.apis().is_none_or(|apis| apis.address().is_some()) {
+            return Vec::new();
+        }
+
+        // Reading all records is slow, and only needed for keys whose material is elsewhere.
+        let has_keys = |api: &AwsApi| {
+            let Some(name) = api.own_cluster() else { return false };
+            self.served(name).is_some_and(|service| service.cluster().info().objects > 0)
+                || (self.home.records_of(*api).exists()
+                    && !self.is_in_maintenance()
+                    && self.has_api_data(*api))
+        };
+        AwsApi::ALL.into_iter().filter(has_keys).collect()
+    }
+
     /// Returns whether an API has records that users have created, or records that can't be read.
     pub(crate) fn has_api_data(&self, api: AwsApi) -> bool {
         match self.apis() {

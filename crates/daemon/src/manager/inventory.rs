@@ -39,6 +39,7 @@ impl ClusterManager {
         self.local_stores.note_revisions();
         self.backups.note_newest_backup();
         self.list_files(&ListedFile::OF_USERS);
+        self.list_slots();
         self.inventory().repair();
     }
 

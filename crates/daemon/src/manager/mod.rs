@@ -25,6 +25,7 @@ mod reopen;
 pub(crate) mod restore_marker;
 pub(crate) mod root_keys;
 pub(crate) mod set_aside;
+mod slots;
 mod start;
 pub(crate) mod unserved;
 
@@ -235,7 +236,8 @@ impl ClusterManager {
 
     /// Returns the name of the cluster that commands use without `--cluster`.
     pub(crate) fn first_cluster(&self) -> String {
-        self.configured_clusters().next().map_or_else(|| "default".to_owned(), |cluster| cluster.name)
+        self.list_slots();
+        self.inventory().get().slots.into_iter().next().unwrap_or_else(|| "default".to_owned())
     }
 
     /// Returns the clusters of `client.toml`; none if it can't be read.

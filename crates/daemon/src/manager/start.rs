@@ -191,6 +191,7 @@ impl ClusterManager {
         }
 
         self.register_lost_clusters();
+        self.record_slots();
         for problem in self.clusters.problems().values() {
             problem.log();
         }

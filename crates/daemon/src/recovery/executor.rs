@@ -173,6 +173,9 @@ impl Recovery<'_> {
                 for file in [home.client_config(), home.secrets()].into_iter().filter(|_| !plan.is_single) {
                     aside.take(file).map_err(|error| aside.move_error(error))?;
                 }
+                if !plan.is_single {
+                    manager.inventory().change(|inventory| inventory.slots.clear());
+                }
                 manager.adopt(keys, aside)?;
                 for reservation in &mut reservations {
                     reservation.forget_unserved();

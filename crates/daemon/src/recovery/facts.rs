@@ -46,6 +46,7 @@ pub(super) struct BackedUpCluster {
     pub(super) lineage: Lineage,
     pub(super) nodes: Vec<u16>,
     pub(super) next_node: u16,
+    pub(super) is_hidden: bool,
     pub(super) objects: u64,
     pub(super) label: String,
     pub(super) bytes: u64,

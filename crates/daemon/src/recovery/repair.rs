@@ -106,7 +106,8 @@ impl Recovery<'_> {
         // Under a wrong root key, every CA seems lost.
         manager.check_root_key()?;
         let lost = manager.lost_files();
-        if lost.is_empty() {
+        let had_unknown_slots = manager.give_up_unknown_slots();
+        if lost.is_empty() && !had_unknown_slots {
             return Err(RecoveryError::NoLostFiles);
         }
 

@@ -180,6 +180,7 @@ fn backed_up_cluster(cluster: &ImageCluster) -> Result<BackedUpCluster, ClusterE
         lineage: cluster.lineage(),
         nodes,
         next_node: cluster.layout.next_node,
+        is_hidden: cluster.layout.is_hidden == Some(true),
         objects: cluster.summary.objects,
         label: cluster.label.clone(),
         bytes: cluster.bytes,

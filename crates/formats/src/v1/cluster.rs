@@ -106,7 +106,7 @@ impl From<Cluster> for v2::Cluster {
 
 impl From<Members> for v2::Members {
     fn from(Members { nodes, next, epoch }: Members) -> Self {
-        Self { nodes, next, epoch }
+        Self { nodes, next, epoch, slot: None }
     }
 }
 

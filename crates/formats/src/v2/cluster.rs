@@ -72,6 +72,20 @@ pub struct Members {
     /// The number of their last change.
     #[n(2)]
     pub epoch: u64,
+    /// The cluster's slot. Format 6 added it here, because daemons of 0.5 reject unknown records in etcd.
+    #[n(3)]
+    pub slot: Option<Slot>,
+}
+
+/// Where applications find a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Slot {
+    /// Nowhere.
+    #[n(0)]
+    Hidden,
+    /// At this position of `client.toml`.
+    #[n(1)]
+    At(#[n(0)] u32),
 }
 
 /// A number: of starts, or of the next handle.

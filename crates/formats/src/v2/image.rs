@@ -59,6 +59,10 @@ pub struct ClusterLayout {
     /// The revision of its store.
     #[n(3)]
     pub revision: u64,
+    /// True if it was hidden from applications. The image's `client.toml` has the slots of the others. Format
+    /// 6 added it.
+    #[n(4)]
+    pub is_hidden: Option<bool>,
 }
 
 /// What an image contains besides clusters.

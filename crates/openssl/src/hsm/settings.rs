@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 
 use strongroom_client::pin::split_pin;
 use strongroom_client::{
-    CLOUDHSM_ENGINE_FILE, CLOUDHSM_PROVIDER_FILE, ClusterConfig, Config, process_log, trace_file,
+    CLOUDHSM_ENGINE_FILE, CLOUDHSM_PROVIDER_FILE, Caller, ClusterConfig, Config, process_log, trace_file,
 };
 use strongroom_model::{Blob, ReturnCode, Role};
 use strongroom_wire::Login;
@@ -66,8 +66,8 @@ pub(super) fn cluster() -> Result<&'static ClusterConfig> {
             Some(Interface::Provider) => [CLOUDHSM_PROVIDER_FILE, CLOUDHSM_ENGINE_FILE],
             _ => [CLOUDHSM_ENGINE_FILE, CLOUDHSM_PROVIDER_FILE],
         };
-        let config =
-            Config::load_for(&files).map_err(|error| Reason::Configuration.because(error.to_string()))?;
+        let config = Config::load(Caller::Library { files: &files })
+            .map_err(|error| Reason::Configuration.because(error.to_string()))?;
         config.logging.iter().for_each(process_log::configured);
         config
             .clusters

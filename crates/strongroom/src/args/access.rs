@@ -1,13 +1,13 @@
 //! Options that select a home directory, a cluster and a user.
 
-use std::env;
 use std::path::PathBuf;
 
 use clap::Args;
-use strongroom_daemon_home::{Home, default_home};
+use strongroom_daemon_home::Home;
 use strongroom_model::{Role, UserName};
 
 use super::parse;
+use crate::config_choice;
 
 macro_rules! login_help {
     () => {
@@ -29,21 +29,10 @@ pub(crate) struct HomeOption {
 }
 
 impl HomeOption {
-    /// Returns the home directory that `--home` names, or the one whose `client.toml` `STRONGROOM_CONFIG` names. So commands for keys
-    /// and commands for the daemon use the same home directory.
-    pub(crate) fn named(&self) -> Option<PathBuf> {
-        let of_config = || {
-            let file = env::var_os("STRONGROOM_CONFIG").filter(|file| !file.is_empty()).map(PathBuf::from)?;
-            let home = Home::new(file.parent()?);
-            let is_its_own = home.client_config().file_name() == file.file_name() && home.lock().exists();
-            is_its_own.then(|| home.path().to_owned())
-        };
-        self.home.clone().or_else(of_config)
-    }
-
-    /// Returns the absolute path of the home directory that is named, or else of the default one.
+    /// Returns the absolute path of the home directory that commands for the daemon use.
     pub(crate) fn path(&self) -> PathBuf {
-        Home::new(self.named().unwrap_or_else(default_home)).path().to_owned()
+        let file = config_choice::for_daemon(self).path;
+        Home::of_file(&file).path().to_owned()
     }
 }
 

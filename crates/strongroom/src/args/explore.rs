@@ -127,7 +127,7 @@ pub(crate) struct Explore {
     pub(crate) jce: bool,
     /// Set an option of the module in client.toml, such as retry=off
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
-    pub(crate) client: Vec<(String, toml::Value)>,
+    pub(crate) client: Vec<(String, strongroom_daemon_home::Setting)>,
     /// Command to run, with its arguments
     #[arg(value_name = "COMMAND", trailing_var_arg = true, required_unless_present_any = ["replay", "failed"])]
     pub(crate) command: Vec<OsString>,

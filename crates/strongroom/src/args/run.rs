@@ -8,8 +8,8 @@ use clap::builder::ArgPredicate;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
+use strongroom_daemon_home::Setting;
 use strongroom_text::socket_address;
-use toml::{Table, Value};
 
 use super::NewCluster;
 
@@ -78,7 +78,7 @@ pub(crate) struct Run {
     pub(crate) metrics: Option<SocketAddr>,
     /// Set an option of the module in client.toml, such as retry=off
     #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
-    pub(crate) client: Vec<(String, Value)>,
+    pub(crate) client: Vec<(String, Setting)>,
     /// Hash passwords at full cost, as `up` does; logins are slower
     #[arg(long)]
     pub(crate) secure_password_hashes: bool,
@@ -91,10 +91,9 @@ pub(crate) struct Run {
 }
 
 /// Reads an option of client.toml. A value that isn't TOML is a text.
-pub(super) fn setting(text: &str) -> Result<(String, Value), String> {
+pub(super) fn setting(text: &str) -> Result<(String, Setting), String> {
     let (name, value) = text.split_once('=').ok_or("write NAME=VALUE, such as retry=off")?;
-    let parsed = format!("value = {value}").parse::<Table>().ok().and_then(|mut table| table.remove("value"));
-    Ok((name.trim().to_owned(), parsed.unwrap_or_else(|| value.into())))
+    Ok((name.trim().to_owned(), value.trim().parse().unwrap_or_else(|_| value.into())))
 }
 
 /// Refuses `--home`, which all commands have, for `run` and `explore`. The variable is ignored, since `run` sets it for the command, which can use `run`

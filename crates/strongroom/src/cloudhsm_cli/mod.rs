@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, OnceLock};
 
 use clap::{Arg, Args, Command, value_parser};
-use strongroom_client::{CLOUDHSM_CLI_FILE, Config, ConfigError};
+use strongroom_client::{CLOUDHSM_CLI_FILE, Caller, Config, ConfigError};
 use strongroom_os::places;
 
 use crate::args::{self, ClusterSelector, FormOptions};
@@ -63,7 +63,7 @@ pub(crate) fn read(words: &[OsString]) -> Result<args::Command, clap::Error> {
 pub(crate) fn config() -> Result<Config, ConfigError> {
     match NAMED_CONFIG.get() {
         Some(Some(file)) => Config::from_cloudhsm_file(file, CONFIGURE),
-        _ => Config::load_as_cloudhsm(CLOUDHSM_CLI_FILE, CONFIGURE),
+        _ => Config::load(Caller::AwsName { file: CLOUDHSM_CLI_FILE, tool: CONFIGURE }),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::output::Column::{Extra, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, PasswordArg, blob};
 use crate::session::SessionManager;
-use crate::{prompt, slotless, views};
+use crate::{prompt, views};
 
 /// Manages a cluster as a whole. Commands that cloudhsm-cli has, too, have its output.
 pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result<Output, CliError> {
@@ -76,7 +76,6 @@ fn delete(home: &Home, name: &str, is_confirmed: bool) -> Result<Output, CliErro
     confirm_deletion(name, &format!("with {objects}{place}"), is_confirmed)?;
     let request = ControlRequest::DeleteCluster { cluster: name.to_owned() };
     let BackupInfo { id, .. } = call(home, request).map_err(refused(ErrorCode::Cluster))?;
-    slotless::unmark(home, name);
     let config = Config::from_file(&home.client_config());
     let is_first =
         config.is_ok_and(|config| matches!(&config.clusters[..], [first, _, ..] if first.name == name));
@@ -99,7 +98,6 @@ fn delete_unserved(home: &Home, name: &str, is_confirmed: bool) -> Result<Output
     confirm_deletion(name, "without a last backup, since it can't be served", is_confirmed)?;
     let request = ControlRequest::DeleteUnserved { cluster: name.to_owned() };
     let folder: PathBuf = call(home, request).map_err(refused(ErrorCode::Cluster))?;
-    slotless::unmark(home, name);
 
     let folder = folder.display().to_string();
     Ok(say(format!("Deleted cluster {name}. It couldn't be served, so it has no last backup."))

@@ -3,8 +3,8 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::json;
-use strongroom_daemon_control::{ClusterStatus, ControlRequest, Invited, Part, Status, call};
-use strongroom_daemon_home::{AwsApi, Home};
+use strongroom_daemon_control::{ClusterStatus, ControlRequest, Invited, Part, call};
+use strongroom_daemon_home::AwsApi;
 use strongroom_daemon_machines::{accept_older, acknowledged_clusters, join as join_installation};
 use strongroom_explore::report::{count, duration};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
@@ -14,7 +14,7 @@ use crate::args::{AcceptStore, HomeOption, Join, MoveStore, StoreCommand};
 use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
-use crate::{client_config, module_path, secrets, slotless};
+use crate::{client_config, module_path, secrets};
 
 /// The word for the home directory as a place of clusters.
 const HOME: &str = "home";
@@ -59,7 +59,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
             }
         }
         let status = daemon::running_status(&home)?;
-        enter(&home, &status)?;
+        client_config::update(&home)?;
         let text =
             say(format!("This machine has joined, and serves {}.", count(status.clusters.len(), "cluster")))
                 .fields([
@@ -73,15 +73,6 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
             "clusters": status.clusters.iter().map(status::cluster).collect::<Vec<_>>(),
         })))
     })
-}
-
-/// Writes the clusters to client.toml.
-pub(super) fn enter(home: &Home, status: &Status) -> Result<(), CliError> {
-    let mut names = status.clusters.iter().map(|cluster| &cluster.name);
-    match names.find(|name| !is_service_cluster(name) && !slotless::is_marked(home, name)) {
-        Some(first) => client_config::update(home, &status.clusters, first).map(drop),
-        None => Ok(()),
-    }
 }
 
 /// Moves a cluster's store, or accepts an older one.
@@ -137,7 +128,7 @@ fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {
     let request = ControlRequest::MoveStore { cluster, to_etcd };
     let cluster: ClusterStatus = call(&home, request).map_err(refused(ErrorCode::Store))?;
     let _alone = secrets::lock(&home)?;
-    client_config::update(&home, std::slice::from_ref(&cluster), &cluster.name)?;
+    client_config::update(&home)?;
     let place = if to_etcd { "etcd" } else { "the home directory" };
     Ok(say(format!("The state of cluster {} is in {place} now.", cluster.name))
         .with(status::cluster(&cluster)))

@@ -11,6 +11,7 @@ use crate::daemon::{self, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Prose, Whole};
 use crate::output::{Output, Row, Text, say};
+use crate::session::selector::pick;
 use crate::{client_config, secrets};
 
 /// Lists, adds and removes nodes.
@@ -58,9 +59,8 @@ fn remove(of: &NodeArgs) -> Result<Output, CliError> {
 
 /// Writes the addresses of the cluster's nodes to client.toml.
 fn enter(home: &Home, cluster: &ClusterStatus) -> Result<(), CliError> {
-    let entered = secrets::lock(home)
-        .and_then(|_alone| client_config::update(home, std::slice::from_ref(cluster), &cluster.name));
-    entered.map(drop).map_err(|error| error.after(&format!("the nodes of {} were changed", cluster.name)))
+    let entered = secrets::lock(home).and_then(|_alone| client_config::update(home));
+    entered.map_err(|error| error.after(&format!("the nodes of {} were changed", cluster.name)))
 }
 
 /// Returns the home directory and the cluster that a command selects.
@@ -75,9 +75,7 @@ pub(super) fn select(home: &HomeOption, cluster: Option<&str>) -> Result<(Home, 
         return Ok((home, cluster.to_owned()));
     }
     let config = Config::from_file(&home.client_config()).map_err(CliError::from)?;
-    let first = config.clusters.into_iter().next();
-    let first = first.ok_or_else(|| CliError::new(ErrorCode::Usage, "name the cluster with --cluster"))?;
-    Ok((home, first.name))
+    Ok((home, pick(config, None)?.name))
 }
 
 /// Describes the nodes of a cluster, below a text.

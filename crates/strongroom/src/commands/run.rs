@@ -19,7 +19,7 @@ use std::{env, fs, thread};
 use serde_json::{Value, json};
 use strongroom_client::{Config, STARTED_VARIABLE};
 use strongroom_daemon_control::{ControlRequest, call};
-use strongroom_daemon_home::Home;
+use strongroom_daemon_home::{Home, Setting};
 use strongroom_model::{DEFAULT_PORT, slot_alias};
 use strongroom_os::files::{create_folder, remove_tree, stamp};
 use strongroom_os::places::TEMPORARY_VARIABLE;
@@ -30,6 +30,7 @@ use strongroom_wire::token_gate::RUN_VARIABLE;
 use super::fault::FaultPlanFile;
 use super::softhsm::run_folder::{Options, RunFolder};
 use super::{console, trace, up};
+use crate::commands::Tool;
 use crate::daemon::StartOptions;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
@@ -174,6 +175,7 @@ impl TemporaryCluster {
 
     /// Runs a program and returns its exit code.
     fn run(self, program: &OsString, arguments: &[OsString]) -> u8 {
+        name_inherited_options();
         let path = search_path::variable(self.directory.path());
         // Until now, a signal has ended this process, and the daemon with it.
         // If this process is killed from now on, the daemon ends the command.
@@ -286,16 +288,24 @@ fn print_consoles(tokens: &RunFolder) {
     }
 }
 
+/// Names the options in AWS's files. They apply to the command, and an earlier run may have left them.
+fn name_inherited_options() {
+    let files = BTreeSet::from_iter(Tool::ALL.map(Tool::file));
+    for file in files {
+        let options = Config::cloudhsm_options(&file);
+        if !options.is_empty() {
+            let _ = writeln!(io::stderr(), "strongroom run: {} sets {}", file.display(), options.join(", "));
+        }
+    }
+}
+
 /// Sets options of the module.
-pub(super) fn configure(
-    home: &Home,
-    cluster: &str,
-    options: &[(String, toml::Value)],
-) -> Result<(), CliError> {
+pub(super) fn configure(home: &Home, cluster: &str, options: &[(String, Setting)]) -> Result<(), CliError> {
     for (option, value) in options {
-        client_config::set(home, cluster, option, value.clone())?;
-        let checked = Config::from_file(&home.client_config());
-        checked.map_err(|error| CliError::from(error).after(&format!("--client set {option}")))?;
+        let changed =
+            client_config::change(home, cluster, |file, slot| file.set(slot, option, value.clone()));
+        let checked = changed.and_then(|()| Ok(Config::from_file(&home.client_config())?));
+        checked.map_err(|error| error.after(&format!("--client set {option}")))?;
     }
     Ok(())
 }

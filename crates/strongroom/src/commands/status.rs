@@ -1,5 +1,6 @@
 //! `strongroom status`.
 
+mod configuration;
 mod text;
 
 use std::path::PathBuf;
@@ -9,10 +10,11 @@ use strongroom_daemon_control::{
     About, ClusterStatus, ClusterTroubles, ControlRequest, NodeState, NodeStatus, Severity, Status, Trouble,
     UnservedCluster, call,
 };
-use strongroom_daemon_home::{Home, SavedPasswords};
+use strongroom_daemon_home::{AwsApi, Home, SavedPasswords};
 use strongroom_model::{CloudHsmOptions, Profile};
 use strongroom_text::CommandTarget;
 
+use self::configuration::Configuration;
 use super::node;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text};
@@ -38,23 +40,51 @@ pub(crate) fn run(arguments: &args::Status, printer: Printer) -> Result<Output, 
         }
     }
 
+    let mut configuration = Configuration::find(&arguments.home, &home, status.is_some());
+    configuration.warnings.extend(inactive_apis(&home));
+
     Ok(match status {
         Some(mut status) if printer.is_text() => {
             mark_disconnected(&mut status, &troubles);
-            text::describe(&status, &troubles, &twins, daemon::has_fast_password_hashes(&home)).alone()
+            let has_fast_hashes = daemon::has_fast_password_hashes(&home);
+            let text = text::describe(&status, &troubles, &configuration.warnings, &twins, has_fast_hashes);
+            configuration.describe(text).alone()
         }
         Some(status) => {
-            Text::new().with(json(&status, &troubles, &twins, daemon::has_fast_password_hashes(&home)))
+            let described = json(&status, &troubles, &twins, daemon::has_fast_password_hashes(&home));
+            Text::new().with(configuration.add_to(described))
         }
         None if arguments.check => {
             let message = format!("no daemon runs in {}: run `strongroom up`", home.path().display());
             return Err(CliError::new(ErrorCode::NoDaemon, message));
         }
-        None => Text::new()
-            .warn(format!("No daemon runs in {}. Start one with:", home.path().display()))
-            .copyable(format!("  {}", CommandTarget::of_home(home.path()).command("up")))
-            .with(json!({"running": false, "home": home.path().to_string_lossy()})),
+        None => {
+            let text = Text::new()
+                .warn(format!("No daemon runs in {}. Start one with:", home.path().display()))
+                .copyable(format!("  {}", CommandTarget::of_home(home.path()).command("up")));
+            let described = json!({"running": false, "home": home.path().to_string_lossy()});
+            configuration
+                .describe(text::with_warnings(text, &configuration.warnings))
+                .with(configuration.add_to(described))
+        }
     })
+}
+
+/// Returns a warning if the home directory has keys of KMS or Private CA that no client can reach.
+pub(super) fn inactive_apis(home: &Home) -> Option<String> {
+    let apis: Vec<AwsApi> = call(home, ControlRequest::InactiveApis).ok()?;
+    if apis.is_empty() {
+        return None;
+    }
+
+    let titles: Vec<_> = apis.iter().map(|api| api.title()).collect();
+    let target = CommandTarget::of_home(home.path());
+    Some(format!(
+        "The home directory has keys of {}, but the daemon doesn't serve the AWS APIs. To serve them, run `{}` and `{}`",
+        titles.join(" and "),
+        target.command("down"),
+        target.command("up --aws")
+    ))
 }
 
 /// Returns the first trouble that fails the check as an error.

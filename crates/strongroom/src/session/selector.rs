@@ -1,15 +1,14 @@
 //! Finds the home directory and the configuration of a cluster.
 
-use std::env;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use strongroom_client::{CLOUDHSM_CLI_FILE, ClusterConfig, Config};
-use strongroom_daemon_home::{Home, default_home};
+use strongroom_client::{CLOUDHSM_CLI_FILE, Caller, Choice, ClusterConfig, Config, Step};
+use strongroom_daemon_home::{Home, InventoryFile, ListedFile, default_home};
 use strongroom_text::CommandTarget;
 
 use crate::args::ClusterSelector;
 use crate::error::{CliError, ErrorCode};
-use crate::{client_config, cloudhsm_cli, privileges, slotless};
+use crate::{client_config, cloudhsm_cli, config_choice, privileges};
 
 /// Returns the home directory and the client configuration. The directory of another configuration can also have a
 /// `secrets.json`.
@@ -18,11 +17,28 @@ pub(crate) fn find(selector: &ClusterSelector) -> Result<(Home, Config), CliErro
         return of_cloudhsm_cli(selector);
     }
 
-    let (home, mut config) = find_file(selector)?;
-    if let Some(name) = &selector.cluster {
-        config.clusters.extend(slotless::config(&home, name)?);
+    // The configuration is the caller's, and can name files that only root reads.
+    privileges::leave();
+    let Choice { path, step } = config_choice::for_keys(&selector.home)?;
+    let folder = Home::of_file(&path);
+
+    match step {
+        Step::Argument | Step::HomeVariable | Step::HomeOfConfig | Step::DefaultHome => {
+            let home = privileges::enter(folder.path())?;
+            let config = client_config::load(&home, selector.cluster.as_deref())?;
+            let config = config.map_or_else(|| load(&home.client_config()), Ok)?;
+            Ok((home, config))
+        }
+        Step::ConfigVariable => {
+            let config = load(&path)?;
+            let has_secrets = folder.secrets().symlink_metadata().is_ok();
+            Ok((if has_secrets { privileges::enter(folder.path())? } else { folder }, config))
+        }
+        _ => {
+            let config = Config::load(Caller::Module)?;
+            Ok((privileges::enter(default_home())?, config))
+        }
     }
-    Ok((home, config))
 }
 
 /// The folder of AWS's files stands for the home directory. It has no daemon and no saved passwords.
@@ -36,40 +52,15 @@ fn of_cloudhsm_cli(selector: &ClusterSelector) -> Result<(Home, Config), CliErro
     Ok((Home::new(Path::new(CLOUDHSM_CLI_FILE).with_file_name("")), config))
 }
 
-fn find_file(selector: &ClusterSelector) -> Result<(Home, Config), CliError> {
-    let of_home = |home: PathBuf| -> Result<(Home, Config), CliError> {
-        let home = privileges::enter(home)?;
-        client_config::refresh(&home, selector.cluster.as_deref())?;
-        let config = load(&home.client_config())?;
-        Ok((home, config))
-    };
-    if let Some(home) = selector.home.named() {
-        return of_home(home);
-    }
-    if let Some(file) = env::var_os("STRONGROOM_CONFIG").filter(|file| !file.is_empty()).map(PathBuf::from) {
-        let folder = file.parent().unwrap_or(Path::new(".")).to_path_buf();
-        // The configuration is the caller's, and can name files that only root reads.
-        privileges::leave();
-        let config = load(&file)?;
-        let folder = Home::new(folder);
-        let has_secrets = folder.secrets().symlink_metadata().is_ok();
-        return Ok((if has_secrets { privileges::enter(folder.path())? } else { folder }, config));
-    }
-    let home = default_home();
-    if Home::new(&home).client_config().exists() || Home::new(&home).control().exists() {
-        return of_home(home);
-    }
-    privileges::leave();
-    let config = Config::load().map_err(CliError::from)?;
-    Ok((privileges::enter(home)?, config))
-}
-
 pub(super) fn load(file: &Path) -> Result<Config, CliError> {
     if matches!(file.try_exists(), Ok(false)) {
-        let up = CommandTarget::of_home(file.parent().unwrap_or(Path::new("/"))).command("up");
+        let home = Home::of_file(file);
+        let is_lost = InventoryFile::new(&home).may_list(ListedFile::ClientConfig);
+        let remedy = if is_lost { "write it again" } else { "create a cluster" };
+        let up = CommandTarget::of_home(home.path()).command("up");
         return Err(CliError::new(
             ErrorCode::Config,
-            format!("there is no {}: create a cluster with `{up}`", file.display()),
+            format!("there is no {}: {remedy} with `{up}`", file.display()),
         ));
     }
     Config::from_file(file).map_err(CliError::from)
@@ -82,6 +73,12 @@ pub(crate) fn pick(config: Config, wanted: Option<&str>) -> Result<ClusterConfig
         Some(name) => clusters.find(|cluster| cluster.name == name),
         None => clusters.next(),
     };
+    if picked.as_ref().is_some_and(|cluster| cluster.name.starts_with(client_config::UNUSED)) {
+        let message =
+            "the cluster in slot 0 was deleted, or only another machine has it: name one with --cluster";
+        return Err(CliError::new(ErrorCode::NoCluster, message));
+    }
+
     picked.ok_or_else(|| {
         CliError::new(
             ErrorCode::NoCluster,

@@ -22,7 +22,7 @@ pub(crate) fn is_for_module() -> bool {
     match state::module() {
         Ok(module) => module.slots().iter().all(|slot| slot.profile_settings().has(Quirk::VendorIdentity)),
         Err(_) if crate::token_directory::is_on() => false,
-        Err(_) => crate::library_name::load_config().is_ok_and(|config| {
+        Err(_) => crate::configuration::preview().is_ok_and(|config| {
             config.clusters.iter().all(|cluster| cluster.local_profile().has(Quirk::VendorIdentity))
         }),
     }

@@ -208,7 +208,7 @@ pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
             .map(|slot| version(slot.device_choice.twin()?.twin.answers()))
             .collect(),
         Err(_) if token_directory::is_on() && process_log::variable(RUN_VARIABLE).is_none() => None,
-        Err(_) => crate::library_name::load_config()
+        Err(_) => crate::configuration::preview()
             .ok()?
             .clusters
             .iter()

@@ -4,6 +4,7 @@ mod apis;
 mod audit_logs;
 mod backups;
 mod certificates;
+mod client_config;
 mod clients;
 mod clock;
 mod cluster;
@@ -68,6 +69,7 @@ fn of_daemon(
     troubles.extend(apis::unserved(manager));
     troubles.extend(backups::damaged_images(manager));
     troubles.extend(backups::missing_parts(manager));
+    troubles.extend(client_config::troubles(manager));
     troubles.extend(labels::troubles(manager));
     troubles.extend(clock::trouble(manager));
     troubles.extend(etcd::trouble(manager));

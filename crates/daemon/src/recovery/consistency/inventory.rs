@@ -88,7 +88,7 @@ fn of_file(manager: &ClusterManager, file: ListedFile, loss: Loss) -> Trouble {
         }
         ListedFile::ClientConfig => (
             format!("The clients' configuration is {state}"),
-            "The clusters still run, but a new file can give them other slots",
+            "The clusters still run and keep their slots, but a new file lacks your settings",
         ),
         ListedFile::SavedPasswords => {
             (format!("The saved passwords are {state}"), "Users who know theirs can still log in")

@@ -105,6 +105,19 @@ impl<'a> Planner<'a> {
             files.listed.insert(ListedFile::ClientConfig, content);
             files.warnings.extend(warnings);
         }
+
+        let merged = files.listed.get(&ListedFile::ClientConfig).or(present);
+        if self.request.all_settings
+            && let Some((content, added)) = merged.and_then(|merged| settings::add_withheld(merged, whole))
+        {
+            files.listed.insert(ListedFile::ClientConfig, content);
+            let path = home.client_config();
+            files.warnings.push(format!(
+                "{} gets these settings of the backup: {}",
+                path.display(),
+                added.join(", ")
+            ));
+        }
     }
 
     fn add_config(self, plan: &Plan, files: &mut FilePlan) {

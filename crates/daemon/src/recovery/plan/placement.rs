@@ -97,6 +97,7 @@ impl Planner<'_> {
         RestoreOptions {
             is_in_place: has_own_name && !is_serial_taken,
             next_node: cluster.next_node,
+            is_hidden: cluster.is_hidden && has_own_name,
             ..RestoreOptions::new(name, former_nodes(self.home, name, cluster).to_vec())
         }
     }

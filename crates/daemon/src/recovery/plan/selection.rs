@@ -168,6 +168,7 @@ impl Planner<'_> {
         lacking.apis.retain(|api| is_selected(&Part::Api(*api), only) && !self.home.uses_etcd);
         if !is_selected(&Part::Files, only) {
             lacking.files.clear();
+            lacking.slots.clear();
         }
         lacking
     }

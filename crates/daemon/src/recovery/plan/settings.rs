@@ -5,8 +5,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use strongroom_daemon_backups::BackupPolicy;
+use strongroom_daemon_home::{ClientFile, Home};
 use strongroom_model::Blob;
 use toml::{Table, Value};
+
+/// The settings in `client.toml` that commands write for a cluster in etcd.
+const SHARED_KEYS: [&str; 2] = ["ca_file", "servers"];
 
 /// A file of settings, without those that a restore withholds.
 #[derive(Debug, PartialEq)]
@@ -17,55 +21,95 @@ pub(super) struct Filtered {
     pub(super) withheld: Vec<String>,
 }
 
+impl Filtered {
+    /// Returns the result for a file that can't be parsed.
+    fn nothing() -> Self {
+        Self { content: Blob::new(), withheld: vec!["everything, because it isn't TOML".to_owned()] }
+    }
+}
+
 /// Filters `config.toml`.
 pub(super) fn of_daemon(file: &Blob) -> Filtered {
-    filter(file, |config, withheld| {
-        config.retain(|name, value| match value {
-            Value::Table(section) if ["aws", "audit", "backups", "network"].contains(&name) => {
-                section.retain(|key, value| {
-                    keep(is_harmless(name, key, value), &format!("{name}.{key}"), withheld)
-                });
-                true
-            }
-            value => keep(is_harmless("", name, value), name, withheld),
-        });
-    })
+    let text = strongroom_text::decode(file).ok();
+    let Some(mut config) = text.and_then(|text| strongroom_text::from_toml::<Table>(&text).ok()) else {
+        return Filtered::nothing();
+    };
+
+    let mut withheld = Vec::new();
+    config.retain(|name, value| match value {
+        Value::Table(section) if ["aws", "audit", "backups", "network"].contains(&name) => {
+            section.retain(|key, value| {
+                keep(is_harmless(name, key, value), &format!("{name}.{key}"), &mut withheld)
+            });
+            true
+        }
+        value => keep(is_harmless("", name, value), name, &mut withheld),
+    });
+
+    let content = if withheld.is_empty() { file.clone() } else { config.to_string().into_bytes().into() };
+    Filtered { content, withheld }
 }
 
 /// Filters `client.toml`, and points its sockets at the folder `sockets`. `clusters` are those of the image.
-pub(super) fn of_clients(file: &Blob, clusters: &[String], sockets: &Path) -> Filtered {
-    filter(file, |config, withheld| {
-        config.retain(|name, value| keep(name == "cluster" && value.is_array(), name, withheld));
-        let mut tables: Vec<_> = (config.get_mut("cluster").and_then(Value::as_array_mut).into_iter())
-            .flatten()
-            .filter_map(Value::as_table_mut)
-            .collect();
-        // The table of a deleted cluster stays for the slots' sake, and names the former home directory, too.
-        let of_image = tables.iter().filter(|table| clusters.iter().any(|name| name == name_of(table)));
-        let former: Vec<_> = of_image.flat_map(|table| socket_folders(table)).collect();
-        for table in &mut tables {
-            let name = name_of(table).to_owned();
-            let own =
-                || Value::from(vec![format!("unix:{}", sockets.join(format!("{name}-0.sock")).display())]);
-            let folders = socket_folders(table);
-            if folders.is_empty() || folders.iter().any(|folder| Path::new(folder) != sockets) {
-                keep(
-                    folders.iter().all(|folder| former.contains(folder)),
-                    &format!("nodes of {name}"),
-                    withheld,
-                );
-                table.insert("nodes".to_owned(), own());
-            }
-            // The command writes the servers of a cluster in etcd again.
-            let is_shared = clusters.contains(&name) && table.get("ca_file").is_some_and(is_in_authorities);
-            if is_shared {
-                table.retain(|key, _| !["ca_file", "servers"].contains(&key));
-            }
-            table.retain(|key, value| {
-                keep(is_harmless_for_clients(key, value), &format!("{key} of {name}"), withheld)
-            });
+pub(super) fn of_clients(content: &Blob, clusters: &[String], sockets: &Path) -> Filtered {
+    let Ok(mut file) = ClientFile::parse(content) else { return Filtered::nothing() };
+    let mut withheld: Vec<_> =
+        file.remove_other_keys().iter().map(|key| strongroom_monitor::short(key)).collect();
+    let names = file.slots();
+
+    // The table of a deleted cluster stays for the slots' sake, and names the former home directory, too.
+    let of_image = names.iter().enumerate().filter(|(_, name)| clusters.contains(name));
+    let former: Vec<_> = of_image.flat_map(|(slot, _)| file.socket_folders(slot)).collect();
+
+    for (slot, name) in names.iter().enumerate() {
+        let folders = file.socket_folders(slot);
+        if folders.is_empty() || folders.iter().any(|folder| folder != sockets) {
+            keep(
+                folders.iter().all(|folder| former.contains(folder)),
+                &format!("nodes of {name}"),
+                &mut withheld,
+            );
+            file.set_nodes(slot, sockets, &[&sockets.join(format!("{name}-0.sock"))]);
         }
-    })
+
+        // The command writes the servers of a cluster in etcd again.
+        if clusters.contains(name) && file.has_own_anchor(slot) {
+            for key in SHARED_KEYS {
+                file.unset(slot, key);
+            }
+        }
+
+        for (key, value) in file.settings(slot) {
+            if !keep(is_harmless_for_clients(&key, &value), &format!("{key} of {name}"), &mut withheld) {
+                file.unset(slot, &key);
+            }
+        }
+    }
+
+    let content = if file.is_changed() { file.to_bytes().into() } else { content.clone() };
+    Filtered { content, withheld }
+}
+
+/// Adds to a `client.toml` the backup's settings that an earlier restore would have withheld. Returns the new
+/// content and the names of the settings, or `None` if the file lacks none.
+pub(super) fn add_withheld(content: &Blob, backup: &Blob) -> Option<(Blob, Vec<String>)> {
+    let mut file = ClientFile::parse(content).ok()?;
+    let backup = ClientFile::parse(backup).ok()?;
+
+    let mut added = Vec::new();
+    for (backup_slot, name) in backup.slots().iter().enumerate() {
+        let Some(slot) = file.slot_of(name) else { continue };
+        let present = file.settings(slot);
+        for (key, value) in backup.settings(backup_slot) {
+            let is_from_command = backup.has_own_anchor(backup_slot) && SHARED_KEYS.contains(&key.as_str());
+            if !present.contains_key(&key) && !is_harmless_for_clients(&key, &value) && !is_from_command {
+                file.copy_setting(slot, &key, &backup, backup_slot);
+                added.push(strongroom_monitor::short(&format!("{key} of {name}")));
+            }
+        }
+    }
+
+    if added.is_empty() { None } else { Some((file.to_bytes().into(), added)) }
 }
 
 /// Returns whether the daemon may activate a setting. `section` is empty at the top level.
@@ -91,7 +135,7 @@ fn is_harmless(section: &str, key: &str, value: &Value) -> bool {
     }
 }
 
-fn is_harmless_for_clients(key: &str, value: &Value) -> bool {
+fn is_harmless_for_clients(key: &str, value: &serde_json::Value) -> bool {
     match key {
         "name" | "nodes" | "cluster_id" | "reconnect_ms" | "call_timeout_ms" | "retry" | "spin_us" => true,
         "prefer_listed"
@@ -100,24 +144,10 @@ fn is_harmless_for_clients(key: &str, value: &Value) -> bool {
         | "certificate_storage"
         | "key_availability_check"
         | "connect_at_initialize" => true,
-        "twin" => value.as_str().and_then(strongroom_daemon_home::Home::parse_twin_path).is_some(),
-        "tls12" | "weak_defaults" | "clear_key_extraction" | "ecdh_without_kdf" => is_off(value),
+        "twin" => value.as_str().and_then(Home::parse_twin_path).is_some(),
+        "tls12" | "weak_defaults" | "clear_key_extraction" | "ecdh_without_kdf" => value == false,
         _ => false,
     }
-}
-
-fn filter(file: &Blob, change: impl FnOnce(&mut Table, &mut Vec<String>)) -> Filtered {
-    let Some(original) = parse(file) else {
-        return Filtered {
-            content: Blob::new(),
-            withheld: vec!["everything, because it isn't TOML".to_owned()],
-        };
-    };
-    let mut table = original.clone();
-    let mut withheld = Vec::new();
-    change(&mut table, &mut withheld);
-    let content = if table == original { file.clone() } else { table.to_string().into_bytes().into() };
-    Filtered { content, withheld }
 }
 
 /// Returns `is_harmless`, and notes the name of a setting that isn't.
@@ -126,24 +156,6 @@ fn keep(is_harmless: bool, name: &str, withheld: &mut Vec<String>) -> bool {
         withheld.push(strongroom_monitor::short(name));
     }
     is_harmless
-}
-
-pub(super) fn parse(file: &Blob) -> Option<Table> {
-    strongroom_text::from_toml(&strongroom_text::decode(file).ok()?).ok()
-}
-
-pub(super) fn name_of(table: &Table) -> &str {
-    table.get("name").and_then(Value::as_str).unwrap_or_default()
-}
-
-fn socket_folders(table: &Table) -> Vec<String> {
-    let nodes = table.get("nodes").and_then(Value::as_array).into_iter().flatten();
-    let paths = nodes.filter_map(|node| Path::new(node.as_str()?.strip_prefix("unix:")?).parent());
-    paths.map(|folder| folder.display().to_string()).collect()
-}
-
-fn is_in_authorities(file: &Value) -> bool {
-    file.as_str().is_some_and(|file| file.starts_with("authorities"))
 }
 
 fn is_off(value: &Value) -> bool {

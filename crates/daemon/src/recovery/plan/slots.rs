@@ -1,10 +1,8 @@
 //! Merges a backup's `client.toml` with the present one. A table's position is its cluster's slot.
 
 use strongroom_daemon_control::Part;
+use strongroom_daemon_home::ClientFile;
 use strongroom_model::Blob;
-use toml::{Table, Value};
-
-use super::settings::{name_of, parse};
 
 /// Returns the new content, and a warning for each slot that changes. Returns `None` if the file stays.
 /// `is_recreated` says that a command has written the present file in place of a lost one.
@@ -14,66 +12,61 @@ pub(super) fn merge(
     backup: &Blob,
     restored: &[Part],
 ) -> Option<(Blob, Vec<String>)> {
-    let backup = parse(backup)?;
-    let mut config = present.and_then(parse).unwrap_or_default();
-    let here = tables(&config);
-    let former = tables(&backup);
+    let backup = ClientFile::parse(backup).ok()?;
+    let present = present.and_then(|content| ClientFile::parse(content).ok()).unwrap_or_default();
+    let is_restored = |name: &String| restored.contains(&Part::Cluster(name.clone()));
+
+    // The present file is what the restore of some clusters has left, and others follow now.
+    let is_partial_restore = present.slots().iter().all(|name| backup.slot_of(name).is_some())
+        && backup.slots().iter().any(|name| is_restored(name) && present.slot_of(name).is_none());
 
     let merged = if is_recreated {
-        config = backup;
-        former.iter().chain(here.iter().filter(|table| slot_in(&former, table).is_none())).cloned().collect()
-    } else if here.iter().all(|table| is_restored(table, restored)) {
-        config = backup;
-        former.clone()
-    } else if is_partial_restore(&here, &former, restored) {
-        former.iter().map(|table| with_present_settings(table, &here)).collect()
+        with_missing_tables(&backup, &present)
+    } else if present.slots().iter().all(is_restored) {
+        backup.clone()
+    } else if is_partial_restore {
+        with_settings(&backup, &present)
     } else {
         // Applications may use the present slots.
-        here.iter().chain(former.iter().filter(|table| slot_in(&here, table).is_none())).cloned().collect()
+        with_missing_tables(&present, &backup)
     };
-    if merged == here && !is_recreated {
+    if merged.has_same_settings(&present) && !is_recreated {
         return None;
     }
 
     let mut warnings = Vec::new();
-    for (slot, table) in merged.iter().enumerate() {
-        if let Some(before) = slot_in(&here, table).or(slot_in(&former, table))
+    for (slot, name) in merged.slots().iter().enumerate() {
+        if let Some(before) = present.slot_of(name).or(backup.slot_of(name))
             && before != slot
         {
-            let name = strongroom_monitor::short(name_of(table));
+            let name = strongroom_monitor::short(name);
             warnings.push(format!("Cluster {name} moves from slot {before} to slot {slot}"));
         }
     }
-
-    config.insert("cluster".to_owned(), merged.into());
-    Some((config.to_string().into_bytes().into(), warnings))
+    Some((merged.to_bytes().into(), warnings))
 }
 
-/// Returns whether the present file is what the restore of some clusters has left, and others follow now.
-fn is_partial_restore(here: &[Table], former: &[Table], restored: &[Part]) -> bool {
-    here.iter().all(|table| slot_in(former, table).is_some())
-        && former.iter().any(|table| is_restored(table, restored) && slot_in(here, table).is_none())
-}
-
-fn with_present_settings(former: &Table, here: &[Table]) -> Table {
-    let mut table = former.clone();
-    if let Some(slot) = slot_in(here, former) {
-        table.extend(here[slot].clone());
+/// Returns a file, followed by the tables that only `other` has.
+fn with_missing_tables(file: &ClientFile, other: &ClientFile) -> ClientFile {
+    let mut merged = file.clone();
+    for (other_slot, name) in other.slots().iter().enumerate() {
+        if file.slot_of(name).is_none() {
+            let slot = merged.push(name);
+            merged.copy_settings(slot, other, other_slot);
+        }
     }
-    table
+    merged
 }
 
-fn is_restored(table: &Table, restored: &[Part]) -> bool {
-    restored.contains(&Part::Cluster(name_of(table).to_owned()))
-}
-
-fn slot_in(tables: &[Table], table: &Table) -> Option<usize> {
-    tables.iter().position(|other| name_of(other) == name_of(table))
-}
-
-fn tables(config: &Table) -> Vec<Table> {
-    let tables = config.get("cluster").and_then(Value::as_array).into_iter().flatten();
-    tables.filter_map(Value::as_table).cloned().collect()
+/// Returns a file whose clusters also have the settings that `other` gives them.
+fn with_settings(file: &ClientFile, other: &ClientFile) -> ClientFile {
+    let mut merged = file.clone();
+    for (slot, name) in file.slots().iter().enumerate() {
+        if let Some(other_slot) = other.slot_of(name) {
+            merged.copy_settings(slot, other, other_slot);
+        }
+    }
+    merged
 }
 
 #[cfg(test)]
@@ -84,6 +77,10 @@ mod tests {
     fn file(names: &str) -> Blob {
         let tables: Vec<_> = names.chars().map(|name| format!("[[cluster]]\nname = '{name}'\n")).collect();
         tables.concat().into_bytes().into()
+    }
+
+    fn slots(content: &[u8]) -> Vec<String> {
+        ClientFile::parse(content).unwrap().slots()
     }
 
     #[test]
@@ -97,8 +94,8 @@ mod tests {
             let restored: Vec<_> = restored.chars().map(|name| Part::Cluster(name.into())).collect();
             let merged = merge(Some(&file(present)), false, &file("ab"), &restored);
             assert_eq!(
-                merged.map(|(content, warnings)| (parse(&content), warnings.len())),
-                expected.map(|(names, warnings)| (parse(&file(names)), warnings))
+                merged.map(|(content, warnings)| (slots(&content), warnings.len())),
+                expected.map(|(names, warnings)| (slots(&file(names)), warnings))
             );
         }
     }

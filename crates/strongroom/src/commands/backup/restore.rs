@@ -15,13 +15,12 @@ use strongroom_text::CommandTarget;
 use super::transfer::Given;
 use super::{disagreements, failed, key_ring, restore_text};
 use crate::args::Restore;
-use crate::commands::machines;
 use crate::daemon::{self, Service, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::Output;
 use crate::privileges::as_caller;
 use crate::secrets::{self, Secrets};
-use crate::{client_config, module_path, slotless};
+use crate::{client_config, module_path};
 
 /// Restores an installation or a cluster.
 pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
@@ -31,8 +30,11 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     let mut given = Given::open(&options.selection)?;
     if options.no_slot
         && let Some(name) = &options.name
+        && client_config::slot_of(home, name).is_some()
     {
-        slotless::check_name(home, name)?;
+        let message =
+            format!("client.toml already has a slot for {name}: with --no-slot, choose another --name");
+        return Err(CliError::new(ErrorCode::Usage, message));
     }
     let is_running = daemon::status(home)?.is_some();
     if options.dry_run {
@@ -51,7 +53,7 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     check_served(&restored.plan, &status)?;
     restored.warnings.extend(disagreements(home));
     let Some(name) = &options.name else {
-        machines::enter(home, &status)?;
+        client_config::update(home)?;
         return restore_text::of_parts(home, &module, &restored, &status);
     };
     let cluster = status
@@ -60,9 +62,9 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
         .find(|cluster| cluster.name == *name)
         .ok_or(ControlError::UnexpectedResponse)?;
     if options.no_slot {
-        slotless::mark(home, name)?;
+        client_config::set_hidden(home, name, true)?;
     }
-    let enter = || client_config::update(home, std::slice::from_ref(cluster), name);
+    let enter = || client_config::give_slot(home, name);
     let slot = (!options.no_slot && !is_service_cluster(name)).then(enter).transpose()?;
     let slot = slot.map(|index| client_config::slot_id(cluster, index));
     Ok(restore_text::of_cluster(home, &module, &restored, cluster, slot))

@@ -60,6 +60,7 @@ pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
         }
         CloudHsmCommand::Off { conflicting: false } => {
             uninstall(&mut links)?;
+            links.warnings.extend(remaining_files());
             (format!("Removed Strongroom from {} paths of AWS's client.", links.changed.len()), "removed")
         }
     };
@@ -67,6 +68,20 @@ pub(crate) fn run(command: &CloudHsmCommand) -> Result<Output, CliError> {
     let changed: Vec<_> = links.changed.iter().map(|path| path.to_string_lossy()).collect();
     let text = links.warnings.iter().fold(say(summary), Text::warn);
     Ok(text.with(json!({ member: changed, "warnings": links.warnings })))
+}
+
+/// Returns a warning if configuration files stay, because the libraries go on reading them.
+fn remaining_files() -> Option<String> {
+    let mut files = Vec::from(Tool::ALL.map(|tool| tool.usual_file));
+    files.retain(|file| Path::new(file).exists());
+    if files.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "These files stay, and Strongroom's libraries may still take an address from them: {}.",
+        files.join(", ")
+    ))
 }
 
 fn install_module_and_commands(links: &mut Links) -> Result<(), CliError> {

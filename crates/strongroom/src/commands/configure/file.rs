@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
-use strongroom_client::ADDRESS_PLACEHOLDER;
-use toml::{Table, Value as Toml};
+use strongroom_client::{ADDRESS_PLACEHOLDER, AddressRecord, Config, MAX_CONFIG_MIB};
+use strongroom_daemon_home::ClientFile;
 
 use super::{Change, Tool};
 use crate::error::{CliError, ErrorCode};
@@ -13,7 +13,7 @@ use crate::files;
 /// A configuration, including members that this code doesn't know.
 #[derive(Debug)]
 pub(super) enum Document {
-    Toml(Table),
+    Toml(Box<ClientFile>),
     CloudHsm(Json),
 }
 
@@ -30,17 +30,14 @@ impl Document {
                 ),
             )
         };
-        let text = files::read_within(path, strongroom_client::MAX_CONFIG_MIB)?
-            .map(|content| strongroom_text::decode(&content))
-            .transpose();
-        let text = text.map_err(|why| damaged(&format!("it {why}")))?;
-        let is_cloudhsm = is_cloudhsm || strongroom_client::Config::is_cloudhsm_name(path);
-        if !is_cloudhsm {
-            return strongroom_text::from_toml(text.as_ref().map_or("", |text| text.as_str()))
-                .map(Self::Toml)
-                .map_err(|error| damaged(&error));
+        let content = files::read_within(path, MAX_CONFIG_MIB)?;
+        if !is_cloudhsm && !Config::is_cloudhsm_name(path) {
+            let file = ClientFile::parse(&content.unwrap_or_default()).map_err(|error| damaged(&error))?;
+            return Ok(Self::Toml(Box::new(file)));
         }
-        let Some(text) = text else { return Ok(Self::CloudHsm(json!({ "clusters": [] }))) };
+
+        let Some(content) = content else { return Ok(Self::CloudHsm(json!({ "clusters": [] }))) };
+        let text = strongroom_text::decode(&content).map_err(|why| damaged(&format!("it {why}")))?;
         let content: Json = strongroom_text::from_json(&text).map_err(|error| damaged(&error))?;
         match content.get("clusters").is_some_and(Json::is_array) {
             true => Ok(Self::CloudHsm(content)),
@@ -48,16 +45,29 @@ impl Document {
         }
     }
 
-    pub(super) fn text(&self) -> Result<String, CliError> {
-        let failed = |error: &dyn std::fmt::Display| {
-            CliError::new(ErrorCode::Internal, format!("the configuration can't be encoded: {error}"))
-        };
+    pub(super) fn text(&self) -> String {
         match self {
-            Self::Toml(table) => toml::to_string(table).map_err(|error| failed(&error)),
-            Self::CloudHsm(json) => {
-                serde_json::to_string_pretty(json).map(|text| text + "\n").map_err(|error| failed(&error))
-            }
+            Self::Toml(file) => file.text(),
+            Self::CloudHsm(json) => format!("{json:#}\n"),
         }
+    }
+
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        match self {
+            Self::Toml(file) => file.to_bytes(),
+            Self::CloudHsm(_) => self.text().into_bytes(),
+        }
+    }
+
+    /// Makes a file of AWS's client say when it got its addresses, unless that is now. `path` still has the
+    /// former content.
+    pub(super) fn record_address_time(&mut self, path: &Path, has_new_address: bool) {
+        let record = if has_new_address { None } else { AddressRecord::for_change(path, &self.text()) };
+        let Self::CloudHsm(Json::Object(members)) = self else { return };
+        match record {
+            Some(record) => members.insert("strongroom".to_owned(), json!(record)),
+            None => members.remove("strongroom"),
+        };
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -67,14 +77,14 @@ impl Document {
     /// Returns the option that is still missing for the module. AWS's guide sets the addresses and the CA with one command each.
     pub(super) fn missing(&self) -> Option<&'static str> {
         let clusters: Vec<[bool; 2]> = match self {
-            Self::Toml(table) => {
-                let has = |cluster: &Toml, key: &str| cluster.get(key).is_some();
-                let of = |cluster: &Toml| match has(cluster, "nodes") {
-                    // Sockets need no CA.
-                    true => [true; 2],
-                    false => ["servers", "ca_file"].map(|key| has(cluster, key)),
+            Self::Toml(file) => {
+                // Sockets need no CA.
+                let of = |slot| {
+                    let settings = file.settings(slot);
+                    ["servers", "ca_file"]
+                        .map(|key| settings.contains_key(key) || settings.contains_key("nodes"))
                 };
-                table.get("cluster").and_then(Toml::as_array).into_iter().flatten().map(of).collect()
+                (0..file.slots().len()).map(of).collect()
             }
             Self::CloudHsm(json) => {
                 let of = |entry: &Json| [has_servers(entry), !entry["cluster"]["hsm_ca_file"].is_null()];
@@ -113,9 +123,7 @@ impl Document {
     pub(super) fn has_addresses(&self, id: &str) -> bool {
         let Some(at) = self.names().iter().position(|name| name == id) else { return false };
         match self {
-            Self::Toml(table) => {
-                ["servers", "nodes"].iter().any(|key| table["cluster"][at].get(key).is_some())
-            }
+            Self::Toml(file) => ["servers", "nodes"].iter().any(|key| file.settings(at).contains_key(*key)),
             Self::CloudHsm(json) => has_servers(&json["clusters"][at]),
         }
     }
@@ -123,14 +131,9 @@ impl Document {
     /// Returns the names of the clusters, in order.
     fn names(&self) -> Vec<String> {
         match self {
-            Self::Toml(table) => {
-                let clusters =
-                    table.get("cluster").and_then(Toml::as_array).map(Vec::as_slice).unwrap_or_default();
-                let name = |cluster: &Toml| {
-                    let of = |key: &str| cluster.get(key).and_then(Toml::as_str);
-                    of("cluster_id").or_else(|| of("name")).unwrap_or_default().to_owned()
-                };
-                clusters.iter().map(name).collect()
+            Self::Toml(file) => {
+                let id = |slot| Some(file.settings(slot).get("cluster_id")?.as_str()?.to_owned());
+                file.slots().into_iter().enumerate().map(|(slot, name)| id(slot).unwrap_or(name)).collect()
             }
             Self::CloudHsm(json) => {
                 let clusters = json["clusters"].as_array().map(Vec::as_slice).unwrap_or_default();
@@ -158,7 +161,7 @@ impl Document {
         // The first cluster takes the place of the installed file's entry.
         let is_as_installed = self.names() == [""] && !self.has_addresses("");
         if !is_as_installed {
-            self.append(id)?;
+            self.append(id);
         }
         self.apply(self.names().len() - 1, change)
     }
@@ -168,7 +171,7 @@ impl Document {
         let names = self.names();
         let at = match (&change.cluster_id, names.len()) {
             (_, 0) => {
-                self.append(change.cluster_id.as_deref().unwrap_or("cluster"))?;
+                self.append(change.cluster_id.as_deref().unwrap_or("cluster"));
                 0
             }
             (Some(id), len) => match names.iter().position(|name| name == id) {
@@ -196,9 +199,7 @@ impl Document {
         let names = self.names();
         let at = names.iter().position(|name| name == id).ok_or_else(|| unknown(id, &names))?;
         match self {
-            Self::Toml(table) => {
-                table.get_mut("cluster").and_then(Toml::as_array_mut).map(|clusters| clusters.remove(at));
-            }
+            Self::Toml(file) => file.remove(at),
             Self::CloudHsm(json) => {
                 json["clusters"].as_array_mut().map(|clusters| clusters.remove(at));
             }
@@ -206,36 +207,21 @@ impl Document {
         Ok(())
     }
 
-    fn append(&mut self, name: &str) -> Result<(), CliError> {
+    fn append(&mut self, name: &str) {
         match self {
-            Self::Toml(table) => {
-                let clusters =
-                    table.entry("cluster").or_insert_with(|| Toml::Array(Vec::new())).as_array_mut();
-                let clusters = clusters.ok_or_else(|| {
-                    CliError::new(ErrorCode::Config, "`cluster` isn't a list of tables: correct the file")
-                })?;
-                clusters.push(Toml::Table(Table::from_iter([("name".to_owned(), Toml::from(name))])));
+            Self::Toml(file) => {
+                file.push(name);
             }
             Self::CloudHsm(json) => {
                 let clusters = json["clusters"].as_array_mut().expect("`read` has checked that it's a list");
                 clusters.push(json!({ "type": "hsm1", "cluster": {} }));
             }
         }
-        Ok(())
     }
 
     fn apply(&mut self, at: usize, change: &Change) -> Result<(), CliError> {
         match self {
-            Self::Toml(table) => {
-                let cluster = table
-                    .get_mut("cluster")
-                    .and_then(|clusters| clusters.get_mut(at))
-                    .and_then(Toml::as_table_mut);
-                let cluster = cluster.ok_or_else(|| {
-                    CliError::new(ErrorCode::Config, "`cluster` isn't a list of tables: correct the file")
-                })?;
-                in_toml(cluster, change)
-            }
+            Self::Toml(file) => in_toml(file, at, change),
             Self::CloudHsm(json) => {
                 in_cloudhsm(json, at, change);
                 Ok(())
@@ -249,7 +235,7 @@ fn has_servers(entry: &Json) -> bool {
     !servers.is_null() && servers[0]["hostname"] != ADDRESS_PLACEHOLDER
 }
 
-fn in_toml(cluster: &mut Table, change: &Change) -> Result<(), CliError> {
+fn in_toml(file: &mut ClientFile, slot: usize, change: &Change) -> Result<(), CliError> {
     let of_log = [&change.log_level, &change.log_type, &change.log_rotation];
     if change.log_file.is_some() || of_log.into_iter().any(Option::is_some) {
         return Err(CliError::new(
@@ -258,40 +244,41 @@ fn in_toml(cluster: &mut Table, change: &Change) -> Result<(), CliError> {
              STRONGROOM_LOG_FILE, or write CloudHSM's own file with --config FILE.cfg",
         ));
     }
-    let mut set = |key: &str, value: Toml| drop(cluster.insert(key.to_owned(), value));
-    if let Some(id) = &change.cluster_id {
-        set("cluster_id", Toml::from(id.as_str()));
+
+    let own = change.inner.as_ref().or(change.outer.as_ref());
+    let paths = [
+        ("ca_file", change.ca.as_ref()),
+        ("client_cert", own.map(|(certificate, _)| certificate)),
+        ("client_key", own.map(|(_, key)| key)),
+    ];
+    for (key, path) in paths {
+        if let Some(path) = path {
+            file.set(slot, key, text(path)?);
+        }
     }
-    if let Some(ca) = &change.ca {
-        set("ca_file", text(ca)?);
+
+    for (key, value) in [("cluster_id", &change.cluster_id), ("retry", &change.retry)] {
+        if let Some(value) = value {
+            file.set(slot, key, value);
+        }
     }
-    if let Some((certificate, key)) = change.inner.as_ref().or(change.outer.as_ref()) {
-        set("client_cert", text(certificate)?);
-        set("client_key", text(key)?);
+
+    let switches = [
+        ("key_availability_check", change.check_availability),
+        ("clear_key_extraction", change.clear_key_extraction),
+        ("ecdh_without_kdf", change.ecdh_without_kdf),
+        ("certificate_storage", change.certificate_storage),
+    ];
+    for (key, is_on) in switches {
+        if let Some(is_on) = is_on {
+            file.set(slot, key, is_on);
+        }
     }
-    if let Some(check) = change.check_availability {
-        set("key_availability_check", Toml::from(check));
-    }
-    if let Some(is_allowed) = change.clear_key_extraction {
-        set("clear_key_extraction", Toml::from(is_allowed));
-    }
-    if let Some(is_allowed) = change.ecdh_without_kdf {
-        set("ecdh_without_kdf", Toml::from(is_allowed));
-    }
-    if let Some(is_allowed) = change.certificate_storage {
-        set("certificate_storage", Toml::from(is_allowed));
-    }
-    if let Some(retry) = &change.retry {
-        set("retry", Toml::from(retry.as_str()));
-    }
+
     if let Some(servers) = &change.servers {
-        let server = |(host, port): &(String, u16)| {
-            let entries = [("host", Toml::from(host.as_str())), ("port", Toml::from(i64::from(*port)))];
-            Toml::Table(entries.map(|(key, value)| (key.to_owned(), value)).into_iter().collect())
-        };
-        set("servers", Toml::Array(servers.iter().map(server).collect()));
+        file.set_servers(slot, servers);
         // The module would otherwise connect to the sockets as well.
-        cluster.remove("nodes");
+        file.unset(slot, "nodes");
     }
     Ok(())
 }
@@ -352,8 +339,8 @@ fn in_cloudhsm(json: &mut Json, at: usize, change: &Change) {
     }
 }
 
-fn text(path: &Path) -> Result<Toml, CliError> {
-    path.to_str().map(Toml::from).ok_or_else(|| {
+fn text(path: &Path) -> Result<&str, CliError> {
+    path.to_str().ok_or_else(|| {
         CliError::new(ErrorCode::Usage, format!("the path {path:?} isn't UTF-8: choose another"))
     })
 }

@@ -14,7 +14,8 @@ use serde_json::json;
 use strongroom_client::Endpoint;
 use strongroom_model::DEFAULT_PORT;
 
-use crate::args::{Configure, ConfigureCommand, Settings};
+use crate::args::{Configure, ConfigureCommand, HomeOption, Settings};
+use crate::config_choice;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, say};
 use file::Document;
@@ -49,6 +50,7 @@ pub(crate) fn run(arguments: &Configure) -> Result<Output, CliError> {
             let target = Target::new(config.as_deref())?;
             let mut document = target.read()?;
             document.remove(cluster_id)?;
+            document.record_address_time(&target.path, false);
             target.write(&mut document)?;
             let text = say(format!("Removed cluster {cluster_id} from {}.", target.path.display()));
             Ok(text.with(json!({ "config": target.path, "removed": cluster_id })))
@@ -67,6 +69,7 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
         true => document.add(&change)?,
         false => document.change(&change)?,
     }
+    document.record_address_time(&target.path, change.servers.is_some());
     let config = target.write(&mut document)?;
     let clusters: Vec<_> = config
         .clusters
@@ -99,6 +102,14 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
     if let Some(note) = settings.library.only_for_java().filter(|_| Tool::invoked().is_none()) {
         text = text.gap().say(format!("Note: {note}"));
         written["note"] = note.into();
+    }
+    if settings.config.is_none()
+        && Tool::invoked().is_none()
+        && let Ok(of_commands) = config_choice::for_keys(&HomeOption::default())
+        && let Some(warning) = config_choice::mismatch(&of_commands.path, None)
+    {
+        text = text.gap().warn(format!("{warning}."));
+        written["warning"] = warning.into();
     }
     Ok(text.with(written))
 }

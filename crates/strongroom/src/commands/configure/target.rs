@@ -1,9 +1,9 @@
 //! The file that `configure` changes.
 
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
-use strongroom_client::{Config, ConfigError};
+use strongroom_client::{Caller, Config, ConfigError, Resolver};
 use strongroom_daemon_home::files::PUBLIC;
 
 use super::{Document, Tool, absolute};
@@ -25,7 +25,7 @@ impl Target {
     /// Returns the file that is named, else that of AWS's tool if the program has its name, else the user's own.
     pub(super) fn new(named: Option<&Path>) -> Result<Self, CliError> {
         let tool = Tool::invoked().filter(|_| named.is_none());
-        let path = named.map(Path::to_owned).or_else(|| tool.map(Tool::file)).or_else(Config::user_file);
+        let path = named.map(Path::to_owned).or_else(|| tool.map(Tool::file)).or_else(user_file);
         let path = path.ok_or_else(|| {
             let message = "the environment has no HOME: name the file to write with --config";
             CliError::new(ErrorCode::Usage, message)
@@ -70,13 +70,13 @@ impl Target {
             None => fs::create_dir_all(folder),
         };
         made.map_err(|error| unchanged(ErrorCode::File, &error.to_string()))?;
-        let text = document.text()?;
+        let text = document.text();
         // The last cluster can be removed.
         let config = match document.is_empty() || self.missing(document).is_some() {
             true => Config { clusters: Vec::new(), logging: None },
             false => self.check(&text).map_err(|error| unchanged(ErrorCode::Config, &error.to_string()))?,
         };
-        files::replace(path, MODE, text.as_bytes())?;
+        files::replace(path, MODE, &document.to_bytes())?;
         Ok(config)
     }
 
@@ -87,4 +87,9 @@ impl Target {
             None => Config::check(&self.path, text),
         }
     }
+}
+
+/// Returns the file that the module reads before any other, whether it exists or not.
+fn user_file() -> Option<PathBuf> {
+    Some(Resolver::new(Caller::Configure, &|name| env::var_os(name)).resolve().ok()?.path)
 }

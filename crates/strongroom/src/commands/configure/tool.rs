@@ -11,14 +11,6 @@ use strongroom_client::{
 use strongroom_model::DEFAULT_PORT;
 use strongroom_os::places;
 
-const TOOLS: [Tool; 6] = [
-    Tool::CLI,
-    Tool { name: "configure-dyn", usual_file: CLOUDHSM_ENGINE_FILE },
-    Tool { name: "configure-jce", usual_file: CLOUDHSM_JCE_FILE },
-    Tool { name: "configure-ksp", usual_file: CLOUDHSM_KSP_FILE },
-    Tool { name: "configure-openssl-provider", usual_file: CLOUDHSM_PROVIDER_FILE },
-    Tool::PKCS11,
-];
 /// The certificate that AWS's packages name in their files, and that its guide has people put beside them.
 const CA: &str = "customerCA.crt";
 
@@ -30,6 +22,14 @@ pub(crate) struct Tool {
 }
 
 impl Tool {
+    pub(crate) const ALL: [Self; 6] = [
+        Self::CLI,
+        Self { name: "configure-dyn", usual_file: CLOUDHSM_ENGINE_FILE },
+        Self { name: "configure-jce", usual_file: CLOUDHSM_JCE_FILE },
+        Self { name: "configure-ksp", usual_file: CLOUDHSM_KSP_FILE },
+        Self { name: "configure-openssl-provider", usual_file: CLOUDHSM_PROVIDER_FILE },
+        Self::PKCS11,
+    ];
     pub(crate) const CLI: Self = Self { name: crate::cloudhsm_cli::CONFIGURE, usual_file: CLOUDHSM_CLI_FILE };
     pub(crate) const PKCS11: Self = Self { name: "configure-pkcs11", usual_file: CLOUDHSM_FILE };
 
@@ -37,7 +37,7 @@ impl Tool {
     pub(crate) fn invoked() -> Option<Self> {
         let program = PathBuf::from(env::args_os().next()?);
         let name = places::program_name(&program)?;
-        TOOLS.into_iter().find(|tool| name == tool.name)
+        Self::ALL.into_iter().find(|tool| name == tool.name)
     }
 
     /// Returns whether the tool's library is the Java provider.
@@ -46,7 +46,7 @@ impl Tool {
     }
 
     /// Returns the file that the tool changes.
-    pub(super) fn file(self) -> PathBuf {
+    pub(crate) fn file(self) -> PathBuf {
         let named = env::var_os(CLOUDHSM_VARIABLE).filter(|named| !named.is_empty());
         named.map_or_else(|| self.usual_file.into(), PathBuf::from)
     }

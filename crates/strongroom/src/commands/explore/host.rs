@@ -24,7 +24,7 @@ use crate::secrets::Secrets;
 pub(super) struct Clusters {
     pub(super) module: PathBuf,
     pub(super) new: NewCluster,
-    pub(super) client: Vec<(String, toml::Value)>,
+    pub(super) client: Vec<(String, strongroom_daemon_home::Setting)>,
     pub(super) openssl: bool,
     pub(super) jce: bool,
     pub(super) aws: bool,

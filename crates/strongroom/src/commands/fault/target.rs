@@ -10,12 +10,15 @@ use strongroom_daemon_control::{
     ControlError, FAULT_PORT, FaultConnection, FaultRequest, FromResponse, call,
 };
 use strongroom_daemon_home::Home;
+use strongroom_model::is_service_cluster;
 use strongroom_wire::Stream;
 
 use crate::args::{ClusterArgs, ClusterSelector};
 use crate::commands::node::cluster_of;
+use crate::config_choice;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
+use crate::output::warn;
 use crate::session::selector::{find, pick};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,7 +44,11 @@ pub(super) fn request<T: FromResponse>(
             configured().ok().filter(is_remote).ok_or(error)?
         }
         Ok((Err(error @ ControlError::Denied { .. }), _)) => configured().map_err(|_| error)?,
-        Ok((response, cluster)) => return Ok((cluster, response.map_err(refused(code))?)),
+        Ok((response, cluster)) => {
+            let response = response.map_err(refused(code))?;
+            warn_of_mismatch(&Home::new(selection.home.path()).client_config(), &cluster);
+            return Ok((cluster, response));
+        }
         Err(error) if selection.home.home.is_some() => return Err(error),
         Err(_) => configured()?,
     };
@@ -52,7 +59,21 @@ pub(super) fn request<T: FromResponse>(
             format!("the daemon of cluster {} didn't answer: {error}", config.name),
         )
     })?;
-    Ok((config.name, response.map_err(refused(code))?))
+    let response = response.map_err(refused(code))?;
+    if let Some(file) = &config.file {
+        warn_of_mismatch(file, &config.name);
+    }
+    Ok((config.name, response))
+}
+
+/// Warns if applications won't meet the fault, so that a test doesn't pass without it.
+fn warn_of_mismatch(file: &Path, cluster: &str) {
+    // Only the daemon itself uses the clusters of KMS and Private CA.
+    if !is_service_cluster(cluster)
+        && let Some(warning) = config_choice::mismatch(file, Some(cluster))
+    {
+        warn(warning);
+    }
 }
 
 /// Returns the cluster's own name if it's needed and known: another cluster at the same address can have the

@@ -39,7 +39,7 @@ pub(super) fn check(
 ) -> Result<Option<Value>, CliError> {
     let name = &source.cluster;
     let Some(cluster) = status.clusters.iter().find(|cluster| cluster.name == *name) else { return Ok(None) };
-    if is_unfinished(home, status, cluster, source, journal)? {
+    if is_unfinished(home, cluster, source, journal)? {
         return Ok(None);
     }
     let (secrets, user) = (Secrets::load(home)?, user(source)?);
@@ -65,7 +65,6 @@ fn taken(home: &Home, name: &str, problem: &str) -> CliError {
 /// Returns true if an import has begun to fill the cluster, and hasn't finished.
 fn is_unfinished(
     home: &Home,
-    status: &Status,
     cluster: &ClusterStatus,
     source: &Source,
     journal: &Journal,
@@ -83,7 +82,7 @@ fn is_unfinished(
     if !journal.has_begun(cluster) {
         return Ok(false);
     }
-    client_config::update(home, &status.clusters, &cluster.name)?;
+    client_config::give_slot(home, &cluster.name)?;
     let find = Request::Find { template: mark(), after: None, limit: 1 };
     let found = Session::at(home, &cluster.name)?.call(&find)?.into_found()?;
     Ok(!found.objects.is_empty())
@@ -113,10 +112,9 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
         };
         request_cluster(home, &mut secrets, request, None, None)?;
     }
-    let status = daemon::running_status(home)?;
-    let slot = client_config::update(home, &status.clusters, &source.cluster)?;
+    let slot = client_config::give_slot(home, &source.cluster)?;
     // Applications read public keys on Edwards and Montgomery curves in SoftHSM's form, also new ones.
-    client_config::set(home, &source.cluster, "ec_point", "der")?;
+    client_config::change(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;
     Ok(Target { slot, session: Session::at(home, &source.cluster)?, officer })
 }
 

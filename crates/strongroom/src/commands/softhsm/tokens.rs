@@ -14,7 +14,7 @@ use super::{failure, file_failure, lossy, own_path, switch, unseen};
 use crate::error::CliError;
 use crate::output::Column::{Extra, Prose, Whole};
 use crate::output::{Output, Row, Text};
-use crate::{client_config, privileges};
+use crate::{client_config, privileges, secrets};
 
 /// Fails if the system's or the user's own configuration has a token that SoftHSM wrote. Those under
 /// `SOFTHSM2_CONF` belong to tests.
@@ -104,7 +104,8 @@ pub(super) fn run_with(wanted: &str, words: &[OsString]) -> Result<Output, CliEr
     // A connection keeps the daemon running, and so do the faults that can make this fail.
     let client = Client::new(ClusterConfig { call_timeout_ms: 200, ..daemon.client_config()? });
     let _ = client.probe();
-    client_config::refresh(&privileges::enter(&admitted.home)?, None)?;
+    let home = privileges::enter(&admitted.home)?;
+    secrets::lock(&home).and_then(|_alone| client_config::update(&home))?;
     privileges::leave();
     let child = Foreground::spawn(program.as_os_str(), None, |command| {
         command.args(words).env("STRONGROOM_HOME", &admitted.home)

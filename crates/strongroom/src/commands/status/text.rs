@@ -21,6 +21,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 pub(super) fn describe(
     status: &Status,
     troubles: &[ClusterTroubles],
+    warnings: &[String],
     twins: &twin::Twins,
     has_fast_hashes: bool,
 ) -> Text {
@@ -32,6 +33,7 @@ pub(super) fn describe(
             .flat_map(|cluster| cluster.troubles.iter().map(|trouble| row(&cluster.name, trouble)));
         text = text.gap().table(&[Label("cluster"), Prose("trouble"), Whole("since")], rows);
     }
+    text = with_warnings(text, warnings);
 
     let rank = |cluster: &ClusterStatus| troubled.iter().position(|troubled| troubled.name == cluster.name);
     let mut clusters: Vec<_> = status.clusters.iter().collect();
@@ -65,6 +67,11 @@ pub(super) fn describe(
         ("store", status.etcd.clone().unwrap_or_default()),
         ("passwords", if has_fast_hashes { "insecure fast hashes" } else { "" }.to_owned()),
     ])
+}
+
+/// Adds a paragraph for each warning.
+pub(super) fn with_warnings(text: Text, warnings: &[String]) -> Text {
+    warnings.iter().fold(text, |text, warning| text.gap().warn(format!("{warning}.")))
 }
 
 /// Returns the first line.

@@ -4,9 +4,8 @@ mod create;
 mod existing;
 pub(super) mod text;
 
-use std::env;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -17,7 +16,6 @@ use strongroom_daemon_control::{
 use strongroom_daemon_home::Home;
 use strongroom_daemon_machines::use_etcd;
 use strongroom_model::{Profile, Role};
-use strongroom_os::files::canonical;
 use strongroom_os::process;
 use strongroom_text::CommandTarget;
 
@@ -33,7 +31,7 @@ use crate::output::{Output, Printer};
 use crate::password::PORTABLE_PIN_LEN;
 use crate::secrets::{self, ClusterSecrets, Secrets};
 use crate::twin::{self, TwinFile};
-use crate::{client_config, module_path};
+use crate::{client_config, config_choice, module_path};
 
 const DEFAULT_NODES: u16 = 2;
 /// How often `--foreground` looks for the daemon's end.
@@ -51,7 +49,11 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
         described["console"] = super::console::url(&status);
         described["metrics"] = super::console::metrics_url(&status);
     }
-    add_warnings(&mut described, other_config(&home));
+    add_warnings(
+        &mut described,
+        config_choice::mismatch(&home.client_config(), Some(&arguments.new.cluster)),
+    );
+    add_warnings(&mut described, super::status::inactive_apis(&home));
 
     let mut text = text::describe(&described);
     if arguments.new.own_ca && client_config::anchor_file(&home, &arguments.new.cluster)?.is_none() {
@@ -70,15 +72,6 @@ fn add_warnings(described: &mut Value, warnings: impl IntoIterator<Item = String
     if let Some(all) = described["warnings"].as_array_mut() {
         all.extend(warnings.into_iter().map(Value::from));
     }
-}
-
-/// Returns a warning if a variable leads the module to the clusters of another home directory.
-fn other_config(home: &Home) -> Option<String> {
-    let file = PathBuf::from(env::var_os("STRONGROOM_CONFIG")?);
-    let other = Home::new(file.parent()?);
-    let is_other_home = other.lock().exists() && canonical(other.path()).ok() != canonical(home.path()).ok();
-    is_other_home
-        .then(|| format!("Applications use {} until you change or unset STRONGROOM_CONFIG", file.display()))
 }
 
 /// Removes the PINs that must not be printed from the description of a cluster.
@@ -193,7 +186,7 @@ pub(super) fn bring_up_with(
     let mut warnings = Vec::new();
     if let Some(cluster) = find(&status, &new.cluster) {
         existing::check_same(new, home, cluster, secrets.of(&new.cluster))?;
-        client_config::update(home, &status.clusters, &new.cluster)?;
+        client_config::give_slot(home, &new.cluster)?;
         existing::check_quorum(new, home)?;
         warnings = existing::check_passwords(new, home, &mut secrets)?;
     } else {
@@ -206,7 +199,7 @@ pub(super) fn bring_up_with(
     }
 
     if let Some(file) = twin_file {
-        client_config::update(home, &status.clusters, &new.cluster)?;
+        client_config::give_slot(home, &new.cluster)?;
         file.install(home, new)?;
     }
     if let Some(plan) = plan {
@@ -240,7 +233,7 @@ pub(super) fn activate(
         status = daemon::running_status(home)?;
     }
 
-    let slot_index = client_config::update(home, &status.clusters, &new.cluster)?;
+    let slot_index = client_config::give_slot(home, &new.cluster)?;
     let cluster = find(&status, &new.cluster).ok_or(ControlError::UnexpectedResponse)?;
     let secrets = secrets.of(&cluster.name);
     let mut described = describe(home, module, slot_index, cluster, secrets, status.pid);

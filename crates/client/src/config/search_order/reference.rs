@@ -1,0 +1,42 @@
+//! Generates the table of search orders in `docs/reference/client-configuration.md`.
+
+#[path = "../../../../../tests/support/generated.rs"]
+mod generated;
+
+use super::{Caller, Step};
+
+const CALLERS: [(&str, Caller<'_>); 6] = [
+    ("the module", Caller::Module),
+    ("the libraries for OpenSSL, Java and Windows", Caller::Library { files: &[] }),
+    ("`libcloudhsm_pkcs11.so`, `cloudhsm-cli`", Caller::AwsName { file: "", tool: "" }),
+    ("commands for keys and users", Caller::KeyCommand { is_default_home_used: false }),
+    ("commands for the daemon", Caller::DaemonCommand),
+    ("`configure`", Caller::Configure),
+];
+
+/// Returns the term that the page explains below the table.
+const fn term(step: Step) -> &'static str {
+    match step {
+        Step::Argument => "argument",
+        Step::AwsFileInRun => "AWS's file in a run",
+        Step::ConfigVariable => "`STRONGROOM_CONFIG`",
+        Step::HomeOfConfig => "home of `STRONGROOM_CONFIG`",
+        Step::HomeVariable => "`STRONGROOM_HOME`",
+        Step::AwsVariable => "`CLOUDHSM_CONFIG_FILENAME`",
+        Step::AwsFile => "AWS's file",
+        Step::DefaultHome => "default home",
+        Step::UserDirectory => "user's directories",
+        Step::SystemDirectory => "system's directories",
+        Step::AwsModuleFile => "AWS's file for PKCS#11",
+    }
+}
+
+#[test]
+fn reference_has_the_current_search_orders() {
+    let rows = CALLERS.map(|(name, caller)| {
+        let steps: Vec<_> = caller.order().iter().copied().map(term).collect();
+        format!("| {name} | {} |\n", steps.join(", "))
+    });
+    let table = format!("| program | order |\n|---|---|\n{}", rows.concat());
+    generated::assert_current("reference/client-configuration.md", &table);
+}

@@ -1,0 +1,65 @@
+//! What `status` says about the configuration of commands and applications.
+
+use std::path::absolute;
+
+use serde_json::{Value, json};
+use strongroom_client::{Choice, Config};
+use strongroom_daemon_home::Home;
+
+use crate::args::HomeOption;
+use crate::config_choice;
+use crate::output::Text;
+use crate::privileges::as_caller;
+
+/// The files that are in use in this environment.
+pub(super) struct Configuration {
+    commands: Option<Choice>,
+    applications: Option<Choice>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Configuration {
+    /// Searches as commands for keys and the module do. A running daemon reports the mistakes in its own file.
+    pub(super) fn find(option: &HomeOption, home: &Home, is_running: bool) -> Self {
+        let commands = config_choice::for_keys(option).ok();
+        let applications = config_choice::for_module().ok();
+
+        let own = home.client_config();
+        let mut warnings = Vec::new();
+        if own.exists() {
+            warnings.extend(config_choice::mismatch(&own, None));
+        }
+
+        let mut files = Vec::from_iter(applications.iter().map(|choice| choice.path.clone()));
+        files.retain(|file| absolute(file).is_ok_and(|file| file != own));
+        if !is_running && own.exists() {
+            files.push(own);
+        }
+        for file in files {
+            if let Err(error) = as_caller(&file, || Config::from_file(&file)) {
+                warnings.push(format!("Applications can't use their configuration: {error}"));
+            }
+        }
+        Self { commands, applications, warnings }
+    }
+
+    /// Adds the files to a text.
+    pub(super) fn describe(&self, text: Text) -> Text {
+        let shown = |choice: &Option<Choice>| {
+            choice.as_ref().map_or_else(|| "none found".to_owned(), Choice::to_string)
+        };
+        let fields = [("commands", shown(&self.commands)), ("applications", shown(&self.applications))];
+        text.gap().say("Configuration").fields(fields)
+    }
+
+    /// Adds the members `config` and `warnings` to the JSON.
+    pub(super) fn add_to(&self, mut described: Value) -> Value {
+        let of = |choice: &Choice| json!({ "file": choice.path.to_string_lossy(), "reason": choice.step.reason() });
+        described["config"] = json!({
+            "commands": self.commands.as_ref().map(of),
+            "applications": self.applications.as_ref().map(of),
+        });
+        described["warnings"] = json!(self.warnings);
+        described
+    }
+}

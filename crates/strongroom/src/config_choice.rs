@@ -1,0 +1,71 @@
+//! Which configuration commands use, and whether applications in this environment use the same.
+
+use std::env;
+use std::path::Path;
+
+use strongroom_client::{Caller, Choice, Config, ConfigError, HOME_VARIABLE, Resolver, Step};
+use strongroom_daemon_home::{Home, InventoryFile, ListedFile};
+use strongroom_os::files::canonical;
+use strongroom_os::places::default_home;
+
+use crate::args::HomeOption;
+use crate::privileges::{as_caller, with_callers_rights};
+
+/// Returns the `client.toml` of the home directory that commands for the daemon use.
+pub(crate) fn for_daemon(option: &HomeOption) -> Choice {
+    resolve(Caller::DaemonCommand, option).expect("the last step accepts any default home directory")
+}
+
+/// Returns the file that commands for keys and users read.
+pub(crate) fn for_keys(option: &HomeOption) -> Result<Choice, ConfigError> {
+    // Commands that acted on this home directory must not turn to another cluster when its file is lost.
+    let home = Home::new(default_home());
+    let is_default_home_used = home.client_config().exists()
+        || home.control().exists()
+        || InventoryFile::new(&home).may_list(ListedFile::ClientConfig);
+    resolve(Caller::KeyCommand { is_default_home_used }, option)
+}
+
+/// Returns the file that the module would read in this environment.
+pub(crate) fn for_module() -> Result<Choice, ConfigError> {
+    resolve(Caller::Module, &HomeOption::default())
+}
+
+/// Returns a warning if the module wouldn't find the cluster that a command finds in `file`. Without a name,
+/// any cluster of the file will do.
+pub(crate) fn mismatch(file: &Path, cluster: Option<&str>) -> Option<String> {
+    let of_module = for_module().ok()?;
+    let real = |path: &Path| as_caller(path, || canonical(path)).unwrap_or_else(|_| path.to_owned());
+    if real(&of_module.path) == real(file) {
+        return None;
+    }
+
+    // Users copy the file to give an application other options.
+    let clusters =
+        |path: &Path| as_caller(path, || Config::from_file(path)).into_iter().flat_map(|of| of.clusters);
+    let reached: Vec<_> = clusters(&of_module.path).flat_map(|cluster| cluster.nodes).collect();
+    let meant = clusters(file).filter(|meant| cluster.is_none_or(|name| meant.name == name));
+    if meant.flat_map(|cluster| cluster.nodes).any(|node| reached.contains(&node)) {
+        return None;
+    }
+
+    let variable = if of_module.step == Step::ConfigVariable { "change or unset" } else { "set" };
+    Some(format!(
+        "Applications use {of_module}, but commands use {}, so they may reach different clusters until you \
+         {variable} STRONGROOM_CONFIG",
+        file.display()
+    ))
+}
+
+fn resolve(caller: Caller<'_>, option: &HomeOption) -> Result<Choice, ConfigError> {
+    let argument = option.home.clone().map(|home| home.into_os_string());
+    let is_argument = argument.is_some() && argument != env::var_os(HOME_VARIABLE);
+
+    with_callers_rights(|| {
+        let variable = |name: &str| {
+            if is_argument && name == HOME_VARIABLE { argument.clone() } else { env::var_os(name) }
+        };
+        let choice = Resolver::new(caller, &variable).resolve()?;
+        Ok(if is_argument { Choice { step: Step::Argument, ..choice } } else { choice })
+    })
+}

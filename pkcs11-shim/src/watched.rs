@@ -3,7 +3,6 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use strongroom_client::{CallStart, Client, Route, Scope, SendOptions, take_request_failure, trace_file};
 use strongroom_model::function::{self, Stage};
@@ -23,9 +22,6 @@ thread_local! {
     /// The answer that a fault plan wants for this thread's present call.
     static ANSWER: Cell<Option<UnusualAnswer>> = const { Cell::new(None) };
 }
-
-/// Whether the application has asked for an interface that lets a child use its parent's sessions.
-static WANTS_FORK_SAFETY: AtomicBool = AtomicBool::new(false);
 
 /// A call that a daemon or the user wants to know about.
 pub(crate) struct WatchedCall<'a> {
@@ -66,8 +62,8 @@ impl<'a> WatchedCall<'a> {
     pub(crate) fn announce(&mut self) -> Result<()> {
         let Ok(module) = state::module() else { return Ok(()) };
         self.find_session_and_slot(&module);
-        self.is_inherited = !WANTS_FORK_SAFETY.load(Ordering::Relaxed)
-            && (module.is_inherited() || self.session.as_ref().is_some_and(|session| session.is_inherited));
+        self.is_inherited =
+            module.is_inherited() || self.session.as_ref().is_some_and(|session| session.is_inherited);
 
         // A query for a length is no call of its own for a fault plan.
         let function = self.call.function();
@@ -272,11 +268,6 @@ impl<'a> WatchedCall<'a> {
 /// Reports whether a fault plan wants this answer for the present call.
 pub(crate) fn must_answer(answer: UnusualAnswer) -> bool {
     ANSWER.get() == Some(answer)
-}
-
-/// Notes that the application has asked for `CKF_INTERFACE_FORK_SAFE`.
-pub(crate) fn note_fork_safe_interface() {
-    WANTS_FORK_SAFETY.store(true, Ordering::Relaxed);
 }
 
 /// Reports a failed call to the consoles that run, unless a node has seen it fail. A call without a slot concerns all clusters.

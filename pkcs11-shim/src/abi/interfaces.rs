@@ -2,14 +2,12 @@
 
 use std::ffi::CStr;
 
-use cryptoki_sys::{
-    CK_FLAGS, CK_INTERFACE, CK_RV, CK_ULONG, CK_UTF8CHAR, CK_VERSION, CKF_INTERFACE_FORK_SAFE,
-};
+use cryptoki_sys::{CK_FLAGS, CK_INTERFACE, CK_RV, CK_ULONG, CK_UTF8CHAR, CK_VERSION};
 use strongroom_model::{Function, Result, ReturnCode};
 
 use super::lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
 use super::{Call, Dest, List, Src, bare};
-use crate::{device, watched};
+use crate::device;
 
 /// The name of the standard's interface.
 const NAME: &CStr = c"PKCS 11";
@@ -27,16 +25,15 @@ static INTERFACES: [Interface; 3] = [
     Interface::of((&raw const FUNCTIONS).cast()),
 ];
 
-/// The flags of all interfaces: a forked child can continue without calling `C_Initialize` (PKCS#11 3.0, section 5.4.6).
-const FLAGS: CK_FLAGS = CKF_INTERFACE_FORK_SAFE;
-
 impl Interface {
     /// Creates an interface from a function list, which begins with its version.
     const fn of(list: *const CK_VERSION) -> Self {
         Self(CK_INTERFACE {
             pInterfaceName: NAME.as_ptr().cast::<CK_UTF8CHAR>().cast_mut(),
             pFunctionList: list.cast_mut().cast(),
-            flags: FLAGS,
+            // `CKF_INTERFACE_FORK_SAFE` would promise a forked child its own copies of session objects and
+            // operations. Those are on the nodes, where a fork doesn't copy them.
+            flags: 0,
         })
     }
 
@@ -81,7 +78,8 @@ pub(crate) unsafe extern "C" fn C_GetInterface(
     bare(&Call::without_arguments(Function::C_GetInterface), || get(name, version.get(), flags, &interface))
 }
 
-/// Finds an interface. Returns `ARGUMENTS_BAD` if there is none; applications then ask for an older version.
+/// Finds an interface. Returns `ARGUMENTS_BAD` if there is none; applications then ask for an older version,
+/// or without flags.
 fn get(
     name: Option<&CStr>,
     version: Option<CK_VERSION>,
@@ -93,13 +91,10 @@ fn get(
     let fits = |interface: &&Interface| {
         name.is_none_or(|name| name == NAME)
             && version.is_none_or(|version| numbers(version) == numbers(interface.version()))
-            && flags & !FLAGS == 0
+            && flags & !interface.0.flags == 0
     };
     let interface = offered().find(fits).ok_or(ReturnCode::ARGUMENTS_BAD)?;
 
-    if flags & CKF_INTERFACE_FORK_SAFE != 0 {
-        watched::note_fork_safe_interface();
-    }
     output.put((&raw const interface.0).cast_mut())
 }
 

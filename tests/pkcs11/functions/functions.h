@@ -82,7 +82,7 @@ static void load(void)
     CK_C_GetInterface get = (CK_C_GetInterface)dlsym(library, "C_GetInterface");
     CK_VERSION version = { 3, 2 };
     CK_INTERFACE *interface;
-    if (get((CK_UTF8CHAR *)"PKCS 11", &version, &interface, CKF_INTERFACE_FORK_SAFE) != CKR_OK) FAIL("no interface");
+    if (get((CK_UTF8CHAR *)"PKCS 11", &version, &interface, 0) != CKR_OK) FAIL("no interface");
     p11 = interface->pFunctionList;
     void **functions = (void **)&p11->C_Initialize;
     size_t room = (sizeof *p11 - offsetof(CK_FUNCTION_LIST_3_2, C_Initialize)) / sizeof(void *);
@@ -107,7 +107,7 @@ static void general(void)
     BAD(CKR_BUFFER_TOO_SMALL, C_GetInterfaceList, interfaces, &count);
     GOOD(C_GetInterfaceList, interfaces, &count);
     for (CK_ULONG at = 0; at < count; at++)
-        if (interfaces[at].flags != CKF_INTERFACE_FORK_SAFE) FAIL("interface %lu isn't safe to fork", at);
+        if (interfaces[at].flags != 0) FAIL("interface %lu has flags", at);
     GOOD(C_GetInterface, NULL, NULL, &interface, 0);
     if (interface->pFunctionList != p11) FAIL("the default isn't 3.2");
     BAD(CKR_ARGUMENTS_BAD, C_GetInterface, (CK_UTF8CHAR *)"PKCS 12", NULL, &interface, 0);

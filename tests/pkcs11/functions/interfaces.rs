@@ -13,16 +13,14 @@ fn version(interface: &CK_INTERFACE) -> (u8, u8) {
 }
 
 #[test]
-fn each_version_has_fork_safe_interface() {
+fn each_version_has_an_interface_that_is_not_fork_safe() {
     alone(|| {
         let cluster = Cluster::start();
         let raw = Raw::load(&cluster);
         let name = Some(c"PKCS 11");
         for wanted in [(2, 40), (3, 0), (3, 2)] {
-            for flags in [0, CKF_INTERFACE_FORK_SAFE] {
-                let interface = raw.interface(name, Some(wanted), flags).expect("C_GetInterface");
-                assert_eq!((version(&interface), interface.flags), (wanted, CKF_INTERFACE_FORK_SAFE));
-            }
+            let interface = raw.interface(name, Some(wanted), 0).expect("C_GetInterface");
+            assert_eq!((version(&interface), interface.flags), (wanted, 0));
         }
         let newest = raw.interface(None, None, 0).expect("the default");
         assert_eq!(version(&newest), (3, 2));
@@ -32,7 +30,8 @@ fn each_version_has_fork_safe_interface() {
             (Some(c""), None, 0),
             (name, Some((3, 1)), 0),
             (name, Some((2, 20)), 0),
-            (name, Some((3, 2)), CKF_INTERFACE_FORK_SAFE | 2),
+            (name, None, CKF_INTERFACE_FORK_SAFE),
+            (name, Some((3, 2)), 2),
         ] {
             let refusal = raw.interface(name, version, flags).unwrap_err();
             assert_eq!(refusal, ReturnCode::ARGUMENTS_BAD, "{name:?} {version:?} {flags}");

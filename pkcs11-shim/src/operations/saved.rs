@@ -29,7 +29,7 @@ pub(crate) fn get_state(session: &Session, out: Out) -> Result<()> {
     out.fill(&save(digest))
 }
 
-/// `C_SetOperationState`. Cancels the session's active operations.
+/// `C_SetOperationState`. Cancels the session's active operations and its search.
 pub(crate) fn set_state(
     session: &Session,
     state: In<'_>,
@@ -45,6 +45,8 @@ pub(crate) fn set_state(
     if encryption != 0 || authentication != 0 {
         return Err(Error::new(ReturnCode::KEY_NOT_NEEDED, "restoring a digest needs no keys"));
     }
+
+    *lock(&session.search) = None;
     let mut ops = lock(&session.ops);
     ops.abandon(session);
     ops.digest = Some(digest);

@@ -55,6 +55,24 @@ fn a_saved_digest_goes_on_in_any_session() {
 }
 
 #[test]
+fn restoring_a_state_ends_the_search() {
+    alone(|| {
+        let cluster = Cluster::start();
+        let raw = Raw::start(&cluster);
+        let session = raw.logged_in(&cluster);
+        session.digest_init(&Mechanism::plain(CKM_SHA256)).expect("C_DigestInit");
+        let state = save(&raw, session).expect("C_GetOperationState");
+        session.find_init(&Template::new()).expect("C_FindObjectsInit");
+
+        assert_eq!(restore(&raw, session, &state[1..], [0, 0]), Err(ReturnCode::SAVED_STATE_INVALID));
+        session.find_next(1).expect("a refused state leaves the search active");
+
+        restore(&raw, session, &state, [0, 0]).expect("C_SetOperationState");
+        assert_eq!(session.find_next(1), Err(ReturnCode::OPERATION_NOT_INITIALIZED));
+    });
+}
+
+#[test]
 fn keyed_operations_and_damaged_states_are_refused() {
     alone(|| {
         let cluster = Cluster::start();

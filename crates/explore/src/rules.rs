@@ -12,6 +12,11 @@ use strongroom_model::ck::CKF_OS_LOCKING_OK;
 use crate::recording::{RecordedCall, Timing};
 use crate::{Frame, Recording, functions};
 
+/// What a forked child may call before its `C_Initialize`. The standard allows the first three at any time,
+/// and many libraries finalize the parent's module before they initialize the child's.
+const ALLOWED_BEFORE_INITIALIZE: [&str; 4] =
+    ["C_GetFunctionList", "C_GetInterfaceList", "C_GetInterface", "C_Finalize"];
+
 /// A rule for the callers of a module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Rule {
@@ -51,7 +56,18 @@ pub struct RuleChecker {
     without_locking: HashSet<u64>,
     /// The last call of each process, and of each of its sessions.
     latest: HashMap<(u64, Option<u64>), Timing>,
+    /// What the searches of each process have returned.
+    found: HashMap<u64, FoundObjects>,
     broken: Vec<BrokenRule>,
+}
+
+/// The objects that a process has found, and whose handles it hasn't invalidated itself. Another process can
+/// destroy them at any time, so the standard lets a search return invalid handles.
+#[derive(Debug, Default)]
+struct FoundObjects {
+    handles: HashSet<u64>,
+    /// Whether a search has returned more handles than the recording lists.
+    is_incomplete: bool,
 }
 
 impl Rule {
@@ -132,12 +148,12 @@ impl RuleChecker {
             return self.note_initialization(call);
         }
 
-        // Many libraries finalize the parent's module before they initialize the child's.
-        if call.inherited && call.function != "C_Finalize" {
+        if call.inherited && !ALLOWED_BEFORE_INITIALIZE.contains(&call.function.as_str()) {
             self.report(Rule::Fork, call);
         }
         self.check_overlap(call);
         self.check_code(call);
+        self.note_found_objects(call);
     }
 
     fn note_initialization(&mut self, call: &RecordedCall) {
@@ -178,8 +194,39 @@ impl RuleChecker {
         self.has_hsm_failed |= call.result.starts_with("CKR_DEVICE_")
             || (call.fault.is_some() && call.fault != self.harmless_fault);
 
-        if !self.has_hsm_failed && call.blames_caller() && !functions::closes(&call.function) {
+        let is_excused = self.has_hsm_failed || self.names_vanished_object(call);
+        if !is_excused && call.blames_caller() && !functions::closes(&call.function) {
             self.report(Rule::CallerError, call);
+        }
+    }
+
+    /// Reports whether a call has failed because an object is gone that a search has returned.
+    fn names_vanished_object(&self, call: &RecordedCall) -> bool {
+        let Some(found) = self.found.get(&call.process) else { return false };
+        let Some(handle) = call.arguments.object.or(call.arguments.key) else { return false };
+
+        call.names_missing_object() && (found.is_incomplete || found.handles.contains(&handle))
+    }
+
+    fn note_found_objects(&mut self, call: &RecordedCall) {
+        match call.function.as_str() {
+            "C_FindObjects" => {
+                let found = self.found.entry(call.process).or_default();
+                found.handles.extend(&call.handles);
+                found.is_incomplete |= call.arguments.returned_count > Some(call.handles.len() as u64);
+            }
+            "C_DestroyObject" if call.is_ok() => {
+                if let Some(found) = self.found.get_mut(&call.process)
+                    && let Some(handle) = call.arguments.object
+                {
+                    found.handles.remove(&handle);
+                }
+            }
+            // These can end session objects or the login, and a recording doesn't say which handles survive.
+            "C_CloseSession" | "C_CloseAllSessions" | "C_Logout" | "C_Finalize" => {
+                self.found.remove(&call.process);
+            }
+            _ => {}
         }
     }
 

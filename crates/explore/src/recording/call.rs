@@ -34,7 +34,7 @@ pub(crate) struct RecordedCall {
     pub(crate) other_key_names: Vec<String>,
     /// The first handles that it has returned.
     #[serde(default)]
-    pub(super) handles: Vec<u64>,
+    pub(crate) handles: Vec<u64>,
     /// Whether a forked child has used its parent's initialization or session.
     #[serde(default)]
     pub(crate) inherited: bool,
@@ -69,14 +69,15 @@ pub(crate) struct RecordedCall {
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct Arguments {
     pub(crate) session: Option<u64>,
-    pub(super) object: Option<u64>,
+    pub(crate) object: Option<u64>,
+    pub(crate) key: Option<u64>,
     pub(crate) flags: Option<u64>,
     pub(crate) mutex_functions: Option<u64>,
     template: Option<Template>,
     public: Option<Template>,
     private: Option<Template>,
     pub(super) returned_len: Option<u64>,
-    pub(super) returned_count: Option<u64>,
+    pub(crate) returned_count: Option<u64>,
     #[serde(rename = "SigningAlgorithm")]
     signing_algorithm: Option<String>,
 }
@@ -181,6 +182,12 @@ impl RecordedCall {
             "CKR_SESSION_CLOSED",
             "CKR_SESSION_HANDLE_INVALID",
         ];
+
+        // A waiting call gets `CKR_CRYPTOKI_NOT_INITIALIZED` when another thread calls `C_Finalize`, which is
+        // the standard's way to end the wait.
+        if self.function == "C_WaitForSlotEvent" {
+            return false;
+        }
         CODES.contains(&self.result.as_str()) || self.names_missing_object()
     }
 

@@ -39,8 +39,11 @@ fn threads_may_take_turns_in_a_session() {
 }
 
 #[test]
-fn child_may_only_finalize_what_it_inherits() {
-    assert_eq!(broken("C_Finalize,inherited:true C_Initialize C_Sign"), []);
+fn child_may_only_get_functions_and_finalize_before_it_initializes() {
+    for function in ["C_GetFunctionList", "C_GetInterfaceList", "C_GetInterface", "C_Finalize"] {
+        assert_eq!(broken(&format!("{function},inherited:true C_Initialize C_Sign")), [], "{function}");
+    }
+    assert_eq!(broken("C_GetSlotList,inherited:true"), [Rule::Fork]);
     assert_eq!(broken("C_SignInit,inherited:true C_Sign,inherited:true"), [Rule::Fork]);
 }
 
@@ -51,5 +54,38 @@ fn code_blames_the_caller_only_without_a_fault() {
         ["!C_Sign C_SignInit=SESSION_HANDLE_INVALID", "C_Sign=DEVICE_ERROR C_SignInit=KEY_HANDLE_INVALID"]
     {
         assert_eq!(broken(calls), [], "{calls}");
+    }
+}
+
+#[test]
+fn wait_that_c_finalize_ends_is_no_caller_error() {
+    assert_eq!(broken("C_Finalize C_WaitForSlotEvent=CRYPTOKI_NOT_INITIALIZED,thread:8"), []);
+    assert_eq!(broken("C_Finalize C_GetSlotList=CRYPTOKI_NOT_INITIALIZED,thread:8"), [Rule::CallerError]);
+}
+
+#[test]
+fn found_object_that_vanishes_is_no_caller_error() {
+    const FIND: &str = "C_FindObjects,handles:[5],arguments.returned_count:1 C_FindObjectsFinal";
+    const READ: &str = "C_GetAttributeValue=OBJECT_HANDLE_INVALID,arguments.object:5";
+
+    for calls in [
+        format!("{FIND} {READ}"),
+        format!("{FIND} C_SignInit=KEY_HANDLE_INVALID,arguments.key:5"),
+        format!("{FIND} C_DestroyObject,arguments.object:6 {READ}"),
+        format!("{FIND} C_DestroyObject,arguments.object:5,process:8 {READ}"),
+        format!("C_FindObjects,handles:[4],arguments.returned_count:17 {READ}"),
+    ] {
+        assert_eq!(broken(&calls), [], "{calls}");
+    }
+
+    for calls in [
+        format!("C_FindObjects,handles:[4],arguments.returned_count:1 {READ}"),
+        format!("{FIND} {READ},process:8"),
+        format!("{FIND} C_DestroyObject,arguments.object:5 {READ}"),
+        format!("{FIND} C_Logout {READ}"),
+        format!("{FIND} C_CloseSession {READ}"),
+        format!("{FIND} C_SignInit=OPERATION_ACTIVE,arguments.key:5"),
+    ] {
+        assert_eq!(broken(&calls), [Rule::CallerError], "{calls}");
     }
 }

@@ -1,5 +1,6 @@
 //! The PKCS#11 module, by raw calls.
 
+mod allocator;
 mod bad_input;
 mod caches;
 mod drawn_iv;

@@ -1,5 +1,6 @@
 //! Checks that only `crates/os` knows how operating systems differ.
 
+use crate::numbers::offences;
 use crate::sources::{assert_none, sources};
 
 /// Parts of the names of a system's calls and files, and of conditions on the system.
@@ -55,6 +56,27 @@ fn only_the_os_crate_names_a_systems_calls() {
         offenses.extend(named(&source.text).map(|(at, line)| format!("{}:{at}: {line}", source.path)));
     }
     assert_none(&offenses, "add a function to crates/os, named for its purpose:");
+}
+
+/// `canonicalize` frees what `realpath` has allocated; see `tests/pkcs11/allocator.rs`.
+#[test]
+fn code_of_the_libraries_never_calls_canonicalize() {
+    // No library for Unix contains this code.
+    let elsewhere = [
+        "crates/daemon",
+        "crates/explore-runner/",
+        "crates/os/src/files/windows/",
+        "crates/strongroom/",
+        "crates/testkit/",
+    ];
+    let is_checked = |path: &str| {
+        (path.starts_with("crates/") || path.starts_with("pkcs11-shim/"))
+            && !path.contains("tests")
+            && !elsewhere.iter().any(|place| path.starts_with(place))
+    };
+
+    let found = offences(is_checked, |code| code.contains("canonicalize"));
+    assert_none(&found, "call `strongroom_os::files::canonical` instead:");
 }
 
 #[test]

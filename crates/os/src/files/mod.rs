@@ -273,6 +273,10 @@ pub fn space(path: &Path) -> io::Result<Space> {
 
 /// Returns the absolute path of an existing file without symbolic links, in a form that other programs
 /// accept: on Windows it begins with `\\?\` only if it needs to.
+///
+/// The libraries must call this instead of [`fs::canonicalize`], which frees memory that the C library has
+/// allocated. If an application has its own `malloc` and loads a library with `RTLD_DEEPBIND`, the C library
+/// allocates with the application's function, but the loaded library frees with the C library's.
 pub fn canonical(path: &Path) -> io::Result<PathBuf> {
     system::canonical(path)
 }

@@ -77,7 +77,7 @@ mod tests {
     #[test]
     fn tree_is_open_only_while_it_is_removed() {
         let folder = tempfile::tempdir().unwrap();
-        let root = folder.path().canonicalize().unwrap();
+        let root = crate::files::canonical(folder.path()).unwrap();
         let tree = root.join("tree");
         let outside = root.join("outside");
         fs::create_dir_all(outside.join("inner")).unwrap();

@@ -1,7 +1,9 @@
 //! Files on Linux and macOS.
 
+use std::ffi::{CStr, CString, OsStr};
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{
     DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown, symlink,
 };
@@ -153,8 +155,18 @@ pub(super) fn space(path: &Path) -> io::Result<Space> {
     })
 }
 
+#[allow(unsafe_code)]
 pub(super) fn canonical(path: &Path) -> io::Result<PathBuf> {
-    fs::canonicalize(path)
+    let path = CString::new(path.as_os_str().as_bytes())?;
+    let mut buffer = vec![0u8; libc::PATH_MAX as usize];
+
+    // SAFETY: `path` ends with a zero byte, and `realpath` writes at most `PATH_MAX` bytes to the buffer.
+    if unsafe { libc::realpath(path.as_ptr(), buffer.as_mut_ptr().cast()) }.is_null() {
+        return Err(io::Error::last_os_error());
+    }
+
+    let resolved = CStr::from_bytes_until_nul(&buffer).expect("`realpath` terminates its result");
+    Ok(OsStr::from_bytes(resolved.to_bytes()).into())
 }
 
 pub(super) fn lock(file: &File, locking: Locking) -> io::Result<bool> {

@@ -36,7 +36,7 @@ pub fn library_path() -> Option<PathBuf> {
     };
     let path = path_from_bytes(name.to_bytes())?;
     // The application may have changed its working directory since it loaded the library.
-    path.is_relative().then(|| mapped_at(base)).flatten().or_else(|| fs::canonicalize(path).ok())
+    path.is_relative().then(|| mapped_at(base)).flatten().or_else(|| crate::files::canonical(path).ok())
 }
 
 fn mapped_at(address: usize) -> Option<PathBuf> {

@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Once, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
-use strongroom_client::trace_file;
+use strongroom_client::{hold_output_files, release_output_files, trace_file};
 use strongroom_model::{Error, Result, ReturnCode};
 use strongroom_os::application::path_from_bytes;
 use strongroom_os::fork::{self, ForkDetector};
@@ -117,6 +117,7 @@ pub(crate) fn initialize(
     }
     // This reads files, so it needs to be outside of the lock. If several threads do it, the first one wins.
     let module = Module::new(config)?;
+    hold_output_files();
     announce(&module)?;
     let _replacing = lock(&state.replacing);
     if state.module().is_some() {
@@ -264,7 +265,10 @@ fn register_fork_handlers() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         if token_directory::is_on() {
-            unload::register_handler(|| _ = std::panic::catch_unwind(|| finalize(false)));
+            unload::register_handler(|| {
+                let _ = std::panic::catch_unwind(|| finalize(false));
+                release_output_files();
+            });
         } else {
             unload::prevent();
         }

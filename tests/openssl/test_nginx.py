@@ -170,6 +170,14 @@ class Serving(Case):
                 nginx.check_handshakes_fail([self.ec], f"{sockets}/")
                 self.assertIn("permission denied", nginx.log())
 
+    def test_workers_of_another_user_appear_in_the_recording(self):
+        recording = self.cluster.file()
+        with Nginx(self.cluster, "engine", [self.ec], STRONGROOM_TRACE=recording) as nginx:
+            nginx.get(self.ec)
+            calls = map(json.loads, recording.read_text().splitlines())
+            signers = {call["process"] for call in calls if call["function"] == "C_Sign"}
+            self.assertEqual(len(signers & nginx.workers()), 1, signers)
+
     def test_nginx_names_the_configuration_that_its_user_cannot_read(self):
         config = network_configuration(self.cluster)
         # That user may be unable to reach the folder of the build.

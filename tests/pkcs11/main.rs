@@ -18,4 +18,5 @@ mod threads;
 mod unique_ids;
 mod vendor_limits;
 mod vendor_templates;
+mod workers;
 mod wycheproof;

@@ -178,6 +178,9 @@ class Habits(Project):
         printed = self.sh(script) if stays_loaded else self.same_output(script)
         self.assertEqual(printed, "[0, 0, 0] 0\n" * 3)
 
+        variables = "STRONGROOM_LOG=warn STRONGROOM_LOG_FILE=log STRONGROOM_TRACE=calls"
+        self.assertEqual(self.sh(f"{variables} {sys.executable} reload.py $LIB"), printed)
+
 
 if __name__ == "__main__":
     main()

@@ -31,6 +31,7 @@ mod json;
 mod log;
 mod login;
 mod node_pool;
+mod output_file;
 pub mod pin;
 pub mod process_log;
 mod refusals;
@@ -57,6 +58,7 @@ pub use config::{
 pub use crypto_user::{CallError, CryptoUser, KeyIdentifier, KeyQuery, UserOptions};
 pub use json::to_json;
 pub use log::{Level, LogFn};
+pub use output_file::{hold_output_files, release_output_files};
 pub use refusals::take_request_failure;
 pub use search::Search;
 pub use send::stop_reconnecting;

@@ -4,17 +4,16 @@
 
 use std::ffi::OsString;
 use std::fmt;
-use std::io::Write;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Once, OnceLock};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use strongroom_os::application::{is_privileged, write_to_standard_error};
-use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use crate::config::Logging;
 pub use crate::log::Level;
+use crate::output_file::LOG;
 
 impl Level {
     const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
@@ -44,6 +43,11 @@ impl Level {
 pub const LEVELS: &str = "off, error, warn, info, debug or trace";
 
 static LEVEL: AtomicU8 = AtomicU8::new(0);
+/// The ID of the process that has set [`LEVEL`]. In a forked child, it's the parent's.
+static LEVEL_PROCESS: AtomicU32 = AtomicU32::new(0);
+/// Whether `STRONGROOM_LOG` has set [`LEVEL`], which a configuration file then doesn't change.
+static IS_LEVEL_FROM_VARIABLE: AtomicBool = AtomicBool::new(false);
+
 /// The absolute path of the log file at the first [`set_up`]. An application may change its working directory
 /// and its environment later.
 static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
@@ -57,7 +61,14 @@ pub fn set_up() {
         let name = variable("STRONGROOM_LOG_FILE")?;
         std::path::absolute(name).ok()
     });
-    set_level("STRONGROOM_LOG", &variable("STRONGROOM_LOG").unwrap_or_default().to_string_lossy());
+
+    // A forked child without the variable keeps its parent's level, because servers clear the environment of
+    // their workers. A process that unsets the variable after its own initialization turns the log off.
+    let level = variable("STRONGROOM_LOG");
+    if level.is_some() || LEVEL_PROCESS.load(Ordering::Relaxed) == std::process::id() {
+        IS_LEVEL_FROM_VARIABLE.store(level.is_some(), Ordering::Relaxed);
+        set_level("STRONGROOM_LOG", &level.unwrap_or_default().to_string_lossy());
+    }
 
     static HOOK: Once = Once::new();
     // A library has its own copy of the standard library, so an application in Rust keeps its own hook.
@@ -76,9 +87,9 @@ pub fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty() && !is_privileged())
 }
 
-/// Applies the settings in the configuration file, unless the environment has a level.
+/// Applies the settings in the configuration file, unless `STRONGROOM_LOG` has set the level.
 pub fn configured(logging: &Logging) {
-    if variable("STRONGROOM_LOG").is_some() {
+    if IS_LEVEL_FROM_VARIABLE.load(Ordering::Relaxed) {
         return;
     }
     let Some(level) = &logging.log_level else { return };
@@ -88,6 +99,8 @@ pub fn configured(logging: &Logging) {
 
 /// Sets the level to the value of a setting. An unknown one gets a warning instead of an empty log.
 fn set_level(setting: &str, value: &str) {
+    LEVEL_PROCESS.store(std::process::id(), Ordering::Relaxed);
+
     let level = Level::parse(value);
     if level.is_some() || means_no_log(value) {
         LEVEL.store(level.map_or(0, |level| level as u8), Ordering::Relaxed);
@@ -117,7 +130,8 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
     if !enabled(level) {
         return;
     }
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+
+    let now = unix_time();
     let line = format!(
         "{}.{:03} strongroom[{}] {}: {message}\n",
         now.as_secs(),
@@ -125,15 +139,32 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
         std::process::id(),
         level.name()
     );
-    let configured = || CONFIGURED.get().and_then(|logging| logging.file_at(now.as_secs()));
-    // The application must not fail because of the log.
-    let _ = match FILE.get().cloned().flatten().or_else(configured) {
-        // Opened for each message. Some daemons close all descriptors that they don't know, and open others
-        // under the same numbers.
-        Some(path) => files::create(&path, PRIVATE, IfExists::Append)
-            .and_then(|mut file| file.write_all(line.as_bytes())),
-        _ => write_to_standard_error(&line),
+
+    let Some(path) = path() else {
+        // The application must not fail because of the log.
+        let _ = write_to_standard_error(&line);
+        return;
     };
+    if let Some(error) = LOG.append(&path, &line) {
+        let path = path.display();
+        tell_user(format_args!(
+            "the log can't be written to {path}: {error}. Set STRONGROOM_LOG_FILE to a file that can be written"
+        ));
+    }
+}
+
+/// Returns the present path of the log's file, or `None` if the log is off or goes to standard error.
+pub(crate) fn path() -> Option<PathBuf> {
+    if !enabled(Level::Error) {
+        return None;
+    }
+
+    let configured = || CONFIGURED.get()?.file_at(unix_time().as_secs());
+    FILE.get().cloned().flatten().or_else(configured)
+}
+
+fn unix_time() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }
 
 /// Tells the user on standard error, whatever the log's level is, what they must correct.

@@ -3,11 +3,12 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Once, OnceLock};
+use std::sync::OnceLock;
 
 use strongroom_os::files::{self, IfExists, PRIVATE};
 use strongroom_wire::{CallLine, CallRecord};
 
+use crate::output_file::RECORDING;
 use crate::process_log;
 
 /// The absolute path of the file at the first [`set_up`], since an application may change its working
@@ -30,26 +31,27 @@ pub fn set_up() {
 
 /// Reports whether there is a file.
 pub fn is_on() -> bool {
-    FILE.get().is_some_and(Option::is_some)
+    path().is_some()
+}
+
+/// Returns the path of the file, if there is one.
+pub(crate) fn path() -> Option<&'static Path> {
+    FILE.get()?.as_deref()
 }
 
 /// Appends a record.
 pub fn write(record: &CallRecord) {
-    let Some(path) = FILE.get().and_then(Option::as_ref) else { return };
+    let Some(path) = path() else { return };
     let stack = strongroom_stacks::save();
     let Ok(line) = crate::to_json(&CallLine(record, stack.as_deref())) else { return };
-    let written = append(path, line);
-    // Who sets the variable counts on the recording. One message is enough, since later calls mostly fail for
-    // the same reason.
-    static TOLD: Once = Once::new();
-    if let Err(error) = written {
-        TOLD.call_once(|| {
-            let path = path.display();
-            process_log::tell_user(format_args!(
-                "STRONGROOM_TRACE: calls can't be recorded in {path}: {error}. Name a file that can be written"
-            ));
-        });
+
+    if let Some(error) = RECORDING.append(path, &(line + "\n")) {
+        let path = path.display();
+        process_log::tell_user(format_args!(
+            "STRONGROOM_TRACE: calls can't be recorded in {path}: {error}. Name a file that can be written"
+        ));
     }
+
     if record.facts.fault.is_some_and(strongroom_stacks::take_breakpoint) {
         process_log::tell_user(format_args!(
             "the fault hits {}, which returns {}",
@@ -59,14 +61,13 @@ pub fn write(record: &CallRecord) {
     }
 }
 
-/// Appends a line to a recording.
+/// Appends a line to a recording, for the daemon.
 ///
 /// # Errors
 ///
 /// The system's error.
 pub fn append(path: &Path, mut line: String) -> io::Result<()> {
     line.push('\n');
-    // Opened for each line, as the log is, since some daemons close all descriptors that they don't know. One
-    // write for the line, so that processes can share the file.
+    // The line takes one write, so that processes can share the file.
     files::create(path, PRIVATE, IfExists::Append)?.write_all(line.as_bytes())
 }

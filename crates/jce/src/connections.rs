@@ -25,6 +25,7 @@ pub(crate) fn open(earlier: u64, message: &mut Reader<'_>) -> Result<Writer> {
     process_log::set_up();
     trace_file::set_up();
     let mut config = if message.flag()? { config_by_code(message)? } else { config_in_file(message)? };
+    strongroom_client::hold_output_files();
     config.clear_key_extraction |= message.flag()?;
     config.ecdh_without_kdf |= message.flag()?;
     let pin = Some(message.blob()?).filter(|pin| !pin.is_empty());

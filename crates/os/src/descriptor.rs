@@ -3,26 +3,82 @@
 use std::fs::File;
 #[cfg(unix)]
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::io;
+use std::io::{self, Write};
 use std::net::SocketAddr;
 #[cfg(unix)]
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::path::Path;
+
+#[cfg(unix)]
+use rustix::fs::{Mode, OFlags};
 
 use crate::files::{Identity, status_of};
 
 /// Something with a descriptor.
 pub trait Identify {
-    /// Returns what the descriptor refers to now. Takes one system call, or two in portable mode.
+    /// Returns what the descriptor refers to now. Takes one or two system calls.
     ///
     /// # Errors
     ///
-    /// The descriptor is closed.
+    /// The descriptor is closed, or is known to be the application's.
     fn identity(&self) -> io::Result<Identity>;
 }
 
 impl Identify for File {
     fn identity(&self) -> io::Result<Identity> {
         status_of(self).map(|status| status.identity)
+    }
+}
+
+/// A regular file that stays open for appending, so that a process can still write to it after it has changed
+/// its user or its root directory.
+#[derive(Debug)]
+pub struct HeldFile(File);
+
+impl HeldFile {
+    /// `O_NONBLOCK` has no effect on a regular file. It distinguishes this descriptor from one that the
+    /// application has opened under the same number, for the same file or for one that reuses its inode.
+    #[cfg(unix)]
+    const FLAGS: OFlags = OFlags::WRONLY.union(OFlags::APPEND).union(OFlags::NONBLOCK);
+
+    /// Opens a file, or creates a private one.
+    ///
+    /// # Errors
+    ///
+    /// Those of `open(2)`. `Unsupported` on Windows, where an open file would hinder its deletion, and for a
+    /// pipe or a device, whose reader would wait for the end of the process.
+    pub fn open(path: &Path) -> io::Result<Self> {
+        #[cfg(unix)]
+        if path.is_file() || !path.exists() {
+            let flags = Self::FLAGS | OFlags::CREATE | OFlags::CLOEXEC;
+            let file = rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)?;
+            return apart_from_standard(File::from(file)).map(Self);
+        }
+
+        let _ = path;
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Appends bytes.
+    ///
+    /// # Errors
+    ///
+    /// Those of `write(2)`, and `NotFound` if the file was deleted, since no one could read the bytes.
+    pub fn append(&self, bytes: &[u8]) -> io::Result<()> {
+        if status_of(&self.0)?.is_deleted {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        (&self.0).write_all(bytes)
+    }
+}
+
+impl Identify for HeldFile {
+    fn identity(&self) -> io::Result<Identity> {
+        #[cfg(unix)]
+        if !rustix::fs::fcntl_getfl(&self.0)?.contains(Self::FLAGS) {
+            return Err(rustix::io::Errno::BADF.into());
+        }
+        self.0.identity()
     }
 }
 

@@ -69,6 +69,7 @@ pub(super) fn cluster() -> Result<&'static ClusterConfig> {
         let config = Config::load(Caller::Library { files: &files })
             .map_err(|error| Reason::Configuration.because(error.to_string()))?;
         config.logging.iter().for_each(process_log::configured);
+        strongroom_client::hold_output_files();
         config
             .clusters
             .into_iter()

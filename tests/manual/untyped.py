@@ -7,6 +7,7 @@ PLAYED = {
     ("docs/guides/clients.md", "export OPENSSL_CONF"): ("tests/manual/test_recipes.py", "provider"),
     ("docs/guides/clients.md", "openssl req -key"): ("tests/manual/test_recipes.py", "provider"),
     ("docs/guides/clients.md", "openssl dgst -sign"): ("tests/manual/test_recipes.py", "provider"),
+    ("docs/guides/clients.md", "dnssec-"): ("tests/manual/test_servers.py", "sign_zone"),
     ("docs/guides/containers.md", "COPY"): ("tests/packages/test_containers.py", "test_compose_application_signs"),
     **{
         ("docs/guides/softhsm.md", instruction): ("tests/packages/test_softhsm.py", "test_user_signs_with_roots_token")

@@ -8,12 +8,12 @@ import signal
 import socket
 import ssl
 import subprocess
-import sys
 from pathlib import Path
 
 import cluster as clusters
 import keys
-from cluster import BIN, LIMIT, PASSWORD, wait_until
+from cluster import LIMIT, PASSWORD, wait_until
+from daemon import become_root
 from load import RSA_KEY_EXCHANGE, TLS12, TLS13, Client
 
 PR_SET_CHILD_SUBREAPER = 36
@@ -171,9 +171,7 @@ class Case(clusters.Case):
 
 def main_as_root():
     """Runs the tests as root, because only then can servers give their workers another user."""
-    if os.geteuid() != 0:
-        variables = [f"STRONGROOM_BIN_DIR={BIN}", f"PATH={os.environ['PATH']}"]
-        os.execvp("sudo", ["sudo", "-n", "env", *variables, sys.executable, "-B", *sys.argv])
+    become_root()
     clusters.main()
 
 

@@ -9,6 +9,7 @@ import select
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
@@ -203,6 +204,13 @@ class DaemonCase(unittest.TestCase):
 
 def main():
     unittest.main(verbosity=2)
+
+
+def become_root():
+    """Starts this program again with sudo, unless it runs as root."""
+    if os.geteuid() != 0:
+        variables = [f"STRONGROOM_BIN_DIR={BIN}", f"PATH={os.environ['PATH']}"]
+        os.execvp("sudo", ["sudo", "-n", "env", *variables, sys.executable, "-B", *sys.argv])
 
 
 def end(process):

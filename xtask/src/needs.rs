@@ -20,7 +20,7 @@ pub(crate) enum Need {
     Node,
     /// The AWS CLI, in any version.
     AwsCli,
-    /// OpenSSL, NGINX, libp11 and pkcs11-provider of Debian 13.
+    /// OpenSSL, libp11, pkcs11-provider and the servers that load them, of Debian 13.
     Debian13,
     /// The tests of python-pkcs11.
     PythonSuite,

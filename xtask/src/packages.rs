@@ -89,8 +89,9 @@ pub(crate) fn bootstrap(what: &str, options: &[&str], archive: &Path) -> Result<
 /// Unpacks the programs of Debian 13 that load OpenSSL's engine and provider, in the folder `debian-13` of
 /// the target directory.
 pub(crate) fn unpack_debian_13() -> Result<(), TaskError> {
-    const INCLUDE: &str = "--include=bash,coreutils,curl,dash,diffutils,grep,iproute2,libengine-pkcs11-openssl,\
-                           libgcc-s1,nginx,opensc,openssl,pkcs11-provider,util-linux";
+    const INCLUDE: &str = "--include=apache2-bin,bash,bind9-utils,coreutils,curl,dash,diffutils,grep,haproxy,\
+                           iproute2,libengine-pkcs11-openssl,libgcc-s1,nginx,opensc,openssl,pkcs11-provider,\
+                           util-linux";
     fill_once(&target().join("debian-13"), INCLUDE, |folder| {
         let archive = folder.join("system.tar");
         let mut download = as_root("mmdebstrap")?;

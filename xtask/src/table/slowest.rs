@@ -222,6 +222,14 @@ pub(super) const ONLY_FULL: &[Row] = &[
         paths: &["docs/guides/clients.md", "docs/guides/openssl.md", "*/test_recipes.py"],
     },
     Row {
+        tests: &["manual::servers"],
+        needs: &[Debian13],
+        paths: &[
+            "crates/client/", "crates/os/", "docs/guides/clients.md", "pkcs11-shim/", "*/test_recipes.py",
+            "tests/manual/test_servers.py",
+        ],
+    },
+    Row {
         tests: &["packages::kits::rust"],
         needs: &[],
         paths: &["crates/testkit/src/", "kits/rust/", "*/kits.rs"],

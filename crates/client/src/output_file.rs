@@ -56,7 +56,10 @@ impl OutputFile {
             Ok(mut file) => file.write_all(line.as_bytes()),
             Err(error) => self.with_held(|file| file.append(line.as_bytes())).unwrap_or(Err(error)),
         };
-        written.err().filter(|_| !self.has_failed.swap(true, Ordering::Relaxed))
+
+        let error = written.err()?;
+        let has_failed_before = self.has_failed.swap(true, Ordering::Relaxed);
+        if has_failed_before { None } else { Some(error) }
     }
 
     /// Opens the file. If that fails, as it does in a worker, the earlier descriptor stays.

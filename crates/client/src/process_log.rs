@@ -159,8 +159,10 @@ pub(crate) fn path() -> Option<PathBuf> {
         return None;
     }
 
-    let configured = || CONFIGURED.get()?.file_at(unix_time().as_secs());
-    FILE.get().cloned().flatten().or_else(configured)
+    match FILE.get() {
+        Some(Some(path)) => Some(path.clone()),
+        _ => CONFIGURED.get()?.file_at(unix_time().as_secs()),
+    }
 }
 
 fn unix_time() -> Duration {

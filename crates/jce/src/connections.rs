@@ -24,16 +24,19 @@ static LAST_NUMBER: AtomicU64 = AtomicU64::new(0);
 pub(crate) fn open(earlier: u64, message: &mut Reader<'_>) -> Result<Writer> {
     process_log::set_up();
     trace_file::set_up();
+
     let mut config = if message.flag()? { config_by_code(message)? } else { config_in_file(message)? };
-    strongroom_client::hold_output_files();
     config.clear_key_extraction |= message.flag()?;
     config.ecdh_without_kdf |= message.flag()?;
+    strongroom_client::hold_output_files();
+
     let pin = Some(message.blob()?).filter(|pin| !pin.is_empty());
     let (number, connection) = match get(earlier) {
         Ok(connection) if connection.serves(&config, pin.as_ref()) => (earlier, connection),
         _ => (LAST_NUMBER.fetch_add(1, Ordering::Relaxed) + 1, Arc::new(Connection::open(config, pin)?)),
     };
     table().insert(number, Arc::clone(&connection));
+
     let (config, settings) = (connection.config(), connection.cluster.profile_settings());
     let quirks = Quirk::ALL.iter().filter(|quirk| settings.has(**quirk)).map(|quirk| quirk.word());
     Ok(Writer::success()

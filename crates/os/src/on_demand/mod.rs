@@ -35,8 +35,14 @@ pub fn library_path() -> Option<PathBuf> {
         (CStr::from_ptr(std::ptr::NonNull::new(info.dli_fname.cast_mut())?.as_ptr()), info.dli_fbase.addr())
     };
     let path = path_from_bytes(name.to_bytes())?;
+
     // The application may have changed its working directory since it loaded the library.
-    path.is_relative().then(|| mapped_at(base)).flatten().or_else(|| crate::files::canonical(path).ok())
+    if path.is_relative()
+        && let Some(mapped) = mapped_at(base)
+    {
+        return Some(mapped);
+    }
+    crate::files::canonical(path).ok()
 }
 
 fn mapped_at(address: usize) -> Option<PathBuf> {

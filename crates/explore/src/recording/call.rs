@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use strongroom_model::{AWS_OK, AwsService, UnusualAnswer};
 
@@ -74,7 +74,9 @@ pub(crate) struct Arguments {
     pub(crate) flags: Option<u64>,
     pub(crate) mutex_functions: Option<u64>,
     template: Option<Template>,
+    #[serde(default, deserialize_with = "template_unless_handle")]
     public: Option<Template>,
+    #[serde(default, deserialize_with = "template_unless_handle")]
     private: Option<Template>,
     pub(super) returned_len: Option<u64>,
     pub(crate) returned_count: Option<u64>,
@@ -116,6 +118,12 @@ impl From<BTreeMap<String, Value>> for Template {
             names: attributes.into_keys().collect(),
         }
     }
+}
+
+/// Reads an argument that is a template in `C_GenerateKeyPair`, but a handle in `C_EncapsulateKey` and
+/// `C_DecapsulateKey`.
+fn template_unless_handle<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Template>, D::Error> {
+    Ok(Template::deserialize(Value::deserialize(deserializer)?).ok())
 }
 
 /// The function, mechanism and result of a call.
@@ -286,4 +294,18 @@ pub(crate) fn is_failure(code: &str) -> bool {
         "CKR_ATTRIBUTE_SENSITIVE",
     ];
     !ANSWERS.contains(&code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_of_an_encapsulation_is_not_taken_for_a_template() {
+        let parse = |text| serde_json::from_str::<Arguments>(text).unwrap();
+        assert!(parse(r#"{"public": 5}"#).public.is_none());
+        assert!(
+            parse(r#"{"private": {"CKA_TOKEN": true}}"#).private.is_some_and(|template| template.is_token)
+        );
+    }
 }

@@ -165,7 +165,6 @@ class Search(Case):
         self.assertEqual(self.without_variables("fault", "list", "--cluster", "other").stderr, "")
 
     def test_status_names_both_files_and_the_reasons(self):
-        self.other.write_text("[[cluster]]\nname = 'far'\nnodes = ['unix:/nowhere']\n")
         status = json.loads(self.without_variables("status").stdout)["data"]
         self.assertEqual(status["config"]["commands"], {"file": str(self.config), "reason": "from an argument"})
         self.assertEqual(status["config"]["applications"]["file"], str(self.other))

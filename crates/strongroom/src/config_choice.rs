@@ -32,7 +32,7 @@ pub(crate) fn for_module() -> Result<Choice, ConfigError> {
 }
 
 /// Returns a warning if the module wouldn't find the cluster that a command finds in `file`. Without a name,
-/// any cluster of the file will do.
+/// that is the first.
 pub(crate) fn mismatch(file: &Path, cluster: Option<&str>) -> Option<String> {
     let of_module = for_module().ok()?;
     let real = |path: &Path| as_caller(path, || canonical(path)).unwrap_or_else(|_| path.to_owned());
@@ -44,8 +44,8 @@ pub(crate) fn mismatch(file: &Path, cluster: Option<&str>) -> Option<String> {
     let clusters =
         |path: &Path| as_caller(path, || Config::from_file(path)).into_iter().flat_map(|of| of.clusters);
     let reached: Vec<_> = clusters(&of_module.path).flat_map(|cluster| cluster.nodes).collect();
-    let meant = clusters(file).filter(|meant| cluster.is_none_or(|name| meant.name == name));
-    if meant.flat_map(|cluster| cluster.nodes).any(|node| reached.contains(&node)) {
+    let meant = clusters(file).find(|meant| cluster.is_none_or(|name| meant.name == name));
+    if meant.is_some_and(|meant| meant.nodes.iter().any(|node| reached.contains(node))) {
         return None;
     }
 

@@ -145,17 +145,14 @@ impl<'a> Resolver<'a> {
 
         // A run can't have files of its own, because scripts change AWS's through sudo, sed or jq. So an
         // address from before the run is the machine's own, or that of an earlier run.
-        let run_start = self.run_start();
-        let is_before_run =
-            |time: Option<i128>| time.zip(run_start).is_some_and(|(time, start)| time < start);
         let changed = stamp(path).ok().map(|stamp| stamp.changed);
 
         let file = match read_aws_file(path, self.tool()) {
             Ok(file) => file,
-            Err(_) if is_before_run(changed) => return Ok(false),
+            Err(_) if self.is_before_run(changed) => return Ok(false),
             Err(error) => return Err(error),
         };
-        if file.has_address() && !is_before_run(file.recorded_address_time().or(changed)) {
+        if file.has_address() && !self.is_before_run(file.recorded_address_time().or(changed)) {
             return Ok(true);
         }
 
@@ -171,6 +168,11 @@ impl<'a> Resolver<'a> {
             (None, Caller::AwsName { file, .. }) => vec![file.into()],
             (None, _) => Vec::new(),
         }
+    }
+
+    /// Reports whether this process is in a run that started after `time`.
+    fn is_before_run(&self, time: Option<i128>) -> bool {
+        time.zip(self.run_start()).is_some_and(|(time, start)| time < start)
     }
 
     /// Returns the time at which the surrounding `strongroom run` started.

@@ -51,6 +51,7 @@ impl Cluster {
             revision,
             is_hidden,
         };
+
         let mut records = Vec::new();
         // Where nodes count wrong passwords separately, the highest count stays.
         let mut failures = BTreeMap::new();
@@ -69,6 +70,7 @@ impl Cluster {
             }
             state.profile()
         });
+
         let counted = |((role, name), count): ((Role, UserName), u32)| v2::CountedFailures {
             role: role.into(),
             user: name.to_string(),

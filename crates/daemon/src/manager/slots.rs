@@ -49,10 +49,10 @@ impl ClusterManager {
             }
         }
 
-        // Only commands create the other clusters in a home directory, and they also write the file.
-        let unrecorded: Vec<_> = (inventory.clusters.iter())
-            .filter(|(name, _)| !is_service_cluster(name) && !slots.clusters.contains_key(*name))
-            .collect();
+        let unrecorded: Vec<_> =
+            (inventory.clusters.iter()).filter(|(name, _)| needs_slot(name, &slots)).collect();
+
+        // If the inventory was lost too, clusters that only a command can have created show that a file existed.
         let from_commands =
             unrecorded.iter().filter(|(name, listed)| !is_managed_cluster(name) && !listed.is_shared);
         let had_file = inventory.files.contains(&ListedFile::ClientConfig) || from_commands.count() > 1;
@@ -67,9 +67,10 @@ impl ClusterManager {
             return false;
         }
 
-        let needs_slot = |name: &&String| !is_service_cluster(name) && !slots.clusters.contains_key(*name);
         self.inventory().change(|inventory| {
-            inventory.set_slots(inventory.clusters.keys().filter(needs_slot).cloned().collect());
+            inventory.set_slots(
+                inventory.clusters.keys().filter(|name| needs_slot(name, &slots)).cloned().collect(),
+            );
         });
         true
     }
@@ -102,4 +103,9 @@ impl ClusterManager {
         }
         Ok(())
     }
+}
+
+/// Returns whether a cluster is for applications, and its own record says nothing about its slot.
+fn needs_slot(name: &str, slots: &Slots) -> bool {
+    !is_service_cluster(name) && !slots.clusters.contains_key(name)
 }

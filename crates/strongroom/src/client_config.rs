@@ -65,10 +65,10 @@ pub(crate) fn load(home: &Home, wanted: Option<&str>) -> Result<Option<Config>, 
 
     // No command here creates the clusters of the CloudHSM API or of other machines. Applications get them
     // when a command first uses them.
-    let is_from_elsewhere = |cluster: &ClusterStatus| cluster.is_shared || is_managed_cluster(&cluster.name);
     let cluster = status.clusters.iter().find(|cluster| cluster.name == name);
+    let is_from_elsewhere = cluster.is_some_and(|cluster| cluster.is_shared || is_managed_cluster(&name));
     let is_lost = saved.is_err() && !slots.order.is_empty();
-    if !is_lost && cluster.is_some_and(is_from_elsewhere) && is_for_applications(&name, &slots) {
+    if !is_lost && is_from_elsewhere && is_for_applications(&name, &slots) {
         let _alone = secrets::lock(home)?;
         update(home)?;
     }
@@ -163,37 +163,41 @@ fn updated(
 
 /// Gives each of these clusters a table, in the recorded slot if that is free.
 fn add_tables(file: &mut ClientFile, home: &Home, slots: &Slots, names: &[&str]) {
-    // The table of a cluster that isn't served has a socket that nobody listens on.
-    let push = |file: &mut ClientFile, name: &str| {
-        let slot = file.push(name);
-        file.set_nodes(slot, home.path(), &[&home.socket(name, NodeId(0))]);
-    };
     if file.slots().is_empty() {
         for name in &slots.order {
-            push(file, name);
+            push_table(file, home, name);
         }
     }
 
-    let recorded = |name: &str| match slots.clusters.get(name) {
-        Some(Slot::At(slot)) => Some(*slot as usize),
-        _ => None,
-    };
     let mut missing: Vec<_> = names.iter().filter(|name| file.slot_of(name).is_none()).collect();
-    missing.sort_by_key(|name| recorded(name).unwrap_or(usize::MAX));
+    missing.sort_by_key(|name| recorded_slot(name, slots).unwrap_or(usize::MAX));
 
     for name in missing {
-        let Some(slot) = recorded(name) else {
-            push(file, name);
+        let Some(slot) = recorded_slot(name, slots) else {
+            push_table(file, home, name);
             continue;
         };
         for unused in file.slots().len()..=slot {
-            push(file, &format!("{UNUSED}{unused}"));
+            push_table(file, home, &format!("{UNUSED}{unused}"));
         }
         if file.slots()[slot].starts_with(UNUSED) {
             file.set(slot, "name", *name);
         } else {
-            push(file, name);
+            push_table(file, home, name);
         }
+    }
+}
+
+/// Appends a table. Unless the daemon serves the cluster, nothing listens on the table's socket.
+fn push_table(file: &mut ClientFile, home: &Home, name: &str) {
+    let slot = file.push(name);
+    file.set_nodes(slot, home.path(), &[&home.socket(name, NodeId(0))]);
+}
+
+fn recorded_slot(name: &str, slots: &Slots) -> Option<usize> {
+    match slots.clusters.get(name) {
+        Some(Slot::At(slot)) => Some(*slot as usize),
+        _ => None,
     }
 }
 
@@ -240,8 +244,10 @@ fn is_for_applications(name: &str, slots: &Slots) -> bool {
 /// socket that exists.
 fn leads_to_node(config: &Config, wanted: Option<&str>) -> bool {
     let cluster = config.clusters.iter().find(|cluster| wanted.is_none_or(|wanted| cluster.name == wanted));
-    let is_there = |node: &Endpoint| !matches!(node, Endpoint::Unix(socket) if !socket.exists());
-    cluster.is_some_and(|cluster| cluster.nodes.iter().any(is_there))
+    cluster.iter().flat_map(|cluster| &cluster.nodes).any(|node| match node {
+        Endpoint::Unix(socket) => socket.exists(),
+        _ => true,
+    })
 }
 
 fn read(home: &Home) -> Result<ClientFile, CliError> {

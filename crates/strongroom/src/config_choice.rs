@@ -1,9 +1,9 @@
 //! Which configuration commands use, and whether applications in this environment use the same.
 
 use std::env;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use strongroom_client::{Caller, Choice, Config, ConfigError, HOME_VARIABLE, Resolver, Step};
+use strongroom_client::{Caller, Choice, ClusterConfig, Config, ConfigError, HOME_VARIABLE, Resolver, Step};
 use strongroom_daemon_home::{Home, InventoryFile, ListedFile};
 use strongroom_os::files::canonical;
 use strongroom_os::places::default_home;
@@ -35,16 +35,13 @@ pub(crate) fn for_module() -> Result<Choice, ConfigError> {
 /// that is the first.
 pub(crate) fn mismatch(file: &Path, cluster: Option<&str>) -> Option<String> {
     let of_module = for_module().ok()?;
-    let real = |path: &Path| as_caller(path, || canonical(path)).unwrap_or_else(|_| path.to_owned());
-    if real(&of_module.path) == real(file) {
+    if real_path(&of_module.path) == real_path(file) {
         return None;
     }
 
     // Users copy the file to give an application other options.
-    let clusters =
-        |path: &Path| as_caller(path, || Config::from_file(path)).into_iter().flat_map(|of| of.clusters);
-    let reached: Vec<_> = clusters(&of_module.path).flat_map(|cluster| cluster.nodes).collect();
-    let meant = clusters(file).find(|meant| cluster.is_none_or(|name| meant.name == name));
+    let reached: Vec<_> = clusters_in(&of_module.path).flat_map(|cluster| cluster.nodes).collect();
+    let meant = clusters_in(file).find(|meant| cluster.is_none_or(|name| meant.name == name));
     if meant.is_some_and(|meant| meant.nodes.iter().any(|node| reached.contains(node))) {
         return None;
     }
@@ -68,4 +65,13 @@ fn resolve(caller: Caller<'_>, option: &HomeOption) -> Result<Choice, ConfigErro
         let choice = Resolver::new(caller, &variable).resolve()?;
         Ok(if is_argument { Choice { step: Step::Argument, ..choice } } else { choice })
     })
+}
+
+fn real_path(path: &Path) -> PathBuf {
+    as_caller(path, || canonical(path)).unwrap_or_else(|_| path.to_owned())
+}
+
+/// Returns the clusters of a file; none if it can't be used.
+fn clusters_in(path: &Path) -> impl Iterator<Item = ClusterConfig> {
+    as_caller(path, || Config::from_file(path)).into_iter().flat_map(|config| config.clusters)
 }

@@ -52,7 +52,7 @@ impl ClusterManager {
         let unrecorded: Vec<_> =
             (inventory.clusters.iter()).filter(|(name, _)| needs_slot(name, &slots)).collect();
 
-        // If the inventory was lost too, clusters that only a command can have created show that a file existed.
+        // If the inventory was lost too, clusters that only commands create show that a file existed.
         let from_commands =
             unrecorded.iter().filter(|(name, listed)| !is_managed_cluster(name) && !listed.is_shared);
         let had_file = inventory.files.contains(&ListedFile::ClientConfig) || from_commands.count() > 1;

@@ -47,6 +47,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
         );
         return Err(CliError::new(ErrorCode::DaemonRuns, message));
     }
+
     join_installation(&home, &super::serve::key_source(&home)?, &invitation, &certificates)
         .map_err(|error| CliError::new(ErrorCode::Store, error.to_string()))?;
     let _alone = secrets::lock(&home)?;
@@ -60,6 +61,7 @@ pub(crate) fn join(arguments: &Join) -> Result<Output, CliError> {
         }
         let status = daemon::running_status(&home)?;
         client_config::update(&home)?;
+
         let text =
             say(format!("This machine has joined, and serves {}.", count(status.clusters.len(), "cluster")))
                 .fields([

@@ -82,6 +82,7 @@ fn of_daemon(
     troubles.extend(
         without_cluster.take(MAX_OF_KIND).map(|trouble| apis::reported(manager, trouble, About::Daemon)),
     );
+
     troubles.sort_by_key(|trouble| std::cmp::Reverse(trouble.severity));
     troubles
 }

@@ -28,6 +28,7 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     let module = module_path::find()?;
     let home = &crate::commands::home(&options.home)?;
     let mut given = Given::open(&options.selection)?;
+
     if options.no_slot
         && let Some(name) = &options.name
         && client_config::slot_of(home, name).is_some()
@@ -36,10 +37,12 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
             format!("client.toml already has a slot for {name}: with --no-slot, choose another --name");
         return Err(CliError::new(ErrorCode::Usage, message));
     }
+
     let is_running = daemon::status(home)?.is_some();
     if options.dry_run {
         return restore_text::planned(home, &plan(home, is_running, &mut given, options)?);
     }
+
     if !is_running {
         home.prepare().map_err(CliError::from)?;
     }
@@ -52,6 +55,7 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
     };
     check_served(&restored.plan, &status)?;
     restored.warnings.extend(disagreements(home));
+
     let Some(name) = &options.name else {
         client_config::update(home)?;
         return restore_text::of_parts(home, &module, &restored, &status);
@@ -61,12 +65,13 @@ pub(super) fn run(options: &Restore) -> Result<Output, CliError> {
         .iter()
         .find(|cluster| cluster.name == *name)
         .ok_or(ControlError::UnexpectedResponse)?;
+
+    let mut slot = None;
     if options.no_slot {
         client_config::set_hidden(home, name, true)?;
+    } else if !is_service_cluster(name) {
+        slot = Some(client_config::slot_id(cluster, client_config::give_slot(home, name)?));
     }
-    let enter = || client_config::give_slot(home, name);
-    let slot = (!options.no_slot && !is_service_cluster(name)).then(enter).transpose()?;
-    let slot = slot.map(|index| client_config::slot_id(cluster, index));
     Ok(restore_text::of_cluster(home, &module, &restored, cluster, slot))
 }
 

@@ -64,6 +64,7 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
     if adds && settings.cluster_id.is_none() {
         return Err(CliError::new(ErrorCode::Usage, "name the new cluster with --cluster-id"));
     }
+
     let change = wanted(settings, &document)?;
     match adds {
         true => document.add(&change)?,
@@ -71,6 +72,7 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
     }
     document.record_address_time(&target.path, change.servers.is_some());
     let config = target.write(&mut document)?;
+
     let clusters: Vec<_> = config
         .clusters
         .iter()
@@ -90,6 +92,7 @@ fn change(settings: &Settings, adds: bool) -> Result<Output, CliError> {
         let ca = cluster.tls.as_ref().map(|tls| ("CA", tls.files().ca.display().to_string()));
         text = text.gap().say(format!("Cluster {}", cluster.name)).fields(nodes.chain(ca));
     }
+
     if settings.addresses.len() == 1 {
         text = text.gap().say(
             "Programs learn the other nodes from this one, so they can't start while it's down. To avoid that, name all nodes after -a.",

@@ -70,6 +70,7 @@ impl Target {
             None => fs::create_dir_all(folder),
         };
         made.map_err(|error| unchanged(ErrorCode::File, &error.to_string()))?;
+
         let text = document.text();
         // The last cluster can be removed.
         let config = match document.is_empty() || self.missing(document).is_some() {

@@ -52,6 +52,7 @@ pub(super) fn request<T: FromResponse>(
         Err(error) if selection.home.home.is_some() => return Err(error),
         Err(_) => configured()?,
     };
+
     let name = name_at_daemon(&config);
     let response = connect(&config)?.call(name.as_deref(), request).map_err(|error| {
         CliError::new(

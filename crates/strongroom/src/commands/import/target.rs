@@ -98,6 +98,7 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
     let users = ClusterSecrets::new(officer.clone(), vec![user(source)?]);
     secrets.set(&source.cluster, users);
     secrets.save(home)?;
+
     if left.is_none() {
         let request = CreateCluster {
             name: source.cluster.clone(),
@@ -112,6 +113,7 @@ pub(super) fn create(home: &Home, source: &Source, nodes: u16) -> Result<Target,
         };
         request_cluster(home, &mut secrets, request, None, None)?;
     }
+
     let slot = client_config::give_slot(home, &source.cluster)?;
     // Applications read public keys on Edwards and Montgomery curves in SoftHSM's form, also new ones.
     client_config::change(home, &source.cluster, |file, slot| file.set(slot, "ec_point", "der"))?;

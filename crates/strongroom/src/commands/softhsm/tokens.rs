@@ -104,6 +104,7 @@ pub(super) fn run_with(wanted: &str, words: &[OsString]) -> Result<Output, CliEr
     // A connection keeps the daemon running, and so do the faults that can make this fail.
     let client = Client::new(ClusterConfig { call_timeout_ms: 200, ..daemon.client_config()? });
     let _ = client.probe();
+
     let home = privileges::enter(&admitted.home)?;
     secrets::lock(&home).and_then(|_alone| client_config::update(&home))?;
     privileges::leave();

@@ -19,7 +19,7 @@ pub(super) struct Configuration {
 }
 
 impl Configuration {
-    /// Searches as commands for keys and the module do. A running daemon reports the mistakes in its own file.
+    /// Searches as commands for keys and the module do. A running daemon checks its own file.
     pub(super) fn find(option: &HomeOption, home: &Home, is_running: bool) -> Self {
         let commands = config_choice::for_keys(option).ok();
         let applications = config_choice::for_module().ok();
@@ -45,21 +45,28 @@ impl Configuration {
 
     /// Adds the files to a text.
     pub(super) fn describe(&self, text: Text) -> Text {
-        let shown = |choice: &Option<Choice>| {
-            choice.as_ref().map_or_else(|| "none found".to_owned(), Choice::to_string)
-        };
-        let fields = [("commands", shown(&self.commands)), ("applications", shown(&self.applications))];
+        let fields = [
+            ("commands", to_text(self.commands.as_ref())),
+            ("applications", to_text(self.applications.as_ref())),
+        ];
         text.gap().say("Configuration").fields(fields)
     }
 
     /// Adds the members `config` and `warnings` to the JSON.
     pub(super) fn add_to(&self, mut described: Value) -> Value {
-        let of = |choice: &Choice| json!({ "file": choice.path.to_string_lossy(), "reason": choice.step.reason() });
         described["config"] = json!({
-            "commands": self.commands.as_ref().map(of),
-            "applications": self.applications.as_ref().map(of),
+            "commands": self.commands.as_ref().map(to_json),
+            "applications": self.applications.as_ref().map(to_json),
         });
         described["warnings"] = json!(self.warnings);
         described
     }
+}
+
+fn to_text(choice: Option<&Choice>) -> String {
+    choice.map_or_else(|| "none found".to_owned(), Choice::to_string)
+}
+
+fn to_json(choice: &Choice) -> Value {
+    json!({ "file": choice.path.to_string_lossy(), "reason": choice.step.reason() })
 }

@@ -2,12 +2,13 @@
 
 import json
 import os
+import select
 import subprocess
 import sys
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "support"))
-from daemon import LIMIT, PASSWORD, DaemonCase, main
+from daemon import FAST_HASHES, LIMIT, PASSWORD, DaemonCase, end, main
 
 
 class Up(DaemonCase):
@@ -63,6 +64,22 @@ class Up(DaemonCase):
             self.cluster.strongroom("key", "list", "--cluster", name)
         self.cluster.run("strongroom", "run", "--crypto-user", "web:-", "--human", stdin=line)
         self.cluster.run("strongroom", "run", "--crypto-user", "web:-", "strongroom", "key", "list", stdin=line)
+
+    def test_signal_right_after_the_output_ends_a_daemon_in_the_foreground(self):
+        home = self.cluster.file()
+        self.addCleanup(self.cluster.strongroom, "down", "--home", home)
+        # On one core, the reader of the output usually runs before the command goes on.
+        self.addCleanup(os.sched_setaffinity, 0, os.sched_getaffinity(0))
+        os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+
+        line = ["strongroom", "up", "--foreground", "--home", home, "--nodes", "1", FAST_HASHES]
+        command = subprocess.Popen(line, env=self.cluster.plain, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
+        try:
+            self.assertTrue(select.select([command.stdout], [], [], LIMIT)[0])
+        finally:
+            end(command)
+        self.assertEqual(command.returncode, 0)
+        self.assertFalse(self.cluster.strongroom("status", "--home", home)["running"])
 
     def test_run_names_the_faults_that_never_fired(self):
         plan = self.cluster.file('[[fault]]\nstop = 1\n[[fault]]\nfunction = "C_Sign"\nreturn = "CKR_DEVICE_ERROR"')

@@ -63,8 +63,7 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
     if !arguments.foreground {
         return Ok(described);
     }
-    printer.print(Ok(described));
-    stay(&home)
+    stay(&home, || _ = printer.print(Ok(described)))
 }
 
 /// Adds warnings to the description of a cluster.
@@ -145,11 +144,14 @@ fn use_store(arguments: &args::Up, home: &Home) -> Result<(), CliError> {
     call(home, request).map_err(refused(ErrorCode::Store))
 }
 
-/// Waits until the daemon ends, and ends it at a signal.
-fn stay(home: &Home) -> Result<Output, CliError> {
+/// Waits until the daemon ends, and ends it at a signal. A supervisor may send the signal as soon as it has
+/// read the output of `print_ready`, so the handlers are installed first.
+fn stay(home: &Home, print_ready: impl FnOnce()) -> Result<Output, CliError> {
     let (sender, signals) = mpsc::channel();
     process::on_stop_signals(move |signal| _ = sender.send(signal))
         .map_err(|error| CliError::new(ErrorCode::Internal, format!("signals can't be watched: {error}")))?;
+    print_ready();
+
     while home.is_taken() {
         if signals.recv_timeout(PAUSE).is_ok() {
             daemon::end(home)?;

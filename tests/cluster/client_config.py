@@ -171,6 +171,16 @@ class Search(Case):
         self.assertIn(str(self.other), status["warnings"][0])
         self.assertEqual(self.command("status")["warnings"], [])
 
+    def test_status_reads_the_file_of_aws_in_its_format_under_any_name(self):
+        self.other.unlink()
+        cluster = {"hsm_ca_file": "home/authorities/customerCA.crt", "servers": [{"hostname": "127.0.0.1"}]}
+        file = self.cluster.file(json.dumps({"clusters": [{"cluster": cluster}]}))
+        env = self.cluster.plain | {"CLOUDHSM_CONFIG_FILENAME": str(file)}
+
+        status = json.loads(self.cluster.run("strongroom", "status", "--home", "none", env=env).stdout)["data"]
+        self.assertEqual(status["config"]["applications"]["file"], str(file))
+        self.assertEqual(status["warnings"], [])
+
     def test_worker_without_variables_keeps_its_parents_cluster(self):
         for name, value in ("STRONGROOM_HOME", self.cluster.home), ("STRONGROOM_CONFIG", self.config):
             self.assertEqual(self.worker(f"{name}=", **{name: value}), "default")

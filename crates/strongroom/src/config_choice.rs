@@ -31,6 +31,11 @@ pub(crate) fn for_module() -> Result<Choice, ConfigError> {
     resolve(Caller::Module, &HomeOption::default())
 }
 
+/// Reads the result of [`for_module`] as the module does. The file's name doesn't always show its format.
+pub(crate) fn load_as_module(choice: &Choice) -> Result<Config, ConfigError> {
+    as_caller(&choice.path, || Ok(Resolver::new(Caller::Module, &|name| env::var_os(name)).load()?.1))
+}
+
 /// Returns a warning if the module wouldn't find the cluster that a command finds in `file`. Without a name,
 /// that is the first.
 pub(crate) fn mismatch(file: &Path, cluster: Option<&str>) -> Option<String> {
@@ -40,8 +45,9 @@ pub(crate) fn mismatch(file: &Path, cluster: Option<&str>) -> Option<String> {
     }
 
     // Users copy the file to give an application other options.
-    let reached: Vec<_> = clusters_in(&of_module.path).flat_map(|cluster| cluster.nodes).collect();
-    let meant = clusters_in(file).find(|meant| cluster.is_none_or(|name| meant.name == name));
+    let reached: Vec<_> = clusters_of(load_as_module(&of_module)).flat_map(|cluster| cluster.nodes).collect();
+    let meant = clusters_of(as_caller(file, || Config::from_file(file)))
+        .find(|meant| cluster.is_none_or(|name| meant.name == name));
     if meant.is_some_and(|meant| meant.nodes.iter().any(|node| reached.contains(node))) {
         return None;
     }
@@ -72,6 +78,6 @@ fn real_path(path: &Path) -> PathBuf {
 }
 
 /// Returns the clusters of a file; none if it can't be used.
-fn clusters_in(path: &Path) -> impl Iterator<Item = ClusterConfig> {
-    as_caller(path, || Config::from_file(path)).into_iter().flat_map(|config| config.clusters)
+fn clusters_of(config: Result<Config, ConfigError>) -> impl Iterator<Item = ClusterConfig> {
+    config.into_iter().flat_map(|config| config.clusters)
 }

@@ -9,7 +9,6 @@ use strongroom_daemon_home::Home;
 use crate::args::HomeOption;
 use crate::config_choice;
 use crate::output::Text;
-use crate::privileges::as_caller;
 
 /// The files that are in use in this environment.
 pub(super) struct Configuration {
@@ -30,16 +29,19 @@ impl Configuration {
             warnings.extend(config_choice::mismatch(&own, None));
         }
 
-        let mut files = Vec::from_iter(applications.iter().map(|choice| choice.path.clone()));
-        files.retain(|file| absolute(file).is_ok_and(|file| file != own));
+        let mut errors = Vec::new();
+        if let Some(choice) = &applications
+            && absolute(&choice.path).is_ok_and(|file| file != own)
+        {
+            errors.extend(config_choice::load_as_module(choice).err());
+        }
         if !is_running && own.exists() {
-            files.push(own);
+            errors.extend(Config::from_file(&own).err());
         }
-        for file in files {
-            if let Err(error) = as_caller(&file, || Config::from_file(&file)) {
-                warnings.push(format!("Applications can't use their configuration: {error}"));
-            }
-        }
+        warnings.extend(
+            errors.iter().map(|error| format!("Applications can't use their configuration: {error}")),
+        );
+
         Self { commands, applications, warnings }
     }
 

@@ -25,7 +25,7 @@ mod reopen;
 pub(crate) mod restore_marker;
 pub(crate) mod root_keys;
 pub(crate) mod set_aside;
-mod slots;
+pub(crate) mod slots;
 mod start;
 pub(crate) mod unserved;
 
@@ -236,8 +236,10 @@ impl ClusterManager {
 
     /// Returns the name of the cluster that commands use without `--cluster`.
     pub(crate) fn first_cluster(&self) -> String {
-        self.list_slots();
-        self.inventory().get().slots.into_iter().next().unwrap_or_else(|| "default".to_owned())
+        let configured = self.configured_clusters().next().map(|cluster| cluster.name);
+        configured
+            .or_else(|| self.inventory().get().slots.into_iter().next())
+            .unwrap_or_else(|| "default".to_owned())
     }
 
     /// Returns the clusters of `client.toml`; none if it can't be read.

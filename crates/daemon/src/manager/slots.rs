@@ -95,14 +95,19 @@ impl ClusterManager {
         let follows_file = match cluster.slot() {
             None => true,
             Some(Slot::Hidden) => false,
-            // Applications on other machines may rely on the recorded slot.
-            Some(Slot::At(_)) => cluster.own_nodes().len() == cluster.members().len(),
+            Some(Slot::At(_)) => !is_slot_shared(cluster),
         };
         if follows_file && cluster.is_shared() {
             cluster.set_slot(Some(Slot::At(position)))?;
         }
         Ok(())
     }
+}
+
+/// Returns whether another machine has nodes of a cluster, so that its applications may rely on the recorded
+/// slot.
+pub(crate) fn is_slot_shared(cluster: &Cluster) -> bool {
+    cluster.own_nodes().len() < cluster.members().len()
 }
 
 /// Returns whether a cluster is for applications, and its own record says nothing about its slot.

@@ -7,6 +7,7 @@ use strongroom_daemon_home::ListedFile;
 use super::plain;
 use crate::manager::ClusterManager;
 use crate::manager::listed_files::read_intact;
+use crate::manager::slots::is_slot_shared;
 
 pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     let path = manager.home().client_config();
@@ -28,7 +29,7 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
         let cluster = service.cluster();
         if let Some(Slot::At(recorded)) = cluster.slot()
             && recorded as usize != here
-            && cluster.own_nodes().len() < cluster.members().len()
+            && is_slot_shared(cluster)
         {
             let text = format!("Cluster {name} has slot {here} here, but slot {recorded} on another machine");
             let remedy = format!(

@@ -47,6 +47,7 @@ pub(crate) fn plan(input: &[u8]) {
                 node: NodeId(at % 2),
                 process: [0; 16],
                 session: if is_bare { 0 } else { u64::from(at % 3) + 1 },
+                idle: (!is_bare).then_some(now / 2),
             },
             now,
         );

@@ -21,6 +21,7 @@ mod handles;
 mod log;
 mod login;
 mod login_state;
+mod lost_sessions;
 mod module;
 mod object_cache;
 mod objects;

@@ -126,7 +126,7 @@ pub(crate) fn end_with_last_session(slot: &Slot) {
 /// Ends the login if no session is open. Returns whether none is. The caller holds the slot's `login_lock`.
 fn log_out_without_sessions(slot: &Slot) -> bool {
     // Another thread may have opened a session since.
-    if slot.login_state.sessions() != (0, 0) {
+    if slot.has_sessions() {
         return false;
     }
     if let Some(client) = slot.connected() {

@@ -10,6 +10,7 @@ use cryptoki_sys::{CK_SESSION_HANDLE, CK_SLOT_ID};
 use strongroom_model::{Error, Result, ReturnCode, slot_alias};
 
 use crate::abi::{Call, Dest, IS_NARROW, narrow, widen};
+use crate::lost_sessions::{self, Loss};
 use crate::other_slots::OtherSlot;
 use crate::session::Session;
 use crate::slot::Slot;
@@ -83,7 +84,8 @@ impl Module {
     /// `SESSION_HANDLE_INVALID`.
     pub(crate) fn session(&self, handle: CK_SESSION_HANDLE) -> Result<Arc<Session>> {
         let handle = widen(handle);
-        read(&self.shard(handle).0).get(&handle).cloned().ok_or_else(|| no_session(handle))
+        let session = read(&self.shard(handle).0).get(&handle).cloned();
+        session.ok_or_else(|| self.no_session(handle))
     }
 
     /// `C_OpenSession`. The module never calls the callback.
@@ -96,6 +98,7 @@ impl Module {
         output.check()?;
         let handle = self.unused_handle(next_number);
         let session = Arc::new(Session::open(self.slot(slot)?, call, handle)?);
+        lost_sessions::before_new_session(self, session.slot(), session.client());
         {
             let _changing = state::changing();
             session.slot().count_session(session.is_read_write())?;
@@ -111,25 +114,35 @@ impl Module {
             let _changing = state::changing();
             write(&self.shard(handle).0).remove(&handle)
         };
-        let session = removed.ok_or_else(|| no_session(handle))?;
+        let session = removed.ok_or_else(|| self.no_session(handle))?;
         close(&session);
         Ok(())
     }
 
     /// `C_CloseAllSessions`.
     pub(crate) fn close_all_sessions(&self, slot: CK_SLOT_ID) -> Result<()> {
-        let slot = self.slot(slot)?;
+        self.close_sessions_of(self.slot(slot)?, |_| ());
+        Ok(())
+    }
+
+    /// Closes all sessions of a slot. `on_close` gets the handle of each.
+    pub(crate) fn close_sessions_of(&self, slot: &Arc<Slot>, on_close: impl Fn(u64)) {
         for shard in &self.sessions {
             let closed: Vec<_> = {
                 let _changing = state::changing();
                 let of_slot = |_: &u64, session: &mut Arc<Session>| Arc::ptr_eq(session.slot(), slot);
                 write(&shard.0).extract_if(of_slot).collect()
             };
-            for (_, session) in closed {
+            for (handle, session) in closed {
+                on_close(handle);
                 close(&session);
             }
         }
-        Ok(())
+    }
+
+    /// Returns the slot of a session that a fault plan has ended, and the cause.
+    pub(crate) fn lost_session(&self, handle: u64) -> Option<(&Arc<Slot>, Loss)> {
+        self.slots().iter().find_map(|slot| Some((slot, slot.lost_sessions.cause(handle)?)))
     }
 
     /// Reports whether a forked child has inherited the module, and hasn't called `C_Initialize` yet.
@@ -184,6 +197,16 @@ impl Module {
         }
     }
 
+    #[cold]
+    fn no_session(&self, handle: u64) -> Error {
+        match self.lost_session(handle) {
+            Some((_, loss)) => loss.error(ReturnCode::SESSION_HANDLE_INVALID),
+            None => {
+                Error::new(ReturnCode::SESSION_HANDLE_INVALID, format!("there is no session {handle:#x}"))
+            }
+        }
+    }
+
     fn shard(&self, handle: u64) -> &Shard {
         &self.sessions[(handle % SHARDS as u64) as usize]
     }
@@ -199,10 +222,6 @@ fn close(session: &Session) {
     if last {
         login::end_with_last_session(session.slot());
     }
-}
-
-fn no_session(handle: u64) -> Error {
-    Error::new(ReturnCode::SESSION_HANDLE_INVALID, format!("there is no session {handle:#x}"))
 }
 
 /// Returns the number of a new session. The first two billion are below 2^32, since some applications store them in 32 bits.

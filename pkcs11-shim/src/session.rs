@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use cryptoki_sys::{
     CK_FLAGS, CK_SESSION_INFO, CK_SESSION_VALIDATION_FLAGS_TYPE, CKF_ASYNC_SESSION, CKF_RW_SESSION,
@@ -36,6 +37,8 @@ pub(crate) struct Session {
     pub(crate) deferred: Mutex<Deferred>,
     /// Random bytes for the next calls.
     pub(crate) random: Mutex<RandomBlock>,
+    /// When the session was opened, or its last call under a fault plan or a recording ended.
+    pub(crate) last_call: Mutex<Instant>,
     /// True if nodes may have objects or operations that end with this session.
     has_node_state: AtomicBool,
     /// True if the session was removed from the table.
@@ -91,6 +94,7 @@ impl Session {
             authenticated: Mutex::default(),
             deferred: Mutex::default(),
             random: Mutex::default(),
+            last_call: Mutex::new(Instant::now()),
             has_node_state: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             is_inherited: false,
@@ -274,7 +278,14 @@ impl Session {
         let search = self.search.try_lock().ok().and_then(|mut search| search.take());
         let child = Self::with(self.handle, slot.clone(), client, self.read_write, ops);
         let deferred = self.deferred.try_lock().map(|deferred| deferred.clone()).unwrap_or_default();
-        Some(Self { search: Mutex::new(search), deferred: Mutex::new(deferred), is_inherited: true, ..child })
+        let last_call = self.last_call.try_lock().map_or_else(|_| Instant::now(), |last_call| *last_call);
+        Some(Self {
+            search: Mutex::new(search),
+            deferred: Mutex::new(deferred),
+            last_call: Mutex::new(last_call),
+            is_inherited: true,
+            ..child
+        })
     }
 }
 

@@ -17,6 +17,7 @@ use crate::handles::{HandleTable, Logouts, Rotation};
 use crate::library_name;
 use crate::log::{self, Level};
 use crate::login_state::{LoginState, User};
+use crate::lost_sessions::LostSessions;
 use crate::object_cache::ObjectCache;
 use crate::state;
 use crate::sync::{read, write};
@@ -43,6 +44,8 @@ pub(crate) struct Slot {
     pub(crate) rotation: Rotation,
     /// The sessions and the login.
     pub(crate) login_state: LoginState,
+    /// The sessions that a fault plan has ended.
+    pub(crate) lost_sessions: LostSessions,
     /// Held while a thread logs in or out, also during the request. A forked child gets a new one.
     pub(crate) login_lock: Mutex<()>,
     /// The presence of the cluster that the application knows.
@@ -113,6 +116,7 @@ impl Slot {
             logouts: Logouts::default(),
             handles: HandleTable::if_needed(),
             login_state: LoginState::default(),
+            lost_sessions: LostSessions::default(),
             login_lock: Mutex::default(),
             reported: ReportedPresence::default(),
             mechanisms: RwLock::default(),
@@ -263,6 +267,11 @@ impl Slot {
         self.login_state.add_session(read_write, self.role() == Some(Role::Admin), self.limits().sessions)
     }
 
+    /// Returns whether the application has a session with this slot.
+    pub(crate) fn has_sessions(&self) -> bool {
+        self.login_state.sessions() != (0, 0)
+    }
+
     /// Returns the cluster's profile with its options; those that `C_Initialize` knew before the client has
     /// reached the cluster.
     pub(crate) fn profile_settings(&self) -> ProfileSettings {
@@ -323,6 +332,7 @@ impl Slot {
         Self {
             login_state,
             reported,
+            lost_sessions: self.lost_sessions.in_child(),
             logouts: self.logouts.in_child(),
             handles: self.handles.as_ref().map(HandleTable::in_child),
             device_choice: self.device_choice.in_child(),

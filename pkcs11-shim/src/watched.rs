@@ -1,21 +1,27 @@
 //! Announces calls for a fault plan or a recording, and reports them to whoever records them. Only `C_Initialize` and failed calls come here
 //! otherwise.
 
+mod failure_report;
+
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Instant;
 
-use strongroom_client::{CallStart, Client, Route, Scope, SendOptions, take_request_failure, trace_file};
+use strongroom_client::{CallStart, Client, Route, Scope, SendOptions, trace_file};
 use strongroom_model::function::{self, Stage};
 use strongroom_model::{
-    Error, Function, Handle, MechanismType, NEEDS_REINITIALIZATION, Result, ReturnCode, UnusualAnswer,
+    Error, Function, Handle, IDLE_SESSION_ENDED, MechanismType, NEEDS_REINITIALIZATION, Result, ReturnCode,
+    UnusualAnswer,
 };
 use strongroom_wire::{AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord};
 
 use crate::abi::{Call, RawMechanism, narrow, widen};
 use crate::device::{Target, notes};
+use crate::lost_sessions::{self, Loss};
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
+use crate::sync::lock;
 use crate::{login, objects, operations, state};
 
 thread_local! {
@@ -29,6 +35,8 @@ pub(crate) struct WatchedCall<'a> {
     slot: Option<Arc<Slot>>,
     session: Option<Arc<Session>>,
     mechanism: Option<MechanismType>,
+    /// The cluster's handle of the key, if the call was announced.
+    key: Option<Handle>,
     /// The clusters that the call concerns, each with what its daemon said about it.
     clusters: Vec<(Arc<Client>, CallFacts)>,
     is_recorded: bool,
@@ -46,6 +54,7 @@ impl<'a> WatchedCall<'a> {
             slot: None,
             session: None,
             mechanism: None,
+            key: None,
             clusters: Vec::new(),
             is_recorded: trace_file::is_on(),
             has_restarted: false,
@@ -69,34 +78,48 @@ impl<'a> WatchedCall<'a> {
         let function = self.call.function();
         let can_fail =
             self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
-        let question =
-            if can_fail && !self.call.asks_for_length() { CallQuery::Verdict } else { CallQuery::Facts };
+        let question = match &self.session {
+            _ if !can_fail || self.call.asks_for_length() => CallQuery::Facts,
+            Some(session) => {
+                let idle = lock(&session.last_call).elapsed();
+                CallQuery::VerdictAfterIdle(u64::try_from(idle.as_millis()).unwrap_or(u64::MAX))
+            }
+            None => CallQuery::Verdict,
+        };
         let result = match self.slot.clone() {
             Some(slot) => self.announce_to(&[slot], Scope::Cluster, question),
             None => self.announce_to(module.slots(), Scope::Module, question),
         };
 
-        // Sessions also end when the token is removed from its slot (PKCS#11 3.2, section 5.6).
-        let code = result.as_ref().err().map(|error| error.code);
-        let has_lost_sessions =
-            self.has_restarted || (self.session.is_some() && code == Some(ReturnCode::DEVICE_REMOVED));
-        if has_lost_sessions && let Some(slot) = &self.slot {
-            module.close_all_sessions(narrow(slot.id())?)?;
-        }
-
-        let needs_reinitialization =
-            result.as_ref().is_err_and(|error| error.message == NEEDS_REINITIALIZATION);
-        if (has_lost_sessions || needs_reinitialization)
-            && let Some(slot) = &self.slot
-        {
-            slot.rotation.renew();
-        }
-
-        if code.is_some_and(|code| code != ReturnCode::BUFFER_TOO_SMALL) {
+        let error = result.as_ref().err();
+        self.end_lost_sessions(&module, error)?;
+        if error.is_some_and(|error| error.code != ReturnCode::BUFFER_TOO_SMALL) {
             // There may be nothing to end.
             let _ = self.end_after_failure(&module);
         }
         result
+    }
+
+    /// Ends the sessions that a fault has taken away.
+    fn end_lost_sessions(&self, module: &Module, error: Option<&Error>) -> Result<()> {
+        let Some(slot) = &self.slot else { return Ok(()) };
+        if self.has_restarted {
+            lost_sessions::lose_all(module, slot, Loss::Restart);
+        }
+
+        match (error, &self.session) {
+            (Some(error), Some(_)) if error.code == ReturnCode::DEVICE_REMOVED => {
+                lost_sessions::lose_all(module, slot, Loss::Removal);
+            }
+            (Some(error), Some(session)) if error.message == IDLE_SESSION_ENDED => {
+                slot.lost_sessions.remember(session.handle(), Loss::Idle);
+                // Another thread may have closed the session.
+                let _ = module.close_session(narrow(session.handle())?);
+            }
+            (Some(error), _) if error.message == NEEDS_REINITIALIZATION => slot.rotation.renew(),
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Ends what the call would end if no node answered. A search or a session that outlived its closing call
@@ -186,6 +209,8 @@ impl<'a> WatchedCall<'a> {
             _ => (question, None),
         };
 
+        self.key = key;
+
         let call =
             AnnouncedCall { function: self.call.function().name().to_owned(), mechanism, key, question };
         for (client, facts) in self.clusters.iter_mut().filter(|(client, _)| is_asked(client)) {
@@ -201,6 +226,11 @@ impl<'a> WatchedCall<'a> {
     /// Reports the call.
     pub(crate) fn end(self, result: ReturnCode) {
         ANSWER.set(None);
+        if let Some(session) = &self.session
+            && !self.call.asks_for_length()
+        {
+            *lock(&session.last_call) = Instant::now();
+        }
         if !self.is_recorded {
             return;
         }
@@ -268,32 +298,4 @@ impl<'a> WatchedCall<'a> {
 /// Reports whether a fault plan wants this answer for the present call.
 pub(crate) fn must_answer(answer: UnusualAnswer) -> bool {
     ANSWER.get() == Some(answer)
-}
-
-/// Reports a failed call to the consoles that run, unless a node has seen it fail. A call without a slot concerns all clusters.
-#[cold]
-pub(crate) fn report_refusal(call: &Call<'_>, error: &Error) {
-    // Applications try the interfaces from the newest on, so a missing one is no failure.
-    if take_request_failure()
-        || error.code.is_expected(!error.message.is_empty())
-        || call.function() == Function::C_GetInterface
-    {
-        return;
-    }
-    let Ok(module) = state::module() else { return };
-    let wants = |slot: &Slot| slot.connected().is_some_and(|client| client.wants_refusals());
-    if !module.slots().iter().any(|slot| wants(slot)) {
-        return;
-    }
-
-    let mut watched = WatchedCall::new(call);
-    watched.find_session_and_slot(&module);
-    let slots = if watched.slot.is_some() { watched.slot.as_slice() } else { module.slots() };
-    let (mechanism, key) = watched.uses();
-
-    for slot in slots.iter().filter(|slot| wants(slot)) {
-        let record = CallRecord { mechanism, ..watched.start.record(call.function().name(), error.code) };
-        let record = record.into_refusal(key.and_then(|key| slot.known_handle(key)), &error.message);
-        slot.connected().into_iter().for_each(|client| client.record(record.clone()));
-    }
 }

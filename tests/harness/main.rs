@@ -65,3 +65,9 @@ fn data(cluster: &Cluster, words: &[&str]) -> Value {
 fn refusal(cluster: &Cluster, words: &[&str]) -> String {
     run_any(&mut cluster.strongroom(words)).expect_failure().stdout()
 }
+
+/// Returns whether the daemon's watch page tells modules to report their calls.
+fn is_recorded(cluster: &Cluster) -> bool {
+    let page = std::fs::read(cluster.home().join("s/watch")).expect("the watch page");
+    u32::from(page[0]) & strongroom_wire::IS_RECORDED != 0
+}

@@ -1,7 +1,6 @@
 //! Metrics for Prometheus: they count what applications meet, whoever watches.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -236,9 +235,7 @@ fn a_node_that_delays_its_answers_delays_a_recorded_call_once() {
 /// Begins to record all calls.
 fn record(cluster: &Cluster) -> Background {
     let recording = Background::start(cluster.strongroom(&["trace", "record"]).stdout(Stdio::null()));
-    wait_until("calls are recorded", Duration::from_secs(20), || {
-        fs::read(cluster.home().join("s/watch")).expect("the flags")[0] != 0
-    });
+    wait_until("calls are recorded", Duration::from_secs(20), || super::is_recorded(cluster));
     recording
 }
 

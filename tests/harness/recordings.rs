@@ -50,8 +50,5 @@ fn a_recording_of_the_cluster_has_the_calls_of_all_applications() {
     });
     drop(recording);
     // Modules stop reporting some seconds later.
-    wait_until("the recording ends", Duration::from_secs(20), || {
-        let flags = fs::read(cluster.home().join("s/watch")).expect("the flags");
-        flags[0] == 0
-    });
+    wait_until("the recording ends", Duration::from_secs(20), || !super::is_recorded(&cluster));
 }

@@ -48,11 +48,17 @@ class Settings(Case):
                 self.assertIn("CKR_DEVICE_MEMORY", failed.stderr)
                 way.expect_signature(self.key)
 
+                call = self.cluster.strongroom("trace", "errors")["calls"][-1]
+                listed = [call[member] for member in ("program", "function", "result", "fault")]
+                self.assertEqual(listed, ["openssl", "C_Sign", "CKR_DEVICE_MEMORY", 1])
+
     def test_a_signature_survives_the_end_of_its_login(self):
         for way in WAYS:
             plan = self.cluster.plan('[[fault]]\nfunction = "C_Sign"\nnth = 1\nforget = "login"')
             with self.subTest(way=way), plan, self.cluster.expect(login=2):
                 way.expect_signature(self.key)
+                # A request has failed, but the application's call hasn't.
+                self.assertNotIn("NOT_LOGGED_IN", str(self.cluster.strongroom("trace", "errors")))
 
     def test_a_trace_and_a_log_have_the_calls_without_the_password(self):
         for way in WAYS:

@@ -107,6 +107,21 @@ fn client_is_served_in_the_common_protocol() {
 }
 
 #[test]
+fn failed_requests_are_listed_only_for_released_clients() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let request = Request::Destroy { handle: Handle(7) };
+    let message = Numbered::new(1, Envelope { attach: None, session: 1, extras: None, request });
+
+    for (protocol, listed) in [(PROTOCOL, 0), (BASE_PROTOCOL, 1)] {
+        let mut stream = connect(&cluster);
+        exchange(&mut stream, &bytes_of(&Hello { protocol, ..Hello::new(InstanceId([1; 16])) }));
+        result(&exchange(&mut stream, &bytes_of(&message))).unwrap_err();
+
+        assert_eq!(cluster.failed_calls().len(), listed, "protocol {protocol}");
+    }
+}
+
+#[test]
 fn client_takes_quirks_by_name_and_ignores_unknown_ones() {
     let cluster = Cluster::builder().profile("cloudhsm").nodes(1).start();
     let [_, _, info, _] = rows::<4>(CONVERSATION).find(|[name, ..]| *name == "Info").unwrap();

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use strongroom_model::{Error, NodeId, Profile, Result, ReturnCode, UnusualAnswer};
+use strongroom_model::{Error, Function, NodeId, Profile, Result, ReturnCode, UnusualAnswer};
 use strongroom_wire::{
     AnnouncedCall, CallFacts, CallQuery, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, NoForecast,
     Objection, Request, Response, UnexpectedResponse,
@@ -12,7 +12,7 @@ use strongroom_wire::{
 
 use crate::choice::{RUN, Route};
 use crate::client::Client;
-use crate::refusals::take_request_failure;
+use crate::failures::Failure;
 use crate::send::{NodeResponse, Patience, SendOptions};
 
 /// What a call belongs to.
@@ -41,7 +41,7 @@ impl Client {
     /// Announces a call, and waits as long as the daemon's fault plan says. `options` has its session and its
     /// route.
     pub fn announce(&self, call: &AnnouncedCall, scope: Scope, options: SendOptions<'_>) -> Announced {
-        let meets_plan = self.has_plan() && call.question == CallQuery::Verdict;
+        let meets_plan = self.has_plan() && call.question.asks_for_verdict();
         if meets_plan {
             self.follow_plan(scope);
         }
@@ -51,7 +51,9 @@ impl Client {
         let options = SendOptions { patience, ..options };
         let begun = Instant::now();
         let mut facts = CallFacts::default();
+        let mut judged_by = None;
         let verdict = self.ask(call, call.question, options).and_then(|(node, judgement)| {
+            judged_by = Some(node);
             facts = judgement.facts;
             let CallVerdict::Waits(number) = judgement.verdict else { return Ok(judgement.verdict) };
             let (_, rest) =
@@ -81,6 +83,16 @@ impl Client {
             // The node has gone. The call meets that, too.
             Err(_) => None,
         };
+
+        // If the call goes on, the failure of its announcement explains nothing.
+        let node = judged_by.or(Failure::take().and_then(|request| request.node));
+        if let Some(error) = &failure {
+            let AnnouncedCall { mechanism, key, .. } = *call;
+            let failure =
+                Failure::new(Function::named(&call.function).map_or("", Function::name), error.code);
+            Failure { mechanism, key, node, is_counted: true, fault: facts.fault, ..failure }.note();
+        }
+
         if meets_plan && options.route.only().is_none() {
             // The node has had its turn.
             self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
@@ -127,11 +139,20 @@ impl Client {
         matches!(request, Request::Announce(_) | Request::Ping) || self.only_records(request, extras)
     }
 
-    /// Reports whether the client sends a request only for a recording.
+    /// Returns whether a call's result doesn't depend on a request.
+    #[inline]
+    pub(crate) fn is_beside_call(request: &Request, extras: Option<&Extras>) -> bool {
+        matches!(
+            request,
+            Request::Ping | Request::Record(_) | Request::ReportFailure(_) | Request::LastRemoval
+        ) || extras.is_some_and(|extras| extras.is_rehearsal)
+    }
+
+    /// Reports whether the client sends a request only for a recording, a report or a check for removals.
     pub(crate) fn only_records(&self, request: &Request, extras: Option<&Extras>) -> bool {
         match request {
             Request::Announce(call) => call.question == CallQuery::Facts || !self.has_plan(),
-            Request::Record(_) => true,
+            Request::Record(_) | Request::ReportFailure(_) | Request::LastRemoval => true,
             _ => extras.is_some_and(|extras| extras.is_rehearsal) && self.has_forecasts(),
         }
     }
@@ -179,10 +200,6 @@ impl Client {
         let library = options.extras.map(|extras| extras.library).unwrap_or_default();
         let extras = Extras { is_rehearsal: true, library, ..Extras::default() };
         let options = SendOptions { extras: Some(&extras), patience: Patience::TryOnce, ..options };
-
-        let result = self.send(request, options);
-        // Nodes don't list a rehearsal among their failed calls.
-        take_request_failure();
-        Ok(result?.response)
+        Ok(self.send(request, options)?.response)
     }
 }

@@ -1,7 +1,7 @@
 //! Shows the work of the libraries for OpenSSL and Java to fault plans and recordings, as calls of PKCS#11
 //! functions.
 
-use strongroom_model::{Handle, MechanismType, NodeId, Result, ReturnCode};
+use strongroom_model::{Function, Handle, MechanismType, NodeId, Result, ReturnCode};
 use strongroom_wire::{
     AnnouncedCall, Argument, CallQuery, CallRecord, NoForecast, Objection, Request, Response,
 };
@@ -10,6 +10,7 @@ use crate::announce::Scope;
 use crate::call_start::CallStart;
 use crate::choice::Route;
 use crate::client::Client;
+use crate::failures::Failure;
 use crate::process_log::{self, Level};
 use crate::send::{NodeResponse, SendOptions};
 use crate::trace_file;
@@ -83,6 +84,20 @@ impl Client {
         });
         let fault = announced.as_ref().and_then(|(_, announced)| announced.failure.clone());
         let result = fault.map_or_else(|| run(session), Err);
+        if let Err(error) = &result {
+            let function = Function::named(function).map_or("", Function::name);
+            let request = Failure::take().unwrap_or(Failure::new(function, error.code));
+            let fault = announced.as_ref().and_then(|(_, announced)| announced.facts.fault);
+            Failure {
+                function,
+                mechanism: mechanism.or(request.mechanism),
+                key: key.or(request.key),
+                fault,
+                ..request
+            }
+            .note();
+        }
+
         let code = result.as_ref().map_or_else(|error| error.code, |_| ReturnCode::OK);
         process_log::write(Level::Trace, format_args!("{function} -> {code}"));
         if let Some((start, announced)) = announced.filter(|_| is_recorded) {

@@ -14,8 +14,10 @@ use crate::choice;
 pub use crate::choice::Route;
 use crate::config::ClusterConfig;
 use crate::conn::NOBODY;
+use crate::failures::Reports;
 use crate::fork_safe::ForkSafeLock;
 use crate::log::{Level, Log, LogFn};
+use crate::removals::KnownRemovals;
 pub use crate::send::{NodeResponse, Patience, SendOptions};
 use crate::state::State;
 use crate::wait::{OwnCacheLine, Wait};
@@ -62,6 +64,8 @@ pub struct Client {
     pub(crate) wait: Wait,
     pub(crate) bulk_requests: BulkRequests,
     pub(crate) watch: Watch,
+    pub(crate) removals: KnownRemovals,
+    pub(crate) reports: Reports,
     created: Instant,
 }
 
@@ -102,6 +106,8 @@ impl Client {
             wait: Wait::new(config.spin_us, config.call_timeout()),
             bulk_requests: BulkRequests::default(),
             watch,
+            removals: KnownRemovals::default(),
+            reports: Reports::default(),
             created: Instant::now(),
             config,
         }
@@ -243,7 +249,9 @@ impl Client {
         };
         let generation = state.login.as_ref().map_or(NOBODY, |login| login.generation);
         let watch = self.watch.in_child();
-        let child = Self::with(self.config.clone(), self.log, random_id(), self.process_group, state, watch);
+        let mut child =
+            Self::with(self.config.clone(), self.log, random_id(), self.process_group, state, watch);
+        child.removals = self.removals.in_child();
         child.generation.store(generation, Ordering::Release);
         child.generations.store(generation, Ordering::Release);
         child.renew_at.store(if generation == NOBODY { NEVER } else { 0 }, Ordering::Release);

@@ -26,6 +26,7 @@ mod crypto_user;
 mod delivery_error;
 mod descriptor;
 mod dial;
+mod failures;
 mod fork_safe;
 mod json;
 mod log;
@@ -34,7 +35,7 @@ mod node_pool;
 mod output_file;
 pub mod pin;
 pub mod process_log;
-mod refusals;
+mod removals;
 mod resend;
 mod search;
 mod send;
@@ -56,10 +57,10 @@ pub use config::{
     Resolver, Retry, STARTED_VARIABLE, Step, Tls, TlsFiles,
 };
 pub use crypto_user::{CallError, CryptoUser, KeyIdentifier, KeyQuery, UserOptions};
+pub use failures::{Failure, begin_call};
 pub use json::to_json;
 pub use log::{Level, LogFn};
 pub use output_file::{hold_output_files, release_output_files};
-pub use refusals::take_request_failure;
 pub use search::Search;
 pub use send::stop_reconnecting;
 pub use token_daemon::{Admitted, TokenDaemon};

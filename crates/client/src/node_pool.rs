@@ -178,6 +178,11 @@ impl NodePool {
         self.failures.load(Ordering::Relaxed) > 0 && now_ms() < self.backoff_until.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the node is in its longest backoff, as after a timeout.
+    pub(crate) fn is_silent(&self, now_ms: impl Fn() -> u64) -> bool {
+        self.failures.load(Ordering::Relaxed) > SILENT && self.is_backing_off(now_ms)
+    }
+
     /// Returns when the backoff ends.
     pub(crate) fn backoff_until(&self) -> u64 {
         self.backoff_until.load(Ordering::Relaxed)

@@ -49,8 +49,8 @@ pub(crate) struct ResendRules {
     after_busy: bool,
     /// True if the request may be sent once more after [`SendError::OutcomeUnknown`].
     after_unknown_outcome: bool,
-    /// True for an announcement or a record. Otherwise a plan would miss the call that finds the connection
-    /// of a stopped node.
+    /// True for a request that observes a call. Otherwise a plan would miss the call that finds the
+    /// connection of a stopped node.
     describes_call: bool,
 }
 
@@ -61,7 +61,9 @@ impl ResendRules {
         let after_busy = retry == Retry::Standard;
         let describes_call = match request {
             Request::Announce(call) => !matches!(call.question, CallQuery::Rest(_)),
-            request => matches!(request, Request::Record(_)),
+            request => {
+                matches!(request, Request::Record(_) | Request::ReportFailure(_) | Request::LastRemoval)
+            }
         };
         Self {
             after_busy,

@@ -18,7 +18,6 @@ use crate::choice::{self, Route};
 use crate::client::Client;
 use crate::delivery_error::{describe, outcome_unknown};
 use crate::node_pool::NodePool;
-use crate::refusals::note_failure;
 use crate::resend::{ResendRules, SendError, may_try_without_authentication};
 use crate::wait::InFlight;
 
@@ -102,17 +101,31 @@ impl Client {
         if !matches!(request, Request::Info | Request::Renew | Request::Logout | Request::CloseSession) {
             self.renew_if_due();
         }
-        let result = match (self.try_nodes(request, &options), options.route) {
+
+        let mut node = None;
+        let result = match (self.try_nodes(request, &options, &mut node), options.route) {
             (Err(error), Route::Authenticated { key, .. }) if may_try_without_authentication(&error) => {
-                self.try_nodes(request, &SendOptions { route: Route::Of(key), ..options })
+                self.try_nodes(request, &SendOptions { route: Route::Of(key), ..options }, &mut node)
             }
             (result, _) => result,
         };
-        result.inspect_err(|error| note_failure(request, error))
+
+        match &result {
+            _ if Self::is_beside_call(request, options.extras) => {}
+            Ok(_) => self.send_queued_reports(),
+            Err(error) => self.note_failure(request, node, error),
+        }
+        result
     }
 
-    /// Sends a request to one node after another until one answers.
-    fn try_nodes(&self, request: &Request, options: &SendOptions<'_>) -> Result<NodeResponse> {
+    /// Sends a request to one node after another until one answers. After an error, `failed_at` is the node
+    /// that refused the request or lost its response.
+    fn try_nodes(
+        &self,
+        request: &Request,
+        options: &SendOptions<'_>,
+        failed_at: &mut Option<NodeId>,
+    ) -> Result<NodeResponse> {
         let SendOptions { route, session, extras, patience, long_data, destination } = *options;
         let extras = extras.filter(|extras| !extras.is_empty());
         let (only, in_flight) = (route.only(), self.wait.begin());
@@ -170,7 +183,7 @@ impl Client {
             // After a failure each request is sent by itself.
             match self.send_to_node(&node_pool, &pending, std::mem::take(&mut may_batch)) {
                 Ok(Some(reply)) => {
-                    let response = reply.result?;
+                    let response = reply.result.inspect_err(|_| *failed_at = node_pool.node())?;
                     return match node_pool.node() {
                         Some(node) => Ok(NodeResponse { node, response }),
                         None => Err(UnexpectedResponse.into()),
@@ -182,14 +195,18 @@ impl Client {
                     describe(&mut reasons, &node_pool, &failure);
                     if let SendError::Disconnected(error) | SendError::Busy(error) = failure {
                         rejection = Some(error);
+                        *failed_at = node_pool.node();
                     }
                 }
                 Err(SendError::NotSent(error) | SendError::OutcomeUnknown(error)) => {
+                    *failed_at = node_pool.node();
                     return Err(outcome_unknown(&node_pool, &error));
                 }
-                Err(SendError::Disconnected(error) | SendError::Busy(error) | SendError::Fatal(error)) => {
+                Err(SendError::Disconnected(error) | SendError::Busy(error)) => {
+                    *failed_at = node_pool.node();
                     return Err(error);
                 }
+                Err(SendError::Fatal(error)) => return Err(error),
             }
             tried.push(node_pool);
         }

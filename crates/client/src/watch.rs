@@ -8,14 +8,14 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use strongroom_os::shared_memory::SharedWordReader;
-use strongroom_wire::{HAS_PLAN, IS_RECORDED, WANTS_REFUSALS, WATCH_FILE};
+use strongroom_os::shared_memory::SharedWordsReader;
+use strongroom_wire::{FLAGS_WORD, HAS_PLAN, IS_RECORDED, REMOVALS_WORD, WATCH_FILE};
 
 use crate::client::Client;
 use crate::config::{ClusterConfig, Endpoint};
 
 /// The page of the first daemon that this process uses. Each call reads its flags.
-static FIRST: OnceLock<Arc<SharedWordReader>> = OnceLock::new();
+static FIRST: OnceLock<Arc<SharedWordsReader>> = OnceLock::new();
 /// The number of other reasons to look at each call: another daemon, a daemon that is reached over TCP and
 /// said so, or a trace file.
 static OTHERS: AtomicU32 = AtomicU32::new(0);
@@ -26,7 +26,8 @@ const WATCHED: u32 = HAS_PLAN | IS_RECORDED;
 /// Reports whether a daemon or the user may want to know about calls.
 #[inline]
 pub fn is_watched() -> bool {
-    FIRST.get().is_some_and(|page| page.load() & WATCHED != 0) || OTHERS.load(Ordering::Relaxed) != 0
+    FIRST.get().is_some_and(|page| page.load(FLAGS_WORD) & WATCHED != 0)
+        || OTHERS.load(Ordering::Relaxed) != 0
 }
 
 /// Makes [`is_watched`] return true from now on.
@@ -37,7 +38,7 @@ pub fn watch_always() {
 /// What the daemon of one cluster wants to know.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
-    page: OnceLock<Arc<SharedWordReader>>,
+    page: OnceLock<Arc<SharedWordsReader>>,
     /// The flags that an answer has set, since the client can't see the page.
     told: AtomicU32,
     /// The number of the plan that the client knows.
@@ -67,8 +68,18 @@ impl Watch {
     }
 
     pub(crate) fn flags(&self) -> u32 {
-        let shown = self.page.get().map_or(0, |page| page.load());
+        let shown = self.page.get().map_or(0, |page| page.load(FLAGS_WORD));
         shown | self.told.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has_page(&self) -> bool {
+        self.page.get().is_some()
+    }
+
+    /// Returns the daemon's count of removals of tokens, if the client can see the page.
+    #[inline]
+    pub(crate) fn removals(&self) -> Option<u32> {
+        self.page.get().map(|page| page.load(REMOVALS_WORD))
     }
 
     /// Records what an answer says.
@@ -86,8 +97,8 @@ impl Watch {
 
 /// Maps the page of a daemon. The first stays mapped as long as the process lives, because calls read it
 /// without a lock.
-fn open(path: &Path) -> Option<Arc<SharedWordReader>> {
-    let page = Arc::new(SharedWordReader::open(path).ok()?);
+fn open(path: &Path) -> Option<Arc<SharedWordsReader>> {
+    let page = Arc::new(SharedWordsReader::open(path).ok()?);
     let first = FIRST.get_or_init(|| Arc::clone(&page));
     if first.file() != page.file() {
         watch_always();
@@ -108,11 +119,6 @@ impl Client {
     /// Reports whether the daemon has a fault plan, so that the module must announce calls.
     pub fn has_plan(&self) -> bool {
         self.watch.flags() & HAS_PLAN != 0
-    }
-
-    /// Reports whether the module must report the calls that it refuses itself.
-    pub fn wants_refusals(&self) -> bool {
-        self.watch.flags() & WANTS_REFUSALS != 0
     }
 
     /// Reports whether the module must announce and report calls.

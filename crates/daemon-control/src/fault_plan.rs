@@ -87,7 +87,7 @@ pub struct FailedCall {
     pub function: String,
     /// The name of the mechanism.
     pub mechanism: Option<String>,
-    /// The label of the key.
+    /// The label of the key, or else `id:` and the key's ID.
     pub key: Option<String>,
     /// The user who was logged in, or tried to log in.
     pub user: Option<String>,
@@ -95,4 +95,18 @@ pub struct FailedCall {
     pub result: String,
     /// Why it failed.
     pub reason: Option<String>,
+}
+
+/// Who made a failed call, and where it failed. These aren't members of [`FailedCall`], because older
+/// commands read that type.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CallOrigin {
+    /// The name of the program.
+    pub program: Option<String>,
+    /// The process ID.
+    pub process: Option<u32>,
+    /// The node at which the call failed; `None` if the call reached no node.
+    pub node: Option<u16>,
+    /// The line of the fault that hit the call.
+    pub fault: Option<usize>,
 }

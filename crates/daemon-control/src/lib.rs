@@ -25,7 +25,8 @@ pub use backup::{
 };
 pub use client::{ControlError, call};
 pub use fault_plan::{
-    FailedCall, FaultPlanCommand, FaultPlanStatus, FaultStatus, MonitorStatus, ObjectSummary, RecordedCalls,
+    CallOrigin, FailedCall, FaultPlanCommand, FaultPlanStatus, FaultStatus, MonitorStatus, ObjectSummary,
+    RecordedCalls,
 };
 pub use machines::{Invited, StoreSettings};
 pub use message::{

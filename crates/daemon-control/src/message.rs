@@ -11,7 +11,7 @@ use strongroom_wire::QuorumSettings;
 
 use super::backup::{BackupCommand, BackupInfo, KeyCopies, Part, RotatedKeys, VerifiedBackup};
 use super::fault_plan::{
-    FailedCall, FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls,
+    CallOrigin, FailedCall, FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls,
 };
 use super::machines::{Invited, StoreSettings};
 use super::restore::Restored;
@@ -207,8 +207,7 @@ pub enum ControlRequest {
         /// The most calls.
         limit: u16,
     },
-    /// Makes modules report the calls that they refuse themselves, until the daemon stops:
-    /// [`ControlResponse::Status`].
+    /// Has no effect, but older commands send it: [`ControlResponse::Status`].
     ReportRefusals,
     /// Lets all clients of a cluster cause its faults, until the daemon stops: [`ControlResponse::FaultPort`].
     AllowRemoteFaults {
@@ -279,6 +278,13 @@ pub enum ControlRequest {
     },
     /// Returns which of KMS and Private CA have keys but aren't served: [`ControlResponse::Apis`].
     InactiveApis,
+    /// As [`Self::FailedCalls`], with where each call came from: [`ControlResponse::FailedCallsWithOrigins`].
+    FailedCallsWithOrigins {
+        /// The cluster's name.
+        cluster: String,
+        /// The most calls.
+        limit: u16,
+    },
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -446,6 +452,8 @@ pub enum ControlResponse {
     Slots(Slots),
     /// AWS APIs.
     Apis(Vec<AwsApi>),
+    /// Failed calls, each with its origin.
+    FailedCallsWithOrigins(Vec<(FailedCall, CallOrigin)>),
 }
 
 /// The result of comparing a password with a user's hash.

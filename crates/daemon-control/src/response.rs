@@ -7,9 +7,9 @@ use strongroom_model::{Blob, NodeId};
 use strongroom_wire::QuorumSettings;
 
 use super::{
-    AuditHead, BackupInfo, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse, FailedCall,
-    FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, PasswordCheck, RecordedCalls, Restored,
-    RotatedKeys, SeededKms, Slots, Status, Trouble, UnfiredFaults, VerifiedBackup,
+    AuditHead, BackupInfo, CallOrigin, ClusterCertificates, ClusterStatus, ClusterTroubles, ControlResponse,
+    FailedCall, FaultPlanStatus, Invited, MonitorStatus, ObjectSummary, PasswordCheck, RecordedCalls,
+    Restored, RotatedKeys, SeededKms, Slots, Status, Trouble, UnfiredFaults, VerifiedBackup,
 };
 
 /// The content of one kind of [`ControlResponse`].
@@ -48,7 +48,7 @@ from_response! {
     MonitorStatus: Monitor(status) => status,
     Invited: Invited(invited) => invited,
     PathBuf: SetAside(folder) => folder,
-    Vec<FailedCall>: FailedCalls(calls) => calls,
+    Vec<(FailedCall, CallOrigin)>: FailedCallsWithOrigins(calls) => calls,
     Option<u16>: FaultPort(port) => port,
     u32: Ending { pid } => pid,
     Vec<(String, String)>: AwsResources(resources) => resources,

@@ -19,8 +19,8 @@ const MAX_TEXT: usize = 300;
 pub struct Clients {
     failed_logins: Mutex<Incidents>,
     refusals: Mutex<Incidents>,
-    /// The number of connections by process and protocol.
-    connections: Mutex<HashMap<(InstanceId, u16), usize>>,
+    /// The connected processes, each with its protocol.
+    connections: Mutex<HashMap<(InstanceId, u16), Connected>>,
     login_lines: LogLimiter,
 }
 
@@ -35,6 +35,13 @@ pub struct Incident {
     pub count: u64,
     /// When it happened last.
     pub last: Instant,
+}
+
+#[derive(Debug, Default)]
+struct Connected {
+    connections: usize,
+    /// When the process last asked for the token's last removal. Only PKCS#11 modules ask.
+    asked_for_removal_at: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -93,8 +100,23 @@ impl Clients {
 
     pub(crate) fn count(&self, instance: InstanceId, protocol: u16) -> Counted<'_> {
         let key = (instance, protocol);
-        *self.connections.lock().entry(key).or_default() += 1;
+        self.connections.lock().entry(key).or_default().connections += 1;
         Counted { clients: self, key }
+    }
+
+    /// Notes that a process knows of all removals of the token until `now`.
+    pub(crate) fn note_asked_for_removal(&self, instance: InstanceId, protocol: u16, now: u64) {
+        if let Some(connected) = self.connections.lock().get_mut(&(instance, protocol)) {
+            connected.asked_for_removal_at = connected.asked_for_removal_at.max(Some(now));
+        }
+    }
+
+    /// Returns whether a process follows the removals of the token, and hasn't asked since this one.
+    pub(crate) fn has_missed_removal(&self, instance: InstanceId, protocol: u16, removed_at: u64) -> bool {
+        let connections = self.connections.lock();
+        let asked_at =
+            connections.get(&(instance, protocol)).and_then(|connected| connected.asked_for_removal_at);
+        asked_at.is_some_and(|asked_at| asked_at < removed_at)
     }
 }
 
@@ -107,8 +129,9 @@ impl Incidents {
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
         let mut connections = self.clients.connections.lock();
-        if let Some(count @ 2..) = connections.remove(&self.key) {
-            connections.insert(self.key, count - 1);
+        match connections.get_mut(&self.key) {
+            Some(connected) if connected.connections > 1 => connected.connections -= 1,
+            _ => _ = connections.remove(&self.key),
         }
     }
 }

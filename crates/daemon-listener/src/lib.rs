@@ -48,7 +48,7 @@ use crate::tls::Handshakes;
 
 pub use clients::{Clients, Incident};
 pub use connections::Connections;
-pub use faults::interceptor::{ClusterInterceptor, Interceptor};
+pub use faults::interceptor::{ClusterInterceptor, Interceptor, TokenPresence};
 pub use faults::node::{InjectedFaults, MAX_DELAY_MS};
 pub use faults::plan::{CONSOLE_PLAN, RunningPlan};
 pub use tls::{AcceptError, TlsPolicy};

@@ -45,8 +45,14 @@ impl Peer {
         }
     }
 
+    /// Returns the ID of a local process, if the daemon can see it.
+    pub(crate) fn process(&self) -> Option<u32> {
+        let Self::Unix { pid: pid @ 1.., .. } = self else { return None };
+        u32::try_from(*pid).ok()
+    }
+
     /// Returns the name of the process; an empty one if it's unknown.
-    fn program(&self) -> &str {
+    pub(crate) fn program(&self) -> &str {
         let Self::Unix { pid, program, .. } = self else { return "" };
         program.get_or_init(|| plain(&name_of(pid).unwrap_or_default()))
     }

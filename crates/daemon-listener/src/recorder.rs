@@ -9,8 +9,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_daemon_home::{Home, HomeError};
-use strongroom_os::shared_memory::SharedWord;
-use strongroom_wire::{CallLine, CallRecord, HAS_PLAN, IS_RECORDED, NEXT_PLAN, WANTS_REFUSALS, WATCH_FILE};
+use strongroom_os::shared_memory::SharedWords;
+use strongroom_wire::{
+    ACCEPTS_REFUSALS, CallLine, CallRecord, FLAGS_WORD, HAS_PLAN, IS_RECORDED, NEXT_PLAN, REMOVALS_WORD,
+    WATCH_FILE,
+};
 
 /// The most bytes of calls that are kept.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
@@ -22,7 +25,7 @@ const IDLE: Duration = Duration::from_secs(5);
 /// The latest calls of all clusters.
 #[derive(Debug, Default)]
 pub struct Recorder {
-    page: OnceLock<SharedWord>,
+    page: OnceLock<SharedWords>,
     calls: Mutex<Calls>,
 }
 
@@ -56,15 +59,15 @@ impl Recorder {
     /// Creates the page in which modules see what the daemon wants to know.
     pub fn publish(&self, home: &Home) -> Result<(), HomeError> {
         let path = home.sockets().join(WATCH_FILE);
-        let page = SharedWord::create(&path).map_err(|error| HomeError::io("create", &path, error))?;
-        page.get().store(0, Ordering::Relaxed);
+        let page = SharedWords::create(&path).map_err(|error| HomeError::io("create", &path, error))?;
+        page.get(FLAGS_WORD).store(ACCEPTS_REFUSALS, Ordering::Relaxed);
         let _ = self.page.set(page);
         Ok(())
     }
 
     /// Tells modules that there is a new plan.
     pub fn count_plan(&self) {
-        self.page().get().fetch_add(NEXT_PLAN, Ordering::Relaxed);
+        self.page().get(FLAGS_WORD).fetch_add(NEXT_PLAN, Ordering::Relaxed);
     }
 
     /// Tells modules whether to announce calls.
@@ -72,29 +75,25 @@ impl Recorder {
         self.set(HAS_PLAN, has_plan);
     }
 
-    /// Tells modules whether to report the calls that they refuse themselves.
-    pub fn set_wants_refusals(&self, wants: bool) {
-        self.set(WANTS_REFUSALS, wants);
-    }
-
-    pub(crate) fn wants_refusals(&self) -> bool {
-        self.has(WANTS_REFUSALS)
+    /// Tells modules that a token has been removed.
+    pub fn count_removal(&self) {
+        self.page().get(REMOVALS_WORD).fetch_add(1, Ordering::Relaxed);
     }
 
     fn has(&self, flag: u32) -> bool {
-        self.page.get().is_some_and(|page| page.get().load(Ordering::Relaxed) & flag != 0)
+        self.page.get().is_some_and(|page| page.get(FLAGS_WORD).load(Ordering::Relaxed) & flag != 0)
     }
 
     fn set(&self, flag: u32, on: bool) {
         let page = self.page();
         if on {
-            page.get().fetch_or(flag, Ordering::Relaxed);
+            page.get(FLAGS_WORD).fetch_or(flag, Ordering::Relaxed);
         } else {
-            page.get().fetch_and(!flag, Ordering::Relaxed);
+            page.get(FLAGS_WORD).fetch_and(!flag, Ordering::Relaxed);
         }
     }
 
-    fn page(&self) -> &SharedWord {
+    fn page(&self) -> &SharedWords {
         self.page.get().expect("the daemon publishes the page at its start")
     }
 

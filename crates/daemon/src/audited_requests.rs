@@ -61,6 +61,7 @@ impl AuditedRequest {
             | R::Status | R::AuditHeads | R::RetryUnserved | R::AuditKey | R::Certificates { .. }
             | R::HasPasswordReset { .. } | R::Calls { .. } | R::Monitor { console: None, .. } | R::Shutdown
             | R::Objects { .. } | R::Keys { .. } | R::Troubles | R::FastPasswordHashes | R::FailedCalls { .. }
+            | R::FailedCallsWithOrigins { .. }
             | R::ReportRefusals | R::ServesHttps | R::RecordAwsCalls { .. } | R::AwsResources
             | R::IsUsed | R::UnfiredFaults | R::CheckPassword { .. } | R::QuorumSettings { .. }
             | R::NoteWriting(_) | R::Slots | R::SetHidden { .. } | R::InactiveApis => return None,

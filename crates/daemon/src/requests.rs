@@ -148,13 +148,14 @@ impl RequestHandler {
                 .manager
                 .allow_remote_faults(&cluster, port, Reach::Daemon)
                 .map(ControlResponse::FaultPort),
-            ControlRequest::FailedCalls { cluster, limit } => {
-                self.monitors.failed_calls(&cluster, limit.into()).map(ControlResponse::FailedCalls)
+            ControlRequest::FailedCalls { cluster, limit } => self
+                .monitors
+                .failed_calls(&cluster, limit)
+                .map(|calls| ControlResponse::FailedCalls(calls.into_iter().map(|(call, _)| call).collect())),
+            ControlRequest::FailedCallsWithOrigins { cluster, limit } => {
+                self.monitors.failed_calls(&cluster, limit).map(ControlResponse::FailedCallsWithOrigins)
             }
-            ControlRequest::ReportRefusals => {
-                self.monitors.report_refusals();
-                return self.handle(ControlRequest::Status);
-            }
+            ControlRequest::ReportRefusals => return self.handle(ControlRequest::Status),
             ControlRequest::LimitCapacity { cluster, hsm_type } => {
                 self.manager.limit_capacity(&cluster, hsm_type).map(ControlResponse::Cluster)
             }

@@ -27,7 +27,7 @@ impl Handler for TokenControl {
             R::Status | R::Troubles | R::FastPasswordHashes | R::ServesHttps | R::Shutdown | R::Certificates { .. }
             | R::Fault { .. } | R::FaultPlan { .. } | R::LimitCapacity { .. } | R::Calls { .. } | R::FailedCalls { .. }
             | R::Monitor { .. } | R::StopConsole | R::Objects { .. } | R::Keys { .. } | R::AuditHeads | R::AuditKey
-            | R::Slots => {
+            | R::Slots | R::FailedCallsWithOrigins { .. } => {
                 self.handler.handle(request)
             }
             _ => Err(RequestError::Failed(

@@ -8,7 +8,7 @@ use crate::parse::{ACTIONS, ATTEMPTS, BURST, LASTS, MESSAGE, ONWARDS};
 use crate::plan::{Action, Fault, Forgotten};
 
 /// The conditions that AWS calls lack.
-pub(crate) const PKCS11_CONDITIONS: [&str; 5] = ["mechanism", "user", "node", "process", "session"];
+pub(crate) const PKCS11_CONDITIONS: [&str; 6] = ["mechanism", "user", "node", "process", "session", "idle"];
 
 /// Checks a fault. Returns the member that doesn't fit, with the reason.
 pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, String)> {
@@ -42,6 +42,7 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
     let needs_key = *action == Some(Action::Forget(Forgotten::Key));
     let needed = [
         ("session", Part::Session, when.session.is_some()),
+        ("idle", Part::Session, when.idle.is_some()),
         ("mechanism", Part::Mechanism, !when.mechanisms.is_empty()),
         ("key", Part::Key, when.key.is_some()),
         ("forget", Part::Key, needs_key),
@@ -142,9 +143,10 @@ fn check_aws(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, St
 
     let Some(function) = when.aws_function() else { return Ok(()) };
     if let Some(name) = PKCS11_CONDITIONS.into_iter().find(|name| table.contains_key(*name)) {
+        let what = if name == "idle" { "session" } else { name };
         return Err((
             name,
-            format!("a call of {function} has no {name} that a plan knows: leave `{name}` out"),
+            format!("a call of {function} has no {what} that a plan knows: leave `{name}` out"),
         ));
     }
     match action {

@@ -110,6 +110,7 @@ mod tests {
             node: NodeId(0),
             process: process.to_le_bytes(),
             session: 7,
+            idle: None,
         };
         (0..MAX_NUMBERED as u128).for_each(|process| _ = counter.number(&call(process)));
         assert_eq!(counter.number(&call(u128::MAX)), Numbers::default());

@@ -7,7 +7,9 @@ use parking_lot::Mutex;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
-use strongroom_model::{Error, MechanismType, NEEDS_REINITIALIZATION, NodeId, ReturnCode, UnusualAnswer};
+use strongroom_model::{
+    Error, IDLE_SESSION_ENDED, MechanismType, NEEDS_REINITIALIZATION, NodeId, ReturnCode, UnusualAnswer,
+};
 
 use crate::counting::{Counter, Numbers};
 use crate::plan::{Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, Plan};
@@ -30,9 +32,9 @@ pub struct InterceptedCall<'a> {
     pub mechanism: Option<MechanismType>,
     /// The name of the user who is logged in.
     pub user: Option<&'a str>,
-    /// The label of the key that it uses.
+    /// The label of the key that it uses, or else `id:` and the key's ID.
     pub key: Option<&'a str>,
-    /// For an AWS call, the IDs, ARNs and aliases of all keys that it uses.
+    /// The other names of that key. For an AWS call, the IDs, ARNs and aliases of all keys that it uses.
     pub key_names: &'a [String],
     /// The node that gets the call.
     pub node: NodeId,
@@ -40,6 +42,8 @@ pub struct InterceptedCall<'a> {
     pub process: [u8; 16],
     /// The process's number of the session, or 0.
     pub session: u64,
+    /// How long the session had no call, if the module has said so.
+    pub idle: Option<Duration>,
 }
 
 /// What happens to a call.
@@ -420,6 +424,9 @@ impl FaultState {
             },
             Some(Action::Forget(Forgotten::Clients)) => {
                 Verdict::Fail(Error::new(ReturnCode::DEVICE_ERROR, NEEDS_REINITIALIZATION))
+            }
+            Some(Action::Forget(Forgotten::IdleSession)) => {
+                Verdict::Fail(Error::new(ReturnCode::SESSION_HANDLE_INVALID, IDLE_SESSION_ENDED))
             }
             Some(Action::Forget(Forgotten::User)) => {
                 fail(ReturnCode::PIN_INCORRECT, "the node doesn't have the user")

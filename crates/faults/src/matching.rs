@@ -88,16 +88,18 @@ impl Fault {
 impl Conditions {
     /// Reports whether a call meets the conditions, apart from those that count calls.
     pub(crate) fn include(&self, call: &InterceptedCall<'_>, numbers: Numbers, now: Duration) -> bool {
-        let Self { functions, mechanisms, user, key, node, process, session, from, until, .. } = self;
+        let Self { functions, mechanisms, user, key, node, process, session, idle, from, until, .. } = self;
         let is_any = functions.is_empty() && !is_of_module(call.function) && call.service().is_none();
         (is_any || functions.contains(&call.function))
             && (mechanisms.is_empty()
                 || call.mechanism.is_some_and(|mechanism| mechanisms.contains(&mechanism)))
             && user.as_ref().is_none_or(|user| call.user == Some(user))
-            && key.as_ref().is_none_or(|key| call.key == Some(key) || call.key_names.contains(key))
+            && key.as_ref().is_none_or(|key| call.uses_key(key))
             && node.is_none_or(|node| call.node == node)
             && (process.is_none() || numbers.process == *process)
             && (session.is_none() || numbers.session == *session)
+            // Modules note the time of a call only under a plan, so earlier idle time is unknown.
+            && idle.is_none_or(|least| call.idle.is_some_and(|idle| idle.min(now) >= least))
             && from.is_none_or(|from| from <= now)
             && until.is_none_or(|until| now < until)
     }
@@ -115,7 +117,17 @@ impl<'a> InterceptedCall<'a> {
             node: NodeId(0),
             process: [0; 16],
             session: 0,
+            idle: None,
         }
+    }
+
+    /// Returns whether the call uses the key that a plan names.
+    fn uses_key(&self, named: &str) -> bool {
+        let id = id_digits(named);
+        let has_id =
+            |name: &str| id.zip(id_digits(name)).is_some_and(|(id, own)| id.eq_ignore_ascii_case(own));
+
+        self.key == Some(named) || self.key_names.iter().any(|name| name == named || has_id(name))
     }
 
     /// Returns the API of an AWS call.
@@ -131,6 +143,13 @@ impl<'a> InterceptedCall<'a> {
             ReturnCode::KEY_HANDLE_INVALID
         }
     }
+}
+
+/// Returns the hexadecimal digits in a name such as `id:01ab`. The command prints IDs with `0x`, so that
+/// prefix is allowed.
+fn id_digits(name: &str) -> Option<&str> {
+    let digits = name.strip_prefix("id:")?.trim();
+    Some(digits.strip_prefix("0x").unwrap_or(digits))
 }
 
 impl Resource {

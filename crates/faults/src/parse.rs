@@ -16,7 +16,7 @@ use crate::words;
 /// The members of a plan.
 const OF_PLAN: [&str; 2] = ["seed", "fault"];
 /// The members that say when a fault happens.
-const CONDITIONS: [&str; 13] = [
+const CONDITIONS: [&str; 14] = [
     "function",
     "mechanism",
     "user",
@@ -24,6 +24,7 @@ const CONDITIONS: [&str; 13] = [
     "node",
     "process",
     "session",
+    "idle",
     "nth",
     "every",
     "probability",
@@ -219,6 +220,7 @@ fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, Invali
         node: table.get("node").map(|value| node(text, "node", value)).transpose()?,
         process: integer("process", 1)?,
         session: integer("session", 1)?,
+        idle: time("idle")?,
         nth: nth.transpose()?.unwrap_or_default(),
         every: integer("every", 1)?,
         probability: probability.transpose()?,
@@ -300,7 +302,7 @@ fn action(
                 ("user", Forgotten::User),
                 ("login", Forgotten::Login),
                 ("session-keys", Forgotten::SessionKeys),
-                ("sessions", Forgotten::Sessions),
+                ("sessions", if when.idle.is_some() { Forgotten::IdleSession } else { Forgotten::Sessions }),
                 ("clients", Forgotten::Clients),
             ];
             text.choice(name, value, &choices).map(Action::Forget)

@@ -67,7 +67,7 @@ pub struct Conditions {
     pub mechanisms: Vec<MechanismType>,
     /// The name of the user who is logged in.
     pub user: Option<String>,
-    /// The label of the key that the call uses.
+    /// The label of the key that the call uses, or `id:` and the key's ID.
     pub key: Option<String>,
     /// The node that gets the call.
     pub node: Option<NodeId>,
@@ -75,6 +75,8 @@ pub struct Conditions {
     pub process: Option<u64>,
     /// The number of the session in its process, from 1, in the order of their first calls.
     pub session: Option<u64>,
+    /// How long the session had no call, at least.
+    pub idle: Option<Duration>,
     /// Which of the calls that meet the conditions above, from 1; all if it's empty.
     pub nth: Vec<u64>,
     /// Every so many of them.
@@ -155,6 +157,8 @@ pub enum Forgotten {
     SessionKeys,
     /// The sessions and logins of all processes, as in a restart.
     Sessions,
+    /// The session of the call. It's what `forget = "sessions"` means in a fault with `idle`.
+    IdleSession,
     /// All processes: their calls fail until they finalize the module and initialize it again.
     Clients,
 }

@@ -21,6 +21,7 @@ fn call(function: &str, process: u8, session: u64) -> InterceptedCall<'_> {
         node: NodeId(0),
         process: [process; 16],
         session,
+        idle: None,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use strongroom_faults::{Break, DueEvent, Event, InterceptedCall, Inventory, Judge, Nodes, Plan, Verdict};
-use strongroom_model::{MechanismType, NodeId, ReturnCode, UnusualAnswer};
+use strongroom_model::{IDLE_SESSION_ENDED, MechanismType, NodeId, ReturnCode, UnusualAnswer};
 
 const CALL: InterceptedCall<'static> = InterceptedCall {
     function: "C_Sign",
@@ -14,6 +14,7 @@ const CALL: InterceptedCall<'static> = InterceptedCall {
     node: NodeId(0),
     process: [1; 16],
     session: 7,
+    idle: None,
 };
 
 fn judge(plan: &str) -> Judge {
@@ -295,5 +296,42 @@ fn answer_that_cannot_happen_is_refused() {
     ] {
         let message = Plan::parse(format!("[[fault]]\n{fault}").as_bytes()).unwrap_err().message;
         assert!(message.contains(reason), "{message}");
+    }
+}
+
+#[test]
+fn key_is_matched_by_its_label_or_its_id() {
+    let key_names = ["tls".to_owned(), "id:01ab".to_owned()];
+    let call = InterceptedCall { key_names: &key_names, ..CALL };
+    let fires = |key| {
+        let judge = judge(&format!("[[fault]]\nkey = '{key}'\ndelay = '1ms'"));
+        judge.decide(&call, Duration::ZERO).line.is_some()
+    };
+
+    assert_eq!(["tls", "id:01ab", "id:01AB", "id:0x01ab"].map(fires), [true; 4]);
+    assert_eq!(["TLS", "01ab", "id:01", "id:"].map(fires), [false; 4]);
+}
+
+#[test]
+fn idle_time_counts_from_the_loading_of_the_plan() {
+    let judge = judge("[[fault]]\nidle = '30s'\nforget = 'sessions'");
+    let verdict = |idle: Option<u64>, now| {
+        let call = InterceptedCall { idle: idle.map(Duration::from_secs), ..CALL };
+        judge.decide(&call, Duration::from_secs(now)).verdict
+    };
+
+    assert_eq!(verdict(Some(100), 29), Verdict::GoOn);
+    assert!(matches!(verdict(Some(30), 30), Verdict::Fail(error) if error.message == IDLE_SESSION_ENDED));
+    // The process keeps its other sessions.
+    assert_eq!(verdict(Some(29), 100), Verdict::GoOn);
+    assert_eq!(verdict(None, 100), Verdict::GoOn);
+}
+
+#[test]
+fn idle_is_refused_for_calls_without_a_session() {
+    for function in ["C_OpenSession", "kms:Sign"] {
+        let plan = format!("[[fault]]\nfunction = '{function}'\nidle = '1s'\ndelay = '1ms'");
+        let message = Plan::parse(plan.as_bytes()).unwrap_err().message;
+        assert!(message.contains("has no session that a plan knows: leave `idle` out"), "{message}");
     }
 }

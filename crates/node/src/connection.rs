@@ -332,8 +332,10 @@ impl Connection {
                 Ok(Response::Done)
             }
             Request::Announce(call) => Ok(caller.names_in(&call)),
-            // The daemon reads it.
-            Request::Record(_) | Request::Ping => Ok(Response::Done),
+            // The daemon handles these.
+            Request::Record(_) | Request::Ping | Request::ReportFailure(_) | Request::LastRemoval => {
+                Ok(Response::Done)
+            }
             Request::Share { handle, user, shared } => caller.share(handle, &user, shared),
             Request::Ownership { handle } => caller.ownership(handle),
             Request::Persist { handle } => caller.persist(handle),

@@ -77,6 +77,8 @@ pub struct Node {
     pub(crate) auth: NodeAuthState,
     process_groups: Mutex<HashMap<InstanceId, Arc<ProcessGroup>>>,
     next_session_object: AtomicU64,
+    /// The session objects with lower numbers ended in [`Self::lose_session_state`].
+    lost_session_objects: AtomicU64,
     /// The session keys of all clients.
     pub(crate) session_keys: Arc<SessionKeys>,
     /// The memory that all clients use between their calls.
@@ -112,6 +114,7 @@ impl Node {
             auth: NodeAuthState::default(),
             process_groups: Mutex::default(),
             next_session_object: AtomicU64::new(1),
+            lost_session_objects: AtomicU64::new(0),
             session_keys: Arc::default(),
             memory: Arc::default(),
             clients: AtomicUsize::new(0),
@@ -154,7 +157,15 @@ impl Node {
 
     /// Deletes all session objects and ends all multi-part operations, as a restart of the HSM does.
     pub fn lose_session_state(&self) {
+        self.lost_session_objects.store(self.next_session_object.load(Ordering::Relaxed), Ordering::Relaxed);
         self.process_groups().iter().for_each(|process_group| process_group.clear());
+    }
+
+    /// Returns whether a session object is from before the node's last start, or its last loss of all
+    /// session objects.
+    pub fn has_lost(&self, handle: Handle) -> bool {
+        let serial = u32::try_from(self.lost_session_objects.load(Ordering::Relaxed)).unwrap_or(u32::MAX);
+        (Handle::session(self.id, 0, 0)..Handle::session(self.id, self.boot, serial)).contains(&handle)
     }
 
     /// Connects a client. Dropping the connection ends it, and deletes the client's session objects after its last one.

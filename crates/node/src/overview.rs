@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strongroom_model::{
     AttributeType as A, Attributes, Handle, KeyType, ObjectClass, ObjectLocation, Profile, Role, UserName,
-    Value,
+    Value, hex,
 };
 use strongroom_wire::Extras;
 
@@ -80,6 +80,13 @@ impl StoredObject {
     pub fn label(&self, most: usize) -> std::borrow::Cow<'_, str> {
         let label = self.attributes.bytes(A::LABEL).unwrap_or_default();
         String::from_utf8_lossy(&label[..label.len().min(most)])
+    }
+
+    /// Returns the name by which fault plans can match the object's ID: `id:` and the ID in hexadecimal.
+    /// Returns `None` if the ID is empty, or longer than `most` bytes.
+    pub fn id_name(&self, most: usize) -> Option<String> {
+        let id = self.attributes.bytes(A::ID).filter(|id| (1..=most).contains(&id.len()))?;
+        Some(format!("id:{}", hex(id)))
     }
 
     /// Returns the class, and a key's type and size in bits if it has one.

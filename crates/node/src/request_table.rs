@@ -52,6 +52,8 @@ impl RequestProperties {
             Request::Announce(_) => (P::ReadClusterInfo, Nothing, None),
             Request::Ping => (P::ReadClusterInfo, Nothing, None),
             Request::Record(_) => (P::ReadClusterInfo, Nothing, None),
+            Request::ReportFailure(_) => (P::ReadClusterInfo, Nothing, None),
+            Request::LastRemoval => (P::ReadClusterInfo, Nothing, None),
             Request::Random { .. } => (P::ReadClusterInfo, NamedObjects, None),
             Request::Abandon { .. } => (P::ReadClusterInfo, NamedObjects, None),
 

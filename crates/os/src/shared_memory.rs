@@ -17,21 +17,21 @@ use rustix::{
 use crate::descriptor::Identify;
 use crate::files::{self, Identity, IfExists};
 
-/// The size of the file of a [`SharedWord`].
+/// The size of the file of [`SharedWords`].
 const PAGE: usize = 4096;
 
-/// The first word of a file, which this process writes and others read without a system call.
+/// The first two words of a file, which this process writes and others read without a system call.
 #[derive(Debug)]
-pub struct SharedWord(SharedWordReader);
+pub struct SharedWords(SharedWordsReader);
 
-/// Such a word in a read-only mapping, where a store would end the process.
+/// Such words in a read-only mapping, where a store would end the process.
 #[derive(Debug)]
-pub struct SharedWordReader {
+pub struct SharedWordsReader {
     page: MmapRaw,
     file: Identity,
 }
 
-impl SharedWord {
+impl SharedWords {
     /// Opens or creates the file. Other users can read it.
     ///
     /// # Errors
@@ -47,16 +47,16 @@ impl SharedWord {
             file.set_len(PAGE as u64)?;
         }
         let page = MmapOptions::new().len(PAGE).map_raw(&file)?;
-        Ok(Self(SharedWordReader { page, file: file.identity()? }))
+        Ok(Self(SharedWordsReader { page, file: file.identity()? }))
     }
 
-    /// Returns the word.
-    pub fn get(&self) -> &AtomicU32 {
-        self.0.word()
+    /// Returns the word with this index.
+    pub fn get(&self, index: usize) -> &AtomicU32 {
+        &self.0.words()[index]
     }
 }
 
-impl SharedWordReader {
+impl SharedWordsReader {
     /// Opens the file. It keeps no descriptor.
     ///
     /// # Errors
@@ -70,10 +70,10 @@ impl SharedWordReader {
         Ok(Self { page: MmapOptions::new().len(PAGE).map_raw_read_only(&file)?, file: file.identity()? })
     }
 
-    /// Returns the value of the word. A relaxed load is the only access that read-only memory allows.
+    /// Returns the value of a word. A relaxed load is the only access that read-only memory allows.
     #[inline]
-    pub fn load(&self) -> u32 {
-        self.word().load(Ordering::Relaxed)
+    pub fn load(&self, index: usize) -> u32 {
+        self.words()[index].load(Ordering::Relaxed)
     }
 
     /// Identifies the file, whatever its path.
@@ -83,8 +83,8 @@ impl SharedWordReader {
 
     #[inline]
     #[allow(unsafe_code)]
-    fn word(&self) -> &AtomicU32 {
-        // SAFETY: a page is aligned and lives as long as `self`, and all processes access the word
+    fn words(&self) -> &[AtomicU32; 2] {
+        // SAFETY: a page is aligned and lives as long as `self`, and all processes access the words
         // atomically.
         unsafe { &*self.page.as_ptr().cast() }
     }
@@ -140,21 +140,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readers_see_the_word_also_after_the_writers_restart() {
+    fn readers_see_the_words_also_after_the_writers_restart() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("watch");
-        assert!(SharedWordReader::open(&path).is_err());
-        let writer = SharedWord::create(&path).unwrap();
-        let reader = SharedWordReader::open(&path).unwrap();
-        assert_eq!((reader.load(), reader.file()), (0, writer.0.file()));
-        writer.get().store(1, Ordering::Relaxed);
-        assert_eq!(reader.load(), 1);
+        assert!(SharedWordsReader::open(&path).is_err());
+        let writer = SharedWords::create(&path).unwrap();
+        let reader = SharedWordsReader::open(&path).unwrap();
+        assert_eq!((reader.load(0), reader.file()), (0, writer.0.file()));
+        writer.get(1).store(1, Ordering::Relaxed);
+        assert_eq!([reader.load(0), reader.load(1)], [0, 1]);
         files::set_mode(&path, files::PRIVATE).unwrap();
-        let restarted = SharedWord::create(&path).unwrap();
+        let restarted = SharedWords::create(&path).unwrap();
         #[cfg(unix)]
         assert_eq!(files::access(&path).unwrap().mode, 0o644);
-        assert_eq!(restarted.get().fetch_add(1, Ordering::Relaxed), 1);
-        assert_eq!(reader.load(), 2);
-        assert_ne!(SharedWord::create(&dir.path().join("other")).unwrap().0.file(), reader.file());
+        assert_eq!(restarted.get(1).fetch_add(1, Ordering::Relaxed), 1);
+        assert_eq!(reader.load(1), 2);
+        assert_ne!(SharedWords::create(&dir.path().join("other")).unwrap().0.file(), reader.file());
     }
 }

@@ -197,7 +197,7 @@ impl Session {
     pub(crate) fn new(home: Home, config: ClusterConfig) -> Self {
         let cluster = config.name.clone();
         Self(Rc::new(ClusterSession {
-            client: Arc::new(Client::new(config)),
+            client: Arc::new(Client::new(config).reporting_failed_requests()),
             home,
             cluster,
             logged_in: RefCell::new(None),

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, UnusualAnswer, at_most};
 
-use crate::Objection;
+use crate::{FailureReport, Objection};
 
 /// The most bytes in a text of a record. The module cuts longer ones.
 pub const MAX_TEXT: usize = 256;
@@ -32,6 +32,15 @@ pub enum CallQuery {
     Facts,
     /// What happens after [`CallVerdict::Waits`] with this number.
     Rest(u64),
+    /// As [`Self::Verdict`], for a session that had no call for this many milliseconds. It needs protocol 18.
+    VerdictAfterIdle(u64),
+}
+
+impl CallQuery {
+    /// Returns whether the daemon counts the call and decides about it.
+    pub const fn asks_for_verdict(self) -> bool {
+        matches!(self, Self::Verdict | Self::VerdictAfterIdle(_))
+    }
 }
 
 /// The daemon's answer about a call.
@@ -54,7 +63,7 @@ pub struct CallFacts {
     pub process: Option<u64>,
     /// The number of its session in the process.
     pub session: Option<u64>,
-    /// The label of its key.
+    /// The label of its key, or else `id:` and the key's ID.
     pub key: Option<String>,
     /// The line of the plan whose fault happened to it.
     pub fault: Option<u64>,
@@ -141,24 +150,30 @@ impl CallRecord {
         self
     }
 
-    /// Makes this the report of a call that the module has refused itself. That's no part of a recording. It's a record nevertheless,
-    /// because a node of an older version, on another machine, would close the connection after an unknown request.
-    #[must_use]
-    pub fn into_refusal(self, key: Option<Handle>, message: &str) -> Self {
-        let message = (REFUSAL.to_owned(), Argument::Text(message.chars().take(MAX_TEXT).collect()));
-        let key = key.map(|key| ("key".to_owned(), Argument::Number(key.0)));
-        Self { arguments: [message].into_iter().chain(key).collect(), ..self }
-    }
-
-    /// Returns the key and the message, if this is the report of a refusal.
-    pub fn refusal(&self) -> Option<(Option<Handle>, &str)> {
-        match self.arguments.as_slice() {
-            [(name, Argument::Text(message))] if name == REFUSAL => Some((None, message)),
+    /// Returns the failure, if this record is how a module from before protocol 18 reports a call that it has
+    /// refused. Such a record is no part of a recording.
+    pub fn refusal(&self) -> Option<FailureReport> {
+        let (message, key) = match self.arguments.as_slice() {
+            [(name, Argument::Text(message))] if name == REFUSAL => (message, None),
             [(name, Argument::Text(message)), (_, Argument::Number(key))] if name == REFUSAL => {
-                Some((Some(Handle(*key)), message))
+                (message, Some(Handle(*key)))
             }
-            _ => None,
-        }
+            _ => return None,
+        };
+
+        Some(FailureReport {
+            function: self.function.clone(),
+            error: Error::new(self.result, message),
+            mechanism: self.mechanism,
+            key,
+            user: None,
+            node: None,
+            is_counted: false,
+            fault: None,
+            program: self.program.clone(),
+            process: self.process,
+            age_ms: 0,
+        })
     }
 }
 

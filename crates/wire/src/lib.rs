@@ -16,6 +16,7 @@
 
 mod call_line;
 mod calls;
+mod failure_report;
 mod forecast;
 mod frame;
 mod handles;
@@ -39,6 +40,7 @@ pub use calls::{
     AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord, CallVerdict, Judgement, MAX_ARGUMENTS,
     MAX_RECORDED_HANDLES, MAX_TEXT, TemplateValue,
 };
+pub use failure_report::{FailureReport, REPORTS_FAILURES};
 pub use forecast::{NoForecast, Objection};
 pub use frame::{Frames, GOODBYE, append, decode, encode, encode_before_data, encode_secret, renumber};
 pub use long::{LONG, fill_last_data};
@@ -55,7 +57,8 @@ pub use quorum::{
     Signature, SignedChallenge,
 };
 pub use reply::{
-    AttributeResult, Found, MechanismEntry, Readiness, Reply, Response, TrustAnchorInfo, UserInfo,
+    AttributeResult, Found, LastRemoval, MechanismEntry, Readiness, Reply, Response, TrustAnchorInfo,
+    UserInfo,
 };
 pub use request::{Login, Operation, Request, StreamKind};
 pub use request_properties::{Properties, SessionState, Work};
@@ -64,4 +67,6 @@ pub use response_content::UnexpectedResponse;
 pub use shared_memory::{CAPACITY, DATA_CAPACITY, Destination, SharedMemoryChannel, WakePolicy};
 pub use strongroom_os::socket::{CONNECT_LIMIT, Stream, Transport};
 pub use vm_memory::VolatileSlice;
-pub use watch_page::{HAS_PLAN, IS_RECORDED, NEXT_PLAN, WANTS_REFUSALS, WATCH_FILE};
+pub use watch_page::{
+    ACCEPTS_REFUSALS, FLAGS_WORD, HAS_PLAN, IS_RECORDED, NEXT_PLAN, REMOVALS_WORD, WATCH_FILE,
+};

@@ -9,14 +9,17 @@ use std::io;
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, Library, Profile, Quirks, ReturnCode, at_most};
 
-use crate::{ClusterInfo, Extras, PREVIOUS_PROTOCOL, Rejection, Request, Response, Welcome, decode, encode};
+use crate::{
+    AnnouncedCall, CallQuery, ClusterInfo, Extras, PREVIOUS_PROTOCOL, Rejection, Request, Response, Welcome,
+    decode, encode,
+};
 
 /// The protocol that every version serves and speaks. `tests/released` has recordings of it.
 pub const BASE_PROTOCOL: u16 = 13;
 /// The highest protocol of this version. 14 adds [`QuirkNames`], the option for ECDH without a KDF, and
 /// rehearsals that return responses. 15 adds the option for certificate storage, 16
 /// [`CallVerdict::Answers`](crate::CallVerdict::Answers), 17 [`Request::DetachedQuorumToken`], and 18 the
-/// requests from [`Request::Ping`] on.
+/// requests from [`Request::Ping`] on and [`CallQuery::VerdictAfterIdle`].
 pub const PROTOCOL: u16 = 18;
 
 /// Returns the protocol at the start of a [`Hello`](crate::Hello), whose other members differ in old ones.
@@ -133,6 +136,7 @@ impl Request {
     pub const fn protocol(&self) -> u16 {
         use Request::*;
         match self {
+            Announce(AnnouncedCall { question: CallQuery::VerdictAfterIdle(_), .. }) => 18,
             | Info | Mechanisms | Login(_) | Logout | Renew | InitToken { .. } | InitPin { .. }
             | SetPin { .. } | Random { .. } | Find { .. } | Object { .. } | GetAttributes { .. }
             | SetAttributes { .. } | ObjectSize { .. } | Create { .. } | Copy { .. } | Destroy { .. }
@@ -149,7 +153,17 @@ impl Request {
             | ExtractMaskedUser { .. } | InsertMaskedUser { .. } | ChangePasswordAndDeregister(_)
             => BASE_PROTOCOL,
             DetachedQuorumToken { .. } => 17,
-            Ping | FindNamesakes { .. } => 18,
+            Ping | FindNamesakes { .. } | ReportFailure(_) | LastRemoval => 18,
+        }
+    }
+
+    /// Returns what a node gets instead if its protocol lacks this request.
+    pub fn downgraded(&self) -> Option<Self> {
+        match self {
+            Self::Announce(call @ AnnouncedCall { question: CallQuery::VerdictAfterIdle(_), .. }) => {
+                Some(Self::Announce(AnnouncedCall { question: CallQuery::Verdict, ..call.clone() }))
+            }
+            _ => None,
         }
     }
 }

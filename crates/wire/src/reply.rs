@@ -119,6 +119,8 @@ pub enum Response {
     ClusterWithQuirks(Box<ClusterInfo>, QuirkNames),
     /// A rehearsal has found no refusal, but can't rule one out. It needs protocol 14.
     NoForecast(NoForecast),
+    /// The last removal of the token. It needs protocol 18.
+    LastRemoval(LastRemoval),
 }
 
 impl Response {
@@ -146,10 +148,25 @@ impl Response {
             | Self::CallNames { .. }
             | Self::ClusterWithQuirks(..)
             | Self::NoForecast(_)
+            | Self::LastRemoval(_)
             | Self::Verdict(_) => (&[], &[]),
         };
         objects.iter().chain(more)
     }
+}
+
+/// The last time that a fault plan removed a cluster's token.
+///
+/// A module has missed a removal if `removed_at` is later than `now` in the previous response. Unlike counts,
+/// these times can be compared after a restart of the daemon, and between the daemons of several machines.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastRemoval {
+    /// When the removal began, in microseconds since 1970; 0 if this daemon has had none.
+    pub removed_at: u64,
+    /// The daemon's current time, in the same unit.
+    pub now: u64,
+    /// Whether the token is still out of its slot.
+    pub is_removed: bool,
 }
 
 /// A trust anchor for clients' certificates.

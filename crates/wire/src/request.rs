@@ -7,6 +7,7 @@ use strongroom_model::{
 };
 
 use crate::calls::{AnnouncedCall, CallRecord};
+use crate::failure_report::FailureReport;
 use crate::quorum::{ChallengeKind, OwnKey, SignedChallenge};
 
 /// The credentials of a user.
@@ -430,6 +431,13 @@ pub enum Request {
         /// The most objects in the response.
         limit: u32,
     },
+    /// Adds a call to the daemon's list of failed calls. Injected faults don't apply to this request.
+    ReportFailure(Box<FailureReport>),
+    /// Asks when a fault plan last removed the token:
+    /// [`Response::LastRemoval`](crate::Response::LastRemoval). After a later removal, the daemon refuses the
+    /// requests of the client's sessions until the client has asked again. Injected faults don't apply to
+    /// this request.
+    LastRemoval,
 }
 
 /// A key, a mechanism, and data.

@@ -108,6 +108,8 @@ impl Request {
             // The daemon counts them.
             Self::Announce(_)                        => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::Record(_)                          => (NO, Nothing, Never, Work::Records, None, DEVICE),
+            Self::ReportFailure(_)                   => (NO, Nothing, Never, Work::Records, None, DEVICE),
+            Self::LastRemoval                        => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::InitToken { .. }                   => (NO, Nothing, Never, Work::Password, None, DEVICE),
             Self::InitPin { .. }                     => (NO, Nothing, Never, Work::Password, None, DEVICE),
             Self::SetPin { .. }                      => (NO, Nothing, Never, Work::Password, None, DEVICE),

@@ -34,6 +34,8 @@ impl Request {
             Self::CloseSession                        => auxiliary(call("C_CloseSession")),
             Self::Confirm { key, .. }                 => with("C_Login", key),
             Self::Announce(_) | Self::Record(_)       => auxiliary(call("trace record")),
+            Self::ReportFailure(_)                    => auxiliary(call("trace errors")),
+            Self::LastRemoval                         => auxiliary(call("C_GetSlotInfo")),
             Self::InitToken { .. }                    => call("C_InitToken"),
             Self::InitPin { .. }                      => call("C_InitPIN"),
             Self::SetPin { login, .. }                => Subject { login: login.user.as_ref(), ..call("C_SetPIN") },

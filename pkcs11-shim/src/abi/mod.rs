@@ -25,8 +25,8 @@ use crate::device::Target;
 use crate::log::{self, Level};
 use crate::module::Module;
 use crate::session::Session;
-use crate::state;
-use crate::watched::{WatchedCall, report_refusal};
+use crate::watched::WatchedCall;
+use crate::{lost_sessions, state};
 
 pub(crate) use call::Call;
 pub(crate) use input::{Block, In, InitializeArguments, Src};
@@ -79,8 +79,19 @@ fn of_session(call: &Call<'_>, mut body: impl FnMut(&Session) -> Result<()>) -> 
 fn in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> CK_RV {
     bare(call, || {
         let module = state::module()?;
-        let session = module.session(call.session().unwrap_or_default())?;
-        session.device().run(call, Target::of(&session), &mut || body(&session))
+        let handle = call.session().unwrap_or_default();
+        let session = module.session(handle)?;
+        if session.client().needs_removal_check() {
+            lost_sessions::check_removal(&module, session.slot(), session.client())?;
+            // Another thread may have noticed the removal first.
+            module.session(handle)?;
+        }
+
+        let result = session.device().run(call, Target::of(&session), &mut || body(&session));
+        if result.as_ref().is_err_and(|error| error.code == ReturnCode::DEVICE_REMOVED) {
+            lost_sessions::after_refusal(&module, session.slot(), session.client());
+        }
+        result
     })
 }
 
@@ -115,29 +126,39 @@ fn initializing(
     body: impl FnOnce(&mut dyn FnMut(&Module) -> Result<()>) -> Result<()>,
 ) -> CK_RV {
     let mut watched = WatchedCall::new(call);
-    let code = run(call.function(), || {
+    let result = run(call.function(), || {
         body(&mut |module| watched.announce_initialization(module))
             .inspect_err(|_| watched.note_refused_initialization())
     });
-
-    observe(|| watched.end(code));
-    narrow_code(code)
+    finish(watched, &result)
 }
 
 /// Runs the body of a function that works before `C_Initialize`.
 fn bare(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
-    let body = || body().inspect_err(|error| observe(|| report_refusal(call, error)));
     if !strongroom_client::is_watched() {
-        return narrow_code(run(call.function(), body));
+        let Err(error) = run(call.function(), body) else { return narrow_code(ReturnCode::OK) };
+        observe(|| WatchedCall::new(call).report_failure(&error));
+        return narrow_code(error.code);
     }
 
     let mut watched = WatchedCall::new(call);
-    let code = run(call.function(), || watched.announce().and_then(|()| body()));
-    observe(|| watched.end(code));
+    let result = run(call.function(), || watched.announce().and_then(|()| body()));
+    finish(watched, &result)
+}
 
-    // What a recording has asked was no part of the call.
-    strongroom_client::take_request_failure();
+/// Reports a call that has ended, and returns its code.
+fn finish(mut watched: WatchedCall<'_>, result: &Result<()>) -> CK_RV {
+    if let Err(error) = result {
+        observe(|| watched.report_failure(error));
+    }
+
+    let code = code_of(result);
+    observe(|| watched.end(code));
     narrow_code(code)
+}
+
+fn code_of(result: &Result<()>) -> ReturnCode {
+    result.as_ref().map_or_else(|error| error.code, |()| ReturnCode::OK)
 }
 
 /// Runs something that only observes a call. A panic in it is in the log, and doesn't change the call's result.
@@ -145,8 +166,9 @@ fn observe(observer: impl FnOnce()) {
     let _ = catch_unwind(AssertUnwindSafe(observer));
 }
 
-/// Runs the body of an entry point. Converts an error or a panic to a return code.
-fn run(function: Function, body: impl FnOnce() -> Result<()>) -> ReturnCode {
+/// Runs the body of an entry point. Converts a panic to an error, and logs the result.
+fn run(function: Function, body: impl FnOnce() -> Result<()>) -> Result<()> {
+    strongroom_client::begin_call();
     let started = log::enabled(Level::Trace).then(Instant::now);
     let result = catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
         Err(Error::new(
@@ -154,15 +176,13 @@ fn run(function: Function, body: impl FnOnce() -> Result<()>) -> ReturnCode {
             "this is a bug in the module; the log's previous line has its location",
         ))
     });
-    let code = match &result {
-        Ok(()) => ReturnCode::OK,
-        Err(error) => {
-            log::failure(function.name(), error);
-            error.code
-        }
-    };
+
+    if let Err(error) = &result {
+        log::failure(function.name(), error);
+    }
     if let Some(started) = started {
+        let code = code_of(&result);
         log::write(Level::Trace, format_args!("{function} -> {code} in {:?}", started.elapsed()));
     }
-    code
+    result
 }

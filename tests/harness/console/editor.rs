@@ -46,7 +46,7 @@ pub(super) fn a_mistake_is_marked_in_its_line_and_the_text_stays(console: &Conso
 pub(super) fn the_daemon_accepts_each_example(Console { browser, cluster, .. }: &Console) {
     let examples = browser.evaluate("(await import('/examples.js')).EXAMPLES");
     let examples = examples.as_array().expect("a list");
-    assert_eq!(examples.len(), 15);
+    assert_eq!(examples.len(), 17);
     // One of them damages a backup.
     data(cluster, &["backup", "create", "--cluster=default"]);
     for example in examples {

@@ -18,7 +18,7 @@ use strongroom_wire::{Login, Request, Response, UnexpectedResponse};
 pub use self::calls::KeyQuery;
 use self::login_gate::LoginGate;
 pub use self::trust::KeyIdentifier;
-use crate::{Call, Client, SendOptions};
+use crate::{Call, Client, Failure, SendOptions, begin_call};
 
 /// A [`Client`] that keeps a password, and logs in again whenever its login has ended.
 ///
@@ -49,7 +49,8 @@ struct FoundKey {
 /// The ways in which the users of a [`CryptoUser`] differ.
 #[derive(Clone, Debug, Default)]
 pub struct UserOptions {
-    /// Whether fault plans and recordings see its work as calls of PKCS#11 functions.
+    /// Whether fault plans, recordings and the list of failed calls see its work as calls of PKCS#11
+    /// functions.
     pub announces_calls: bool,
     /// The serial number of the only cluster that it may log in to. A caller that keeps handles needs this,
     /// because they mean other keys in another cluster. A caller that finds its keys by [`KeyQuery`] doesn't.
@@ -121,7 +122,7 @@ impl CryptoUser {
         if self.current_login().is_some() {
             return Err(CallError::Login(ReturnCode::USER_ALREADY_LOGGED_IN.into()));
         }
-        self.send_login(|session| self.client.login(session, login.clone()))?;
+        self.reported(|| self.send_login(|session| self.client.login(session, login.clone())))?;
         *credentials = Some(login);
         self.gate.forget_refusal();
         Ok(())
@@ -134,7 +135,7 @@ impl CryptoUser {
     /// [`CallError::Login`], with `CKR_PIN_INCORRECT` also if the cluster has refused the password before;
     /// [`CallError::ClusterReplaced`].
     pub fn ensure_login(&self) -> Result<(), CallError> {
-        self.require_login().map(drop)
+        self.reported(|| self.require_login()).map(drop)
     }
 
     /// Logs out, which deletes the session keys, and forgets the credentials.
@@ -153,7 +154,7 @@ impl CryptoUser {
             let _ = self.client.logout();
             Ok((None, ()))
         };
-        self.announced(Call::of("C_Logout"), log_out).map_err(CallError::Request)
+        self.reported(|| self.announced(Call::of("C_Logout"), log_out).map_err(CallError::Request))
     }
 
     /// Changes the user's password, and keeps the new one.
@@ -164,7 +165,7 @@ impl CryptoUser {
     pub fn change_password(&self, new: Blob) -> Result<(), CallError> {
         let mut credentials = self.credentials();
         let login = self.usable(&credentials)?.clone();
-        self.client.set_pin(0, login.clone(), new.clone()).map_err(CallError::Request)?;
+        self.reported(|| self.client.set_pin(0, login.clone(), new.clone()).map_err(CallError::Request))?;
         *credentials = Some(Login { password: new, ..login });
         Ok(())
     }
@@ -192,12 +193,50 @@ impl CryptoUser {
                 has_side_effects: Cell::new(false),
             })
         };
-        let attempt = begin()?;
-        let result = work(&attempt);
-        if attempt.has_side_effects.get() || self.current_login() == Some(attempt.login) {
-            return result;
+
+        self.reported(|| {
+            let attempt = begin()?;
+            let result = work(&attempt);
+            if attempt.has_side_effects.get() || self.current_login() == Some(attempt.login) {
+                return result;
+            }
+
+            begin_call();
+            work(&begin()?)
+        })
+    }
+
+    /// Runs a call of the application, with all its retries. Reports the call to the daemon if it fails.
+    fn reported<T>(&self, call: impl FnOnce() -> Result<T, CallError>) -> Result<T, CallError> {
+        begin_call();
+        let result = call();
+
+        if let Err(error) = &result
+            && self.options.announces_calls
+        {
+            self.report(error);
         }
-        work(&begin()?)
+        result
+    }
+
+    #[cold]
+    fn report(&self, error: &CallError) {
+        match (Failure::take(), error) {
+            (
+                Some(failure),
+                CallError::Login(error) | CallError::Search(error) | CallError::Request(error),
+            ) => {
+                self.client.report_failure(failure, error);
+            }
+            // The key of a request has gone, and the search for a replacement has found none.
+            (Some(failure), _) => self.client.report_failure(failure, &failure.code.into()),
+            // The client has refused the login itself, so as not to lock the user.
+            (None, CallError::Login(error)) => {
+                self.client.report_failure(Failure::new("C_Login", error.code), error);
+            }
+            // A search without a result is no failed call.
+            (None, _) => {}
+        }
     }
 
     /// Logs in unless there is a login, and returns the login's number.

@@ -28,6 +28,8 @@ impl Client {
         batch: &mut Batch<'_>,
     ) -> Result<Reply, SendError> {
         let PendingRequest { session, extras, request, long_data, destination, ref in_flight, .. } = *pending;
+        let older_request = if request.protocol() > conn.protocol { request.downgraded() } else { None };
+        let request = older_request.as_ref().unwrap_or(request);
         if let Err(error) = conn.check_protocol(request) {
             node_pool.give(conn);
             return Err(SendError::Fatal(error));

@@ -170,6 +170,8 @@ impl Client {
         }
         self.established.store(true, Ordering::Release);
         self.missed.store(false, Ordering::Relaxed);
+        // This may be a daemon that the client hasn't asked yet, or one that has forgotten the client.
+        self.renew_removal_check();
         Ok(conn)
     }
 }

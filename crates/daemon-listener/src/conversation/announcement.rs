@@ -1,6 +1,5 @@
 //! Answers the announcement of a call: numbers the call, and does what the fault plan says about it.
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use strongroom_faults::{Forgotten, InterceptedCall, Outcome, Verdict, can_fail, is_of_module};
@@ -12,10 +11,9 @@ use strongroom_wire::{
     Response, encode,
 };
 
-use super::interception::{GAVE_UP, LOST};
-use super::listing::named;
+use super::failures::{MAX_ID_BYTES, named};
 use super::{Conversation, Ended, busy};
-use crate::faults::interceptor::Announced;
+use crate::faults::interceptor::{Announced, removal_error};
 use crate::faults::plan::RunningPlan;
 use crate::statistics::work_of;
 
@@ -35,24 +33,33 @@ impl Conversation<'_> {
         let Numbered { number, message: envelope } = request;
         let session = envelope.session;
         let Request::Announce(announced) = envelope.request.clone() else { return Ok(()) };
+
         let mut reply = connection.handle(envelope);
         if let Ok(Response::CallNames { user, key }) = &reply.result {
+            let (key, key_names) = names_of_key(connection, announced.key, key.clone());
+            let idle = match announced.question {
+                CallQuery::VerdictAfterIdle(ms) => Some(Duration::from_millis(ms)),
+                _ => None,
+            };
             let call = InterceptedCall {
                 function: &announced.function,
                 mechanism: announced.mechanism,
                 user: user.as_ref().map(|user| user.as_str()),
                 key: key.as_deref(),
-                key_names: &[],
+                key_names: &key_names,
                 node: self.node.id(),
                 process: self.instance.0,
                 session,
+                idle,
             };
+
             let answer = match self.judge(connection, &call, &announced) {
                 Some(judgement) => self.reply(Ok(Response::Verdict(Box::new(judgement)))),
                 None => busy(self.node),
             };
             reply = Reply { detached: reply.detached, ..answer };
         }
+
         Ok(encode(&Numbered { number, message: reply }, &mut self.out)?)
     }
 
@@ -67,8 +74,9 @@ impl Conversation<'_> {
         let plan = cluster.plan.read().clone();
         let plan = plan.as_deref();
         let session = (self.instance, call.session);
+
         let (numbers, line, verdict) = match announced.question {
-            CallQuery::Verdict if can_fail(call.function) => {
+            CallQuery::Verdict | CallQuery::VerdictAfterIdle(_) if can_fail(call.function) => {
                 let outcome = cluster.with_judge(plan, |judge, now| judge.decide(call, now));
                 if let (Verdict::Busy, Some(line)) = (&outcome.verdict, outcome.line) {
                     cluster.note_throttled(session, line);
@@ -80,6 +88,7 @@ impl Conversation<'_> {
                         return None;
                     }
                 }
+
                 let (numbers, throttled) = (outcome.numbers, cluster.take_throttled(session));
                 // The answer may come too late, or be lost with the node.
                 let is_lengthy = waits(&outcome) || matches!(outcome.verdict, Verdict::Event(_));
@@ -90,7 +99,7 @@ impl Conversation<'_> {
                 };
                 (numbers, line.or(throttled), verdict)
             }
-            CallQuery::Verdict | CallQuery::Facts => {
+            CallQuery::Verdict | CallQuery::VerdictAfterIdle(_) | CallQuery::Facts => {
                 let outcome = cluster.with_judge(plan, |judge, now| judge.look_up(call, now));
                 if let Verdict::Answer(answer) = outcome.verdict
                     && let Some(verdict) = CallVerdict::answers(answer, self.protocol)
@@ -108,6 +117,7 @@ impl Conversation<'_> {
                 (Default::default(), line, verdict)
             }
         };
+
         let facts = CallFacts {
             nth: numbers.nth,
             process: numbers.process,
@@ -134,11 +144,13 @@ impl Conversation<'_> {
         if !matches!(outcome.verdict, Verdict::Event(_)) {
             self.note_happened(Some(plan), &outcome);
         }
+
         let begun = waits(&outcome).then(Instant::now);
         let has_gone = || self.guard.is_closed() || self.channel.has_given_up();
         if !outcome.delay.is_zero() {
             plan.delay(outcome.delay, has_gone);
         }
+
         let (mut line, mut point, mut failure) = (outcome.line, None, None);
         let mut verdict = CallVerdict::Begins;
         let mut signature = None;
@@ -164,12 +176,17 @@ impl Conversation<'_> {
                 None => line = None,
             },
         }
+
         // The plan may have removed the token just now.
         let failure = self.removed_token(call).or(failure);
         let delay = begun.map_or(Duration::ZERO, |begun| begun.elapsed());
-        let gave_up = || self.channel.has_given_up().then(|| Error::new(LOST, GAVE_UP));
+        let mut counted = failure.clone();
+        if counted.is_none() && self.channel.has_given_up() {
+            counted = Some(self.cut_off());
+        }
+
         // A call that goes on is counted with its request.
-        match failure.clone().or_else(gave_up) {
+        match counted {
             Some(error) => {
                 self.count_failure(connection, call.session, listed(call, key, line), &error, delay)
             }
@@ -185,12 +202,11 @@ impl Conversation<'_> {
 
     /// Returns the error of a call that needs the token, if that isn't in its slot.
     fn removed_token(&self, call: &InterceptedCall<'_>) -> Option<Error> {
-        let is_removed = self.interceptor.cluster.is_removed.load(Ordering::Relaxed);
-        (is_removed && !is_of_module(call.function)).then(|| {
-            let code =
-                if call.session == 0 { ReturnCode::TOKEN_NOT_PRESENT } else { ReturnCode::DEVICE_REMOVED };
-            Error::new(code, "the token was removed from its slot (fault plan)")
-        })
+        if !self.interceptor.cluster.token.is_removed() || is_of_module(call.function) {
+            return None;
+        }
+        let code = if call.session == 0 { ReturnCode::TOKEN_NOT_PRESENT } else { ReturnCode::DEVICE_REMOVED };
+        Some(removal_error(code))
     }
 
     fn note_happened(&self, plan: Option<&RunningPlan>, outcome: &Outcome) {
@@ -213,6 +229,23 @@ impl Conversation<'_> {
         self.list_failure(connection, call, error, Some(delay));
         self.interceptor.cluster.announce((self.instance, session), Announced::default());
     }
+}
+
+/// Returns the name of a call's key for a recording, and all names by which a plan can match the key.
+fn names_of_key(
+    connection: &Connection,
+    handle: Option<Handle>,
+    label: Option<String>,
+) -> (Option<String>, Vec<String>) {
+    // The client gets the name, so it must be allowed to see the key.
+    let object = handle.and_then(|handle| connection.named_object(handle));
+    let id = object.filter(|object| connection.sees(object)).and_then(|object| object.id_name(MAX_ID_BYTES));
+    let all = label.iter().chain(&id).cloned().collect();
+
+    if label.as_ref().is_none_or(String::is_empty) && id.is_some() {
+        return (id, all);
+    }
+    (label, all)
 }
 
 /// Returns a call as the timeline lists it.

@@ -1,21 +1,19 @@
 //! Answers requests of a node that has faults, a fault plan or a limited capacity.
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use strongroom_faults::{Break, Load, Turn};
 use strongroom_model::{AttributeType, Error, KeyType, ReturnCode};
 use strongroom_node::Connection;
-use strongroom_wire::{Envelope, Numbered, Readiness, Reply, Request, Response, Work, encode};
+use strongroom_wire::{Envelope, FailureReport, Numbered, Readiness, Reply, Request, Response, Work, encode};
 
 use super::listing::Asked;
 use super::{Conversation, Ended, busy};
+use crate::faults::interceptor::removal_error;
 use crate::faults::node::{InjectedFaults, RequestFault};
 
 /// What the application gets if an answer is lost, unless the module can repeat the request.
-pub(super) const LOST: ReturnCode = ReturnCode::DEVICE_ERROR;
-/// Why an answer is lost that took too long.
-pub(super) const GAVE_UP: &str = "the client gave up before the node answered";
+const LOST: ReturnCode = ReturnCode::DEVICE_ERROR;
 
 impl Conversation<'_> {
     /// Answers a request. Returns false if the client gave up while the node hung.
@@ -40,7 +38,7 @@ impl Conversation<'_> {
         if self.channel.has_given_up() {
             if injected.hangs {
                 self.note_lost();
-                self.count(self.ended(connection, asked, Some(&Error::new(LOST, GAVE_UP))));
+                self.count(self.ended(connection, asked, Some(&self.cut_off())));
             }
             return Ok(false);
         }
@@ -66,9 +64,9 @@ impl Conversation<'_> {
                 return Err(Ended::Broken);
             }
             RequestFault::Busy => Some(busy(self.node)),
-            RequestFault::None | RequestFault::LostAfter => self
-                .token_removed(&request.message.request)
-                .or_else(|| self.wait_for_hsm(connection, &mut request)),
+            RequestFault::None | RequestFault::LostAfter => {
+                self.token_removed(&request.message).or_else(|| self.wait_for_hsm(connection, &mut request))
+            }
         };
         let if_lost = (request_fault == RequestFault::LostAfter).then(|| asked.clone());
         let done = match refusal {
@@ -99,6 +97,14 @@ impl Conversation<'_> {
         Ok(true)
     }
 
+    /// Returns the error of a call whose connection ended while a fault made the call wait.
+    pub(super) fn cut_off(&self) -> Error {
+        if self.guard.is_closed() {
+            return Error::new(LOST, "the node stopped before it answered");
+        }
+        Error::new(LOST, "the client gave up before the node answered")
+    }
+
     /// Counts the requests whose answers a fault has delayed until now.
     pub(super) fn count_delayed(&mut self) {
         for done in std::mem::take(&mut self.delayed) {
@@ -114,36 +120,69 @@ impl Conversation<'_> {
         connection: &mut Connection,
         request: Numbered<Envelope>,
     ) -> Result<bool, Ended> {
-        let mut refusal = None;
+        let mut failure = None;
         match &request.message.request {
             Request::Announce(_) => {
                 self.answer_announcement(connection, request)?;
                 self.send()?;
                 return Ok(!self.channel.has_given_up());
             }
-            Request::Record(record) if record.refusal().is_some() => refusal = Some(record.clone()),
-            Request::Record(record) => self.common.recorder.add(&self.interceptor.cluster.name, record),
+            Request::LastRemoval => {
+                self.answer_last_removal(connection, request)?;
+                self.send()?;
+                return Ok(true);
+            }
+            Request::ReportFailure(report) => failure = Some(FailureReport::clone(report)),
+            Request::Record(record) => {
+                failure = record.refusal();
+                if failure.is_none() {
+                    self.common.recorder.add(&self.interceptor.cluster.name, record);
+                }
+            }
             _ => {}
         }
         self.answer(connection, request, None)?;
         // Only now the connection knows the user, if the request has brought the ticket.
-        if let Some(record) = refusal {
-            self.list_refusal(connection, &record);
+        if let Some(report) = failure {
+            self.list_report(connection, report);
         }
         self.send()?;
         Ok(true)
     }
 
-    /// Returns the answer of a token that isn't in its slot.
-    fn token_removed(&self, request: &Request) -> Option<Reply> {
-        if !self.interceptor.cluster.is_removed.load(Ordering::Relaxed) {
+    fn answer_last_removal(
+        &mut self,
+        connection: &mut Connection,
+        request: Numbered<Envelope>,
+    ) -> Result<(), Ended> {
+        let cluster = &self.interceptor.cluster;
+        let removal = cluster.token.last_removal();
+        cluster.clients.note_asked_for_removal(self.instance, self.protocol, removal.now);
+
+        // The node must see the request, because a ticket can come with it.
+        let mut reply = connection.handle(request.message);
+        reply.result = reply.result.map(|_| Response::LastRemoval(removal));
+        if self.channel.is_remote() {
+            self.prepare_for_remote(&mut reply);
+        }
+        Ok(encode(&Numbered { number: request.number, message: reply }, &mut self.out)?)
+    }
+
+    /// Returns the refusal of a request if the token isn't in its slot, or was removed after the request's
+    /// session began. A module that uses TCP learns of an earlier removal only from this refusal.
+    fn token_removed(&self, envelope: &Envelope) -> Option<Reply> {
+        let cluster = &self.interceptor.cluster;
+        let has_lost_session = envelope.session != 0
+            && cluster.clients.has_missed_removal(self.instance, self.protocol, cluster.token.removed_at());
+        if !cluster.token.is_removed() && !has_lost_session {
             return None;
         }
-        let code = match request {
+
+        let code = match envelope.request {
             Request::Info | Request::Mechanisms => ReturnCode::TOKEN_NOT_PRESENT,
             _ => ReturnCode::DEVICE_REMOVED,
         };
-        Some(self.reply(Err(Error::new(code, "the token was removed from its slot (fault plan)"))))
+        Some(self.reply(Err(removal_error(code))))
     }
 
     /// Waits until the HSM has done its earlier work, if its capacity is limited. Returns an answer if too

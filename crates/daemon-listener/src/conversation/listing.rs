@@ -3,18 +3,15 @@
 
 use std::time::{Duration, Instant};
 
-use strongroom_model::{Error, Handle, Library, MechanismType, NodeId, ReturnCode, Role, UserName};
-use strongroom_monitor::{ListedCall, Moment, short, short_reason};
+use strongroom_model::{Error, Handle, Library, MechanismType, ReturnCode, Role, UserName};
+use strongroom_monitor::{ListedCall, Moment};
 use strongroom_node::Connection;
 use strongroom_node::audit::is_failed_login;
-use strongroom_wire::{Attach, CallRecord, Envelope, Readiness, Reply, Request, Response, Work};
+use strongroom_wire::{Attach, Envelope, REPORTS_FAILURES, Readiness, Reply, Request, Response, Work};
 
 use super::Conversation;
+use super::failures::name_of;
 
-/// More bytes of a label than a list shows.
-const LABEL_BYTES: usize = 1024;
-/// The most characters of a function's name.
-const MAX_FUNCTION: usize = 40;
 const AMBIGUOUS_SEARCH: &str =
     "objects were left out, because several users have this label or ID: log in before the search";
 
@@ -32,7 +29,7 @@ pub(super) struct Asked {
     is_ambiguous_search: bool,
     /// The user who logs in or out: by name, or as the default user of a role.
     login: Option<Result<UserName, Role>>,
-    /// The label of an object that the request is about to destroy.
+    /// The name of an object that the request is about to destroy.
     doomed: Option<String>,
     /// When the call began, if the daemon measures it.
     pub(super) begun: Option<Instant>,
@@ -64,7 +61,9 @@ impl Asked {
             }
             Request::Login(given) if login.is_none() => login = Some(Err(given.role)),
             Request::Logout => login = connection.user().map(Ok),
-            Request::Destroy { handle } => doomed = label(connection, *handle),
+            Request::Destroy { handle } => {
+                doomed = connection.named_object(*handle).map(|object| name_of(&object))
+            }
             Request::Object { .. } => {
                 is_lookup = envelope.extras.as_ref().is_none_or(|extras| extras.library == Library::Pkcs11);
             }
@@ -103,11 +102,11 @@ impl Conversation<'_> {
             _ => {
                 self.interceptor.cluster.note_served(self.instance, self.node.id());
                 // The module reports the function that needed the key, with the code that the application
-                // gets.
+                // gets. An older module can't do that over TCP.
                 let code = ReturnCode::OBJECT_HANDLE_INVALID;
                 let is_missing =
                     asked.is_lookup && reply.result.as_ref().is_err_and(|error| error.code == code);
-                if is_missing && self.common.recorder.wants_refusals() && !self.channel.is_remote() {
+                if is_missing && (self.protocol >= REPORTS_FAILURES || !self.channel.is_remote()) {
                     return Some(Done { work: asked.work, code, begun: asked.begun, call: None });
                 }
             }
@@ -173,13 +172,6 @@ impl Conversation<'_> {
         self.list(self.explained(connection, ListedCall { user, ..call }, Some(error)), Instant::now(), took);
     }
 
-    /// Lists a call that the module has refused itself.
-    pub(super) fn list_refusal(&self, connection: &Connection, record: &CallRecord) {
-        let Some((handle, message)) = record.refusal() else { return };
-        let call = ListedCall { handle, mechanism: record.mechanism, ..named(&record.function, None) };
-        self.list_failure(connection, call, &Error::new(record.result, message), None);
-    }
-
     /// Notes that the client can't use this node any more, or has lost a request on it.
     pub(super) fn note_lost(&self) {
         if self.common.is_measured() {
@@ -187,46 +179,22 @@ impl Conversation<'_> {
         }
     }
 
-    fn list(&self, call: ListedCall, now: Instant, took: Option<Duration>) {
+    fn list(&self, mut call: ListedCall, now: Instant, took: Option<Duration>) {
+        let timeline = &self.interceptor.cluster.timeline;
+        if call.needs_attention() {
+            call.process = self.peer.process();
+            call.program = Some(self.peer.program().to_owned()).filter(|name| !name.is_empty());
+
+            // No client reports the warning about a call that has succeeded.
+            if self.protocol < REPORTS_FAILURES || !call.is_error() {
+                timeline.add_failed(call.clone(), Moment::of(now));
+            }
+        }
+
         if call.needs_attention() || self.common.is_measured() {
-            self.interceptor.cluster.timeline.add(call, Moment::of(now), took);
+            timeline.add(call, Moment::of(now), took);
         }
     }
-
-    /// Adds the key's label and the error to a call. Its operator also learns why a handle is invalid, which
-    /// clients mustn't.
-    fn explained(&self, connection: &Connection, mut call: ListedCall, error: Option<&Error>) -> ListedCall {
-        let object = call.handle.and_then(|handle| connection.named_object(handle));
-        call.key = call.key.or_else(|| object.as_ref().map(|object| short(&object.label(LABEL_BYTES))));
-        let Some(error) = error else { return call };
-        call.result = error.code;
-        call.message = Some(short_reason(&error.message)).filter(|message| !message.is_empty());
-        let is_invalid = error.is_missing_object();
-        let Some(handle) = call.handle.filter(|_| is_invalid && call.fault.is_none()) else { return call };
-        match (object, self.interceptor.cluster.destroyed(handle)) {
-            (Some(object), _) if connection.sees(&object) => {}
-            (Some(_), _) if call.user.is_none() => call.message = Some("nobody is logged in".to_owned()),
-            (Some(_), _) => {
-                call.message =
-                    Some("the user doesn't own the key, and it isn't shared with this user".to_owned());
-            }
-            (None, Some((label, user))) => {
-                let user = user.as_ref().map_or("a client", UserName::as_str);
-                (call.key, call.message) = (Some(label), Some(format!("{user} has deleted the key")));
-            }
-            (None, None) => _ = call.message.get_or_insert_with(|| "the node has no such key".to_owned()),
-        }
-        call
-    }
-}
-
-/// Returns a call whose function a client has named.
-pub(super) fn named(function: &str, node: Option<NodeId>) -> ListedCall {
-    ListedCall::of(function.chars().take(MAX_FUNCTION).collect::<String>(), node)
-}
-
-fn label(connection: &Connection, handle: Handle) -> Option<String> {
-    connection.named_object(handle).map(|object| short(&object.label(LABEL_BYTES)))
 }
 
 /// Returns whether the node will carry out a request for a user. The request itself can change the login.

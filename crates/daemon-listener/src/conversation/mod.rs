@@ -1,6 +1,7 @@
 //! Serves one client's connection from its first message to its last.
 
 mod announcement;
+mod failures;
 mod interception;
 mod listing;
 mod long_data;

@@ -125,6 +125,18 @@ impl ClusterService {
         Ok(done?)
     }
 
+    /// Removes the token from its slot. That ends the sessions of all processes, and with them all session
+    /// keys and multi-part operations.
+    pub(crate) fn remove_token(&self) {
+        self.interceptor.token.remove();
+        self.watch_requests();
+        self.common.recorder.count_removal();
+
+        for running in self.node_entries.lock().values().filter_map(|entry| entry.running.as_ref()) {
+            running.node.lose_session_state();
+        }
+    }
+
     /// Returns what the nodes share about intercepted requests.
     pub(crate) fn interceptor(&self) -> &ClusterInterceptor {
         &self.interceptor

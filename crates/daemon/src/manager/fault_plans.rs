@@ -359,10 +359,8 @@ impl ClusterManager {
                     self.finish_due_work();
                 }
             }
-            Event::RemoveToken => {
-                service.interceptor().is_removed.store(begins, Ordering::Relaxed);
-                service.watch_requests();
-            }
+            Event::RemoveToken if begins => service.remove_token(),
+            Event::RemoveToken => service.interceptor().token.insert(),
             Event::DamageBackup if begins => self.damage_backup(service.cluster().name())?,
             Event::DamageBackup => {}
         }

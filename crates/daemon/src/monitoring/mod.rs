@@ -12,13 +12,12 @@ mod troubles;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use strongroom_crypto::random;
-use strongroom_daemon_control::{ClusterTroubles, FailedCall, MonitorStatus, RequestError};
+use strongroom_daemon_control::{CallOrigin, ClusterTroubles, FailedCall, MonitorStatus, RequestError};
 use strongroom_daemon_home::files;
 use strongroom_model::hex;
 use strongroom_monitor::{Console, Mark, MarkKind, Metrics, Moment};
@@ -80,8 +79,6 @@ pub(crate) struct Monitors {
     source: Arc<ManagerSource>,
     console: Mutex<Option<RunningConsole>>,
     metrics: Mutex<Option<Metrics>>,
-    /// Whether modules report the calls that they refuse, also without a console.
-    wants_refusals: AtomicBool,
 }
 
 struct RunningConsole {
@@ -106,7 +103,6 @@ impl Monitors {
             manager: Arc::clone(manager),
             console: Mutex::default(),
             metrics: Mutex::default(),
-            wants_refusals: AtomicBool::new(false),
         }
     }
 
@@ -115,26 +111,28 @@ impl Monitors {
         troubles::troubles(&self.manager, &self.source.consistency)
     }
 
-    /// Makes modules report the calls that they refuse themselves.
-    pub(crate) fn report_refusals(&self) {
-        let _console = self.console.lock();
-        self.wants_refusals.store(true, Ordering::Relaxed);
-        self.manager.common().recorder.set_wants_refusals(true);
-    }
-
     /// Returns the last calls of a cluster that failed, the oldest first.
-    pub(crate) fn failed_calls(&self, cluster: &str, limit: usize) -> Result<Vec<FailedCall>, ManagerError> {
-        let errors =
-            self.manager.cluster_of(cluster)?.interceptor().timeline.last_errors(limit, Moment::now());
-        let described = errors.into_iter().rev().map(|(call, age, count)| FailedCall {
-            age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
-            count,
-            result: call.result_name().into_owned(),
-            function: call.function.into_owned(),
-            mechanism: call.mechanism.map(|mechanism| mechanism.to_string()),
-            key: call.key.filter(|label| !label.is_empty()),
-            user: call.user,
-            reason: call.message,
+    pub(crate) fn failed_calls(
+        &self,
+        cluster: &str,
+        limit: u16,
+    ) -> Result<Vec<(FailedCall, CallOrigin)>, ManagerError> {
+        let service = self.manager.cluster_of(cluster)?;
+        let errors = service.interceptor().timeline.last_errors(limit.into(), Moment::now());
+
+        let described = errors.into_iter().rev().map(|(call, age, count)| {
+            let failed = FailedCall {
+                age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
+                count,
+                result: call.result_name().into_owned(),
+                function: call.function.into_owned(),
+                mechanism: call.mechanism.map(|mechanism| mechanism.to_string()),
+                key: call.key.filter(|label| !label.is_empty()),
+                user: call.user,
+                reason: call.message,
+            };
+            let node = call.node.map(|node| node.0);
+            (failed, CallOrigin { program: call.program, process: call.process, node, fault: call.fault })
         });
         Ok(described.collect())
     }
@@ -173,10 +171,6 @@ impl Monitors {
                 Some(started.map_err(|error| failed("the server for metrics", listen, error))?);
         }
         manager.common().set_measured(running_console.is_some() || running_metrics.is_some());
-        manager
-            .common()
-            .recorder
-            .set_wants_refusals(running_console.is_some() || self.wants_refusals.load(Ordering::Relaxed));
         Ok(MonitorStatus {
             console: running_console
                 .as_ref()

@@ -20,6 +20,22 @@ return = "CKR_SESSION_HANDLE_INVALID"
 `,
   },
   {
+    title: "Idle sessions time out",
+    summary: "A session ends after 30 seconds without a call, so a pool must check or replace old sessions.",
+    plan: `[[fault]]
+idle = "30s"
+forget = "sessions"
+`,
+  },
+  {
+    title: "The HSM restarts under a server",
+    summary: "The token is gone for a second, and idle workers lose their sessions, too.",
+    plan: `[[fault]]
+remove_token = true
+for = "1s"
+`,
+  },
+  {
     title: "A retry loop hits the rate limit",
     summary: "Each node makes five signatures per second, and answers the others with \"busy\".",
     plan: `[[fault]]

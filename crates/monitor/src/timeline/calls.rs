@@ -31,13 +31,17 @@ pub struct ListedCall {
     pub aws_result: Option<&'static str>,
     /// Its mechanism.
     pub mechanism: Option<MechanismType>,
+    /// The process that made it, if the call has failed and that is known.
+    pub process: Option<u32>,
     /// The line of the plan whose fault happened to it.
     pub fault: Option<usize>,
     /// Its PKCS#11 function, or its command.
     pub function: Cow<'static, str>,
     /// The user who was logged in, or tried to log in.
     pub user: Option<String>,
-    /// The label of the key.
+    /// The program that made it, if the call has failed and that is known.
+    pub program: Option<String>,
+    /// The label of the key, or else `id:` and the key's ID.
     pub key: Option<String>,
     /// Why it failed.
     pub message: Option<String>,
@@ -52,9 +56,11 @@ impl ListedCall {
             result: ReturnCode::OK,
             aws_result: None,
             mechanism: None,
+            process: None,
             fault: None,
             function: function.into(),
             user: None,
+            program: None,
             key: None,
             message: None,
         }
@@ -227,6 +233,8 @@ fn describe(Line { call, moment, count, longest }: &Line, epoch: Epoch) -> Value
         "message": call.message,
         "fault": call.fault,
         "node": call.node.map(|node| node.0),
+        "program": call.program,
+        "process": call.process,
         "user": call.user,
         "key": call.key,
         "handle": call.handle.map(Handle::reference),

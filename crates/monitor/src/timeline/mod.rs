@@ -55,6 +55,9 @@ struct Calls {
     present: BTreeMap<Option<NodeId>, Totals>,
     errors: Lines,
     others: Lines,
+    /// The calls that have failed for applications. `errors` has the requests that have failed at nodes, which
+    /// differ: clients retry some requests, and send others for no call.
+    failed: Lines,
 }
 
 #[derive(Debug)]
@@ -102,6 +105,11 @@ impl Timeline {
         if call.needs_attention() { &mut calls.errors } else { &mut calls.others }.add(call, now, took);
     }
 
+    /// Adds a call to the list of failed calls. It counts for no totals.
+    pub fn add_failed(&self, call: ListedCall, moment: Moment) {
+        self.calls_at(moment).failed.add(call, moment, None);
+    }
+
     /// Adds a mark.
     pub fn mark(&self, mark: Mark, moment: Moment) {
         self.marks.lock().add(mark, moment);
@@ -144,9 +152,9 @@ impl Timeline {
         recent
     }
 
-    /// Returns the PKCS#11 errors of the last five minutes by their codes, the most frequent first.
+    /// Returns the failed PKCS#11 calls of the last five minutes by their codes, the most frequent first.
     pub fn errors(&self, now: Moment) -> Vec<Errors> {
-        let lines = self.calls_at(now).errors.clone();
+        let lines = self.calls_at(now).failed.clone();
         let mut by_code: BTreeMap<u64, Errors> = BTreeMap::new();
         for line in lines.newest_first().filter(|line| line.call.aws_result.is_none() && line.call.is_error())
         {
@@ -166,9 +174,10 @@ impl Timeline {
         errors
     }
 
-    /// Returns the last errors, the newest first, each with its age and the number of equal calls in its second.
+    /// Returns the last failed calls, the newest first, each with its age and the number of equal calls in its
+    /// second.
     pub fn last_errors(&self, limit: usize, now: Moment) -> Vec<(ListedCall, Duration, u64)> {
-        let lines = self.calls_at(now).errors.clone();
+        let lines = self.calls_at(now).failed.clone();
         lines
             .newest_first()
             .take(limit)
@@ -210,6 +219,7 @@ impl Calls {
         self.past.drain(..self.past.partition_point(|second| second.number < first));
         self.recent.retain(|(number, _)| number + RECENT >= second);
         self.errors.end_second(Moment::of_second(first), MAX_ERRORS);
+        self.failed.end_second(Moment::of_second(first), MAX_ERRORS);
         self.others.end_second(Moment::of_second(first), MAX_OTHERS);
     }
 }

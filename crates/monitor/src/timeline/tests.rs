@@ -119,8 +119,11 @@ fn plots_show_rates_percentiles_and_gaps() {
 fn errors_are_a_trouble_for_five_minutes_and_keep_their_beginning() {
     let timeline = Timeline::default();
     for second in [0, 400, 600, 800, 800] {
-        timeline.add(failed(ReturnCode::DEVICE_ERROR), at(second * 1000), None);
+        timeline.add_failed(failed(ReturnCode::DEVICE_ERROR), at(second * 1000));
     }
+    // A request that failed is no failed call: the client may have retried it.
+    timeline.add(failed(ReturnCode::FUNCTION_FAILED), at(800_000), None);
+
     let errors = timeline.errors(at(850_000));
     assert_eq!((errors.len(), errors[0].count), (1, 3));
     assert_eq!((errors[0].since, errors[0].last), (at(400_000), at(800_000)));

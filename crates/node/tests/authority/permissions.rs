@@ -29,6 +29,7 @@ fn table() -> Vec<(&'static str, Request)> {
         // Anybody can read information about the cluster, its users, quorum values and timeouts.
         ("YYY", Request::Info),
         ("YYY", Request::Ping),
+        ("YYY", Request::LastRemoval),
         ("YYY", Request::Mechanisms),
         ("YYY", Request::ListUsers),
         ("YYY", Request::QuorumSettings),

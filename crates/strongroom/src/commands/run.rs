@@ -18,7 +18,6 @@ use std::{env, fs, thread};
 
 use serde_json::{Value, json};
 use strongroom_client::{Config, STARTED_VARIABLE};
-use strongroom_daemon_control::{ControlRequest, call};
 use strongroom_daemon_home::{Home, Setting};
 use strongroom_model::{DEFAULT_PORT, slot_alias};
 use strongroom_os::files::{create_folder, remove_tree, stamp};
@@ -125,7 +124,6 @@ impl TemporaryCluster {
             .map_err(|failure| daemon::explained(&home, failure))?;
         configure(&home, &arguments.new.cluster, &arguments.client)?;
         trace::record_aws_calls(&home)?;
-        call::<()>(&home, ControlRequest::ReportRefusals)?;
         cluster.watch(&home, arguments)?;
         cluster.environment = environment(&home, &cluster.described)?;
         if strongroom_os::IS_LINUX && !arguments.command.is_empty() {

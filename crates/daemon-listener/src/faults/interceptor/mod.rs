@@ -4,10 +4,11 @@
 //! [`Faults::now`] tells in one load whether there is anything of that but statistics.
 
 mod causes;
+mod token_presence;
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
@@ -17,6 +18,8 @@ use strongroom_monitor::Timeline;
 use strongroom_wire::{Envelope, InstanceId, Request};
 
 use self::causes::Causes;
+pub use self::token_presence::TokenPresence;
+pub(crate) use self::token_presence::removal_error;
 use crate::clients::Clients;
 use crate::faults::node::Faults;
 use crate::faults::plan::RunningPlan;
@@ -54,8 +57,8 @@ pub struct ClusterInterceptor {
     pub suspended_plans: Mutex<Vec<Option<Arc<RunningPlan>>>>,
     /// The capacity of each node, if it is limited.
     pub capacity: RwLock<Option<Capacity>>,
-    /// Whether the token is removed from its slot.
-    pub is_removed: AtomicBool,
+    /// Whether the token is in its slot.
+    pub token: TokenPresence,
     /// What the fault plan has for the next requests of sessions.
     announced: Mutex<HashMap<(InstanceId, u64), Announced>>,
     /// Numbers the calls of recordings while there is no plan.
@@ -85,8 +88,14 @@ pub(crate) struct Announced {
 /// client's caches, or asks what AWS CloudHSM would answer. Such requests meet no faults and aren't counted,
 /// so that applications and figures are the same with and without an observer.
 pub(crate) fn is_observers(envelope: &Envelope) -> bool {
-    matches!(envelope.request, Request::Announce(_) | Request::Record(_) | Request::Ping)
-        || envelope.extras.as_ref().is_some_and(|extras| extras.is_rehearsal)
+    matches!(
+        envelope.request,
+        Request::Announce(_)
+            | Request::Record(_)
+            | Request::Ping
+            | Request::ReportFailure(_)
+            | Request::LastRemoval
+    ) || envelope.extras.as_ref().is_some_and(|extras| extras.is_rehearsal)
 }
 
 impl Interceptor {
@@ -110,9 +119,7 @@ impl ClusterInterceptor {
 
     /// Reports whether there is something that all requests must be checked for.
     pub fn is_active(&self) -> bool {
-        self.plan.read().is_some()
-            || self.capacity.read().is_some()
-            || self.is_removed.load(Ordering::Relaxed)
+        self.plan.read().is_some() || self.capacity.read().is_some() || self.token.removed_at() != 0
     }
 
     /// Reports whether a plan is loaded or suspended.

@@ -219,7 +219,12 @@ impl AwsInterceptor {
                 message: result.as_ref().err().map(|exception| short(&exception.message)),
                 ..ListedCall::of(function(call), None)
             };
-            cluster.interceptor().timeline.add(listed, Moment::now(), Some(begun.elapsed()));
+
+            let timeline = &cluster.interceptor().timeline;
+            if result.is_err() {
+                timeline.add_failed(listed.clone(), Moment::now());
+            }
+            timeline.add(listed, Moment::now(), Some(begun.elapsed()));
         }
     }
 }

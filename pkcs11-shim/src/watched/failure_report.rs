@@ -1,0 +1,64 @@
+//! Reports a failed call to the daemon, for `strongroom trace errors`.
+
+use std::sync::Arc;
+
+use strongroom_client::{Client, Failure};
+use strongroom_model::{Error, Function};
+
+use super::WatchedCall;
+use crate::abi::widen;
+use crate::state;
+
+impl WatchedCall<'_> {
+    /// Reports the call to the clusters that it concerns.
+    #[cold]
+    pub(crate) fn report_failure(&mut self, error: &Error) {
+        let function = self.call.function();
+        let request = Failure::take().unwrap_or(Failure::new(function.name(), error.code));
+        let fault = self.clusters.iter().find_map(|(_, facts)| facts.fault);
+
+        // Applications try the interfaces from the newest on, so a missing one is no failure.
+        let is_expected = error.code.is_expected(!error.message.is_empty()) && request.fault.is_none();
+        if is_expected || function == Function::C_GetInterface {
+            return;
+        }
+
+        let clients = self.concerned_clients();
+
+        // A call without a valid session has failed before its pointers were checked, so they aren't read.
+        let (mechanism, key) = if self.session.is_some() { self.uses() } else { (None, None) };
+        // The handle of a lost session's key may mean another key now.
+        let key = self.session.as_ref().zip(key).and_then(|(session, key)| session.slot().known_handle(key));
+        let failure = Failure {
+            function: function.name(),
+            mechanism: self.mechanism.or(mechanism).or(request.mechanism),
+            key: request.key.or(self.key).or(key),
+            fault,
+            ..request
+        };
+
+        for client in clients {
+            client.report_failure(failure, error);
+        }
+    }
+
+    /// Returns the clients of the call's slot. A call without a slot concerns the cluster whose fault hit the
+    /// call, or else all clusters.
+    fn concerned_clients(&mut self) -> Vec<Arc<Client>> {
+        if let Some((client, _)) = self.clusters.iter().find(|(_, facts)| facts.fault.is_some()) {
+            return vec![client.clone()];
+        }
+
+        let Ok(module) = state::module() else { return Vec::new() };
+        if self.slot.is_none() {
+            self.find_session_and_slot(&module);
+        }
+
+        let lost = self.call.session().and_then(|handle| module.lost_session(widen(handle)));
+        let slots = match self.slot.as_ref().or(lost.map(|(slot, _)| slot)) {
+            Some(slot) => std::slice::from_ref(slot),
+            None => module.slots(),
+        };
+        slots.iter().filter_map(|slot| slot.connected().cloned()).collect()
+    }
+}

@@ -9,6 +9,7 @@ mod capacity;
 mod consistency;
 mod counting;
 mod exceptions;
+mod guesses;
 mod judge;
 mod matching;
 mod parse;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::guesses::unknown_member;
 use crate::plan::{MAX_DELAY, Place};
-use crate::words;
 
 /// What is wrong with a plan, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,10 +63,7 @@ impl<'t> Text<'t> {
     /// Checks that a table has no other members than `known`.
     pub(crate) fn check_members(&self, table: &DeTable<'_>, known: &[&str]) -> Result<(), InvalidPlan> {
         match table.iter().find(|(name, _)| !known.contains(&name.get_ref().as_ref())) {
-            Some((name, _)) => {
-                let message = words::unknown("member", name.get_ref(), known.iter().copied());
-                Err(self.problem(&name.span(), message))
-            }
+            Some((name, _)) => Err(self.problem(&name.span(), unknown_member(name.get_ref(), known))),
             None => Ok(()),
         }
     }

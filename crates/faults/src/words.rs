@@ -99,7 +99,7 @@ fn find(mut known: impl Iterator<Item = &'static str>, text: &str) -> Option<&'s
 }
 
 /// Returns the message for an unknown word, with the nearest known one.
-pub(crate) fn unknown<'a>(what: &str, text: &str, known: impl Iterator<Item = &'a str>) -> String {
+fn unknown<'a>(what: &str, text: &str, known: impl Iterator<Item = &'a str>) -> String {
     let shown: String = text.chars().take(80).collect();
     match nearest(&shown, known) {
         Some(nearest) => format!("there is no {what} {shown:?}; the nearest is `{nearest}`"),
@@ -108,12 +108,14 @@ pub(crate) fn unknown<'a>(what: &str, text: &str, known: impl Iterator<Item = &'
 }
 
 fn nearest<'a>(text: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let lower = text.to_ascii_lowercase();
-    let similarity =
-        |known: &str| strsim::normalized_damerau_levenshtein(&lower, &known.to_ascii_lowercase());
-    let rated = known.map(|known| (similarity(known), known));
+    let rated = known.map(|known| (similarity(text, known), known));
     rated
         .max_by(|(one, _), (other, _)| one.total_cmp(other))
         .filter(|(best, _)| *best >= SIMILAR)
         .map(|(_, known)| known)
+}
+
+/// Returns how similar two words are, whatever their case, from 0 to 1.
+pub(crate) fn similarity(one: &str, other: &str) -> f64 {
+    strsim::normalized_damerau_levenshtein(&one.to_ascii_lowercase(), &other.to_ascii_lowercase())
 }

@@ -1,6 +1,7 @@
 //! Counts calls, and decides what happens to each.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -12,6 +13,7 @@ use strongroom_model::{
 };
 
 use crate::counting::{Counter, Numbers};
+use crate::hiding::HiddenFault;
 use crate::plan::{Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, Plan};
 use crate::queue::{Queue, Turn};
 use crate::{AwsException, is_of_module};
@@ -118,6 +120,8 @@ pub struct FaultStatus {
 #[derive(Debug)]
 pub struct Judge {
     plan: Plan,
+    /// The faults that can't fire for some functions. Only [`Self::problems`] needs them.
+    hidden: OnceLock<Vec<HiddenFault>>,
     state: Mutex<State>,
 }
 
@@ -140,6 +144,8 @@ struct FaultState {
     rates: HashMap<NodeId, Queue>,
     /// Why its event was impossible the last time, and when to try again.
     impossible: Option<(String, Duration)>,
+    /// The place of the last fault that fired on a call that this one would have hit.
+    overtaken_by: Option<usize>,
 }
 
 /// The counts of a plan, from which another judge with the same plan can continue.
@@ -168,11 +174,12 @@ impl Judge {
             happened: 0,
             rates: HashMap::new(),
             impossible: None,
+            overtaken_by: None,
         };
         let faults = (0..plan.faults.len()).map(state).collect();
         let state =
             State { faults, counter: Counter::default(), ongoing: HashMap::new(), forgotten: HashMap::new() };
-        Self { plan, state: Mutex::new(state) }
+        Self { plan, hidden: OnceLock::new(), state: Mutex::new(state) }
     }
 
     /// Returns the plan.
@@ -229,15 +236,21 @@ impl Judge {
                 };
             }
         }
+
         numbers.nth = counter.count(call.function);
-        let mut outcome = None;
+        let mut outcome: Option<Outcome> = None;
         for (at, (fault, state)) in others {
             let goes_on = onwards == Some(at);
             if !(goes_on || (fault.concerns(call) && fault.when.include(call, numbers, now))) {
                 continue;
             }
+
             state.matched += 1;
-            if goes_on || (state.is_hit(&fault.when) && outcome.is_none() && onwards.is_none()) {
+            let is_hit = goes_on || state.is_hit(&fault.when);
+            let winner = onwards.or(outcome.as_ref().and_then(|outcome| outcome.fault)).unwrap_or(at);
+            if is_hit && winner != at {
+                state.overtaken_by = Some(winner);
+            } else if is_hit {
                 state.happened += 1;
                 outcome = Some(state.outcome(at, fault, call, numbers));
                 if let Some(calls) = fault.onwards.then_some(u64::MAX).or(fault.burst).filter(|_| !goes_on) {
@@ -330,16 +343,28 @@ impl Judge {
         is_new
     }
 
-    /// Returns why events that were due haven't happened yet, with the lines of their faults.
+    /// Returns what keeps faults from firing, with their lines: other faults that hide them, and events that
+    /// were impossible.
     pub fn problems(&self) -> Vec<String> {
-        let state = self.state.lock();
-        let faults = self.plan.faults.iter().zip(&state.faults);
-        let waiting = faults.filter(|(_, state)| state.happened == 0);
-        let problems = waiting.filter_map(|(fault, state)| {
-            let (problem, _) = state.impossible.as_ref()?;
-            Some(format!("the fault in line {} hasn't fired: {problem}", fault.line))
-        });
-        problems.collect()
+        let hidden = self.hidden.get_or_init(|| self.plan.hidden_faults());
+        let mut problems: Vec<_> = hidden.iter().map(|hidden| self.plan.describe_hidden(hidden)).collect();
+
+        // The descriptions are written after the lock is released, because each call waits for it.
+        let mut overtaken = Vec::new();
+        for (at, state) in
+            self.state.lock().faults.iter().enumerate().filter(|(_, state)| state.happened == 0)
+        {
+            if let Some((problem, _)) = &state.impossible {
+                let line = self.plan.faults[at].line;
+                problems.push(format!("the fault in line {line} hasn't fired: {problem}"));
+            } else if let Some(by) = state.overtaken_by {
+                overtaken.push((at, by));
+            }
+        }
+
+        overtaken.retain(|&(at, by)| !hidden.iter().any(|known| known.fault == at && known.by == by));
+        problems.extend(overtaken.into_iter().map(|(at, by)| self.plan.describe_overtaken(at, by)));
+        problems
     }
 
     /// Returns the lines of the faults that only a PKCS#11 call can cause.

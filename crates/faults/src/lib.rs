@@ -10,6 +10,7 @@ mod consistency;
 mod counting;
 mod exceptions;
 mod guesses;
+mod hiding;
 mod judge;
 mod matching;
 mod parse;

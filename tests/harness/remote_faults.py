@@ -40,6 +40,15 @@ class RemoteFaults(unittest.TestCase):
         self.assertIn("--daemon-wide-faults", str(self.lab.strongroom("status")["troubles"]))
         self.load_remotely(FULL_DISK)
 
+    def test_remote_client_sees_hidden_faults_and_those_of_nodes(self):
+        (problem,) = self.load_remotely('[[fault]]\ndelay = "1ms"\n[[fault]]\nnth = 2\nhang = "1s"\n')["problems"]
+        self.assertRegex(problem, "line 3 never fires.*line 1")
+
+        self.lab.strongroom("fault", "node", "stop", "0")
+        env = self.lab.plain | {"STRONGROOM_CONFIG": str(self.config)}
+        listed = json.loads(self.lab.run("strongroom", "fault", "list", env=env).stdout)["data"]
+        self.assertEqual(listed["node_faults"], [{"node": 0, "faults": ["is stopped"]}])
+
     def test_new_cluster_ends_a_plan_that_would_hit_it(self):
         self.load_remotely(OF_MODULE)
         self.lab.strongroom("up", "--cluster", "prod", "--nodes", "1")

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 pub use strongroom_faults::FaultStatus;
 use strongroom_model::ObjectClass;
 
-/// A request about the fault plan of a cluster. The response is
+/// A request about the fault plan of a cluster. Unless a variant names another, the response is
 /// [`ControlResponse::FaultPlan`](super::ControlResponse::FaultPlan).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum FaultPlanCommand {
@@ -30,6 +30,8 @@ pub enum FaultPlanCommand {
     },
     /// Removes the plan, and resumes the one that was suspended last.
     ClearNested,
+    /// Returns the faults of the nodes, as [`ControlResponse::Cluster`](super::ControlResponse::Cluster).
+    Nodes,
 }
 
 /// The state of a cluster's fault plan.
@@ -41,7 +43,7 @@ pub struct FaultPlanStatus {
     pub age_ms: u64,
     /// Its faults.
     pub faults: Vec<FaultStatus>,
-    /// Why events that were due haven't happened yet.
+    /// What keeps faults from firing: other faults that hide them, and events that were impossible.
     pub problems: Vec<String>,
 }
 

@@ -235,7 +235,7 @@ pub enum ControlRequest {
     },
     /// Returns whether any application has used the daemon: [`ControlResponse::IsUsed`].
     IsUsed,
-    /// Returns the faults of ended plans that never fired: [`ControlResponse::UnfiredFaults`].
+    /// Returns the unfired faults of ended and suspended plans: [`ControlResponse::UnfiredFaults`].
     UnfiredFaults,
     /// Creates the KMS keys of a seed file, if the daemon allows fault plans: [`ControlResponse::SeededKms`].
     SeedKms(SeedKms),

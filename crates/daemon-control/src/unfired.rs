@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::FaultStatus;
+use crate::{FaultPlanStatus, FaultStatus};
 
 /// The most faults that are listed. Remote clients can load any number of plans.
 const MAX_LISTED: usize = 1000;
@@ -17,6 +17,8 @@ pub struct UnfiredFaults {
     pub listed: Vec<UnfiredFault>,
     /// The number of further ones.
     pub omitted: u64,
+    /// What kept faults from firing, as far as that is known.
+    pub problems: Vec<String>,
 }
 
 /// A fault that never fired.
@@ -32,9 +34,11 @@ pub struct UnfiredFault {
 
 impl UnfiredFaults {
     /// Adds the faults of a plan that haven't fired.
-    pub fn add(&mut self, cluster: &str, source: &str, faults: Vec<FaultStatus>) {
-        let cut = |text: &str| text.chars().take(MAX_TEXT).collect();
-        for status in faults.into_iter().filter(|fault| fault.happened == 0) {
+    pub fn add(&mut self, cluster: &str, plan: FaultPlanStatus) {
+        self.add_problems(&plan);
+
+        let source = plan.source.as_deref().unwrap_or_default();
+        for status in plan.faults.into_iter().filter(|fault| fault.happened == 0) {
             if self.listed.len() < MAX_LISTED {
                 let status = FaultStatus { text: cut(&status.text), ..status };
                 self.listed.push(UnfiredFault { cluster: cluster.to_owned(), source: cut(source), status });
@@ -43,6 +47,27 @@ impl UnfiredFaults {
             }
         }
     }
+
+    /// Adds the problems of a plan in which a fault hasn't fired, each only once.
+    pub fn add_problems(&mut self, plan: &FaultPlanStatus) {
+        if plan.faults.iter().all(|fault| fault.happened > 0) {
+            return;
+        }
+
+        for problem in &plan.problems {
+            let problem = match plan.source.as_deref() {
+                None | Some("-") => problem.clone(),
+                Some(source) => format!("in {}, {problem}", cut(source)),
+            };
+            if self.problems.len() < MAX_LISTED && !self.problems.contains(&problem) {
+                self.problems.push(problem);
+            }
+        }
+    }
+}
+
+fn cut(text: &str) -> String {
+    text.chars().take(MAX_TEXT).collect()
 }
 
 #[cfg(test)]
@@ -53,9 +78,12 @@ mod tests {
     fn list_is_bounded_and_counts_what_it_omits() {
         let fault = |happened| FaultStatus { line: 1, text: "é".repeat(1000), matched: 1, happened };
         let mut unfired = UnfiredFaults::default();
-        for _ in 0..MAX_LISTED + 2 {
-            unfired.add("default", "-", vec![fault(0), fault(1)]);
+        for number in 0..MAX_LISTED + 2 {
+            let faults = vec![fault(0), fault(1)];
+            let problems = vec![number.to_string()];
+            unfired.add("default", FaultPlanStatus { faults, problems, ..FaultPlanStatus::default() });
         }
+        assert_eq!(unfired.problems.len(), MAX_LISTED);
         assert_eq!((unfired.listed.len(), unfired.omitted), (MAX_LISTED, 2));
         assert_eq!(unfired.listed[0].status.text.chars().count(), MAX_TEXT);
     }

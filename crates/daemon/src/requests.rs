@@ -182,7 +182,7 @@ impl RequestHandler {
             }
             ControlRequest::ServesHttps => Ok(ControlResponse::ServesHttps(self.serves_https)),
             ControlRequest::UnfiredFaults => {
-                Ok(ControlResponse::UnfiredFaults(self.manager.unfired.lock().clone()))
+                Ok(ControlResponse::UnfiredFaults(self.manager.unfired_faults()))
             }
             ControlRequest::IsUsed => {
                 Ok(ControlResponse::IsUsed(self.manager.common().is_used.load(Ordering::Relaxed)))

@@ -14,11 +14,12 @@ use serde_json::Value;
 use strongroom_testkit::{Cluster, run, run_with};
 
 /// Commands whose output doesn't depend on one another's, in an order that works.
-const SESSION: [&str; 44] = [
+const SESSION: [&str; 45] = [
     "status",
     "node list",
     "node add",
     "fault node delay 1 1",
+    "fault list",
     "fault node clear 1",
     "node remove 2",
     "cluster hsm-info",

@@ -56,6 +56,21 @@ fn nodes_are_added_listed_and_removed() {
 }
 
 #[test]
+fn fault_list_and_clear_name_the_faults_of_nodes() {
+    let cluster = Cluster::start();
+    assert_eq!(data(&mut cluster.strongroom(&["fault", "list"]))["node_faults"], json!([]));
+    cluster.stop_node(1);
+
+    for command in ["list", "clear"] {
+        let listed = data(&mut cluster.strongroom(&["fault", command]));
+        assert_eq!(listed["node_faults"], json!([{"node": 1, "faults": ["is stopped"]}]));
+
+        let text = run(&mut cluster.strongroom(&["fault", command, "--human"])).stdout();
+        assert!(text.contains("Node 1 is stopped") && text.contains("fault node clear 1"), "{text}");
+    }
+}
+
+#[test]
 fn faults_are_made_shown_and_ended() {
     let mut cluster = Cluster::start();
     let fault = |arguments: &[&str]| {

@@ -8,6 +8,7 @@ mod life;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
 
 use serde::Deserialize;
 use tempfile::TempDir;
@@ -45,6 +46,8 @@ pub struct Cluster {
     far: Option<PathBuf>,
     /// The run of an exploring test.
     pub(crate) trial: Mutex<Trial>,
+    /// Whether the test has loaded the present plan itself. An exploration reports its own plans.
+    pub(crate) has_own_plan: AtomicBool,
 }
 
 /// The output of `strongroom up`.

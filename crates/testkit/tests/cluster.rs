@@ -1,6 +1,7 @@
 //! The testkit's contract: a cluster comes, answers, survives and goes.
 
 use std::io::{BufRead, BufReader};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -57,6 +58,24 @@ fn a_cluster_is_as_it_was_built_and_goes_when_dropped() {
 }
 
 #[test]
+fn unfired_fault_panics_when_its_plan_ends() {
+    const UNFIRED: &str = "[[fault]]\nfunction = 'C_Sign'\nhang = '1s'";
+    fn message(action: impl FnOnce()) -> String {
+        *catch_unwind(AssertUnwindSafe(action)).unwrap_err().downcast().unwrap()
+    }
+
+    let cluster = Cluster::builder().nodes(1).fail_on_unfired().start();
+    cluster.load_plan("[[fault]]\nclock = '+1h'");
+    cluster.load_plan(UNFIRED);
+    assert!(message(|| cluster.clear_plan()).contains("line 1 never fired: function = 'C_Sign'"));
+
+    cluster.load_plan(UNFIRED);
+    let pid = cluster.daemon_pid();
+    assert!(message(|| drop(cluster)).contains("never fired"));
+    assert!(!is_alive(pid));
+}
+
+#[test]
 fn bound_modules_reach_their_own_clusters() {
     let clusters = ["old", "new"].map(|name| Cluster::builder().name(name).nodes(1).start());
     for cluster in &clusters {
@@ -90,7 +109,7 @@ fn a_daemon_is_killed_stopped_and_started_again() {
 #[test]
 fn a_panicking_test_leaves_no_daemon() {
     let (send, receive) = std::sync::mpsc::channel();
-    let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || {
+    let outcome = catch_unwind(AssertUnwindSafe(move || {
         let cluster = Cluster::uninitialized();
         send.send((cluster.daemon_pid(), cluster.home())).expect("a receiver");
         panic!("as a failing test does");

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use strongroom_daemon_control::{Fault, FaultPlanStatus};
-use strongroom_daemon_listener::{ClusterInterceptor, InjectedFaults, Interceptor, MAX_DELAY_MS};
+use strongroom_daemon_listener::{
+    ClusterInterceptor, InjectedFaults, Interceptor, MAX_DELAY_MS, RunningPlan,
+};
 use strongroom_model::{HsmType, NodeId};
 use strongroom_monitor::OperationFigures;
 
@@ -197,6 +199,17 @@ impl ClusterService {
     /// Returns the state of the fault plan.
     pub(crate) fn plan_status(&self) -> FaultPlanStatus {
         let Some(plan) = self.interceptor.plan.read().clone() else { return FaultPlanStatus::default() };
+        self.status_of_plan(&plan)
+    }
+
+    /// Returns the states of the plans that nested ones have suspended.
+    pub(crate) fn suspended_plans(&self) -> Vec<FaultPlanStatus> {
+        let plans = self.interceptor.suspended_plans.lock().clone();
+        plans.iter().flatten().map(|plan| self.status_of_plan(plan)).collect()
+    }
+
+    /// Returns the state of a plan that is in force, is suspended, or has ended.
+    pub(crate) fn status_of_plan(&self, plan: &RunningPlan) -> FaultPlanStatus {
         let mut problems = plan.judge.problems();
         if strongroom_model::is_service_cluster(self.cluster.name()) {
             problems.extend(plan.judge.lines_that_need_calls().map(|line| {

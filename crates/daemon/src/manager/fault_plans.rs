@@ -7,6 +7,7 @@ use std::{fs, io};
 use strongroom_daemon_audit::OwnerAction;
 use strongroom_daemon_control::{
     ClusterStatus, ControlResponse, Fault, FaultPlanCommand, FaultPlanStatus, FaultRequest, RequestError,
+    UnfiredFaults,
 };
 use strongroom_daemon_home::files::FileError;
 use strongroom_daemon_listener::RunningPlan;
@@ -88,6 +89,9 @@ impl ClusterManager {
             }
             FaultPlanCommand::LoadNested { source, text } => self.load_nested_plan(cluster, source, &text),
             FaultPlanCommand::ClearNested => self.clear_nested_plan(cluster),
+            FaultPlanCommand::Nodes => {
+                return Ok(ControlResponse::Cluster(self.cluster_of(cluster)?.status()));
+            }
         }
         .map(ControlResponse::FaultPlan)
     }
@@ -148,10 +152,12 @@ impl ClusterManager {
             // An earlier plan of a remote client must not stay suspended, where nothing would check it.
             self.clear_plan(cluster)?;
         }
+
         self.end_plan(&service);
         // The plan may fill the log's disk at once.
         let loaded = format!("A fault plan from {} was loaded", strongroom_monitor::short(&source));
         self.audit(cluster, &OwnerAction::InjectFault(loaded));
+
         let (manager, of) = (Arc::downgrade(self), Arc::downgrade(&service));
         let act = move |plan: &RunningPlan, due: &DueEvent, begins| {
             // Without them, both are stopping.
@@ -165,16 +171,18 @@ impl ClusterManager {
         };
         let text = strongroom_text::decode(text).map(|text| text.to_string()).unwrap_or_default();
         let running = RunningPlan::start(plan, source, text, Box::new(act)).map_err(PlanError::NoThread)?;
+
         let mark = Mark::new(MarkKind::Plan, "A fault plan was loaded");
         let mark = mark.because(format!("It comes from {}", running.origin()));
         service.interceptor().timeline.mark(mark, running.loaded());
         if reach == Reach::Cluster {
             *service.confined_plan.lock() = Arc::downgrade(&running);
         }
+
         let other = service.interceptor().plan.write().replace(running);
         // Somebody may have loaded another plan since.
         if let Some(other) = other {
-            other.end();
+            self.retire_plan(&service, &other);
         }
         self.common().recorder.count_plan();
         self.watch_requests();
@@ -216,7 +224,7 @@ impl ClusterManager {
         let other = std::mem::replace(&mut *service.interceptor().plan.write(), plan);
         // Somebody may have loaded another plan since.
         if let Some(other) = other {
-            other.end();
+            self.retire_plan(service, &other);
         }
         self.watch_requests();
         true
@@ -296,12 +304,36 @@ impl ClusterManager {
         if let Some(ended) = ended {
             let mark = Mark::new(MarkKind::Plan, "The fault plan was cleared");
             service.interceptor().timeline.mark(mark, Moment::now());
-            ended.end();
-            self.unfired.lock().add(cluster, &ended.source, ended.judge.status());
+            self.retire_plan(service, &ended);
             self.watch_requests();
             self.audit(cluster, &OwnerAction::InjectFault("The fault plan was cleared".to_owned()));
         }
         service.interceptor().forget_calls();
+    }
+
+    /// Ends a plan that is no longer in force, and remembers its faults that never fired.
+    fn retire_plan(&self, service: &ClusterService, plan: &RunningPlan) {
+        plan.end();
+        let status = service.status_of_plan(plan);
+        self.unfired.lock().add(service.cluster().name(), status);
+    }
+
+    /// Remembers the faults that never fired in the plans of a cluster that is being deleted.
+    pub(super) fn note_last_plans(&self, service: &ClusterService) {
+        for plan in service.suspended_plans().into_iter().chain([service.plan_status()]) {
+            self.unfired.lock().add(service.cluster().name(), plan);
+        }
+    }
+
+    /// Returns the faults that haven't fired, of all plans but those that are in force.
+    pub(crate) fn unfired_faults(&self) -> UnfiredFaults {
+        let mut unfired = self.unfired.lock().clone();
+        for service in self.services() {
+            for plan in service.suspended_plans() {
+                unfired.add(service.cluster().name(), plan);
+            }
+        }
+        unfired
     }
 
     /// Limits each node of a cluster to the capacity of one HSM of a type.

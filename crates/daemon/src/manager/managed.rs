@@ -105,8 +105,11 @@ impl ClusterManager {
                 ManagerError::NotMarked(name.to_owned(), error)
             })
         };
+
         service.end(last)?;
+        self.note_last_plans(&service);
         drop(service);
+
         self.clusters.clear_away(name, || {
             self.unlist_cluster(name);
             self.remove_ended(name);

@@ -103,7 +103,7 @@ pub struct ClusterManager {
     pub(crate) local_stores: LocalStores,
     clocks: HsmClocks,
     /// The faults of ended plans that never fired.
-    pub(crate) unfired: Mutex<UnfiredFaults>,
+    unfired: Mutex<UnfiredFaults>,
     /// The file to which AWS calls are appended.
     pub(crate) aws_recording: RwLock<Option<PathBuf>>,
     confirmed_time: ConfirmedTime,

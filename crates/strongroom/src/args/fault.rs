@@ -33,7 +33,7 @@ Examples:
   strongroom fault node throttle 1 50   answer half of its calls with \"busy\"
   strongroom fault node hang 1          make clients wait for call_timeout_ms
   strongroom fault node clear 1         end all faults of node 1
-  strongroom status                     show the faults of all nodes
+  strongroom fault list                 show the faults of all nodes
 
 Use faults to test applications that must survive failures of real HSMs. Faults end when the daemon stops. No fault
 loses a change that a node has acknowledged.";
@@ -54,9 +54,11 @@ pub(crate) enum FaultCommand {
         #[command(flatten)]
         selection: ClusterArgs,
     },
-    /// Show the fault plan, and how often each fault fired
+    /// Show how often each fault fired, and the faults of nodes
     List(ClusterArgs),
     /// Remove the fault plan, and end all that it caused
+    ///
+    /// Faults from `fault node` stay, until `fault node clear NODE`.
     Clear {
         /// Resume the plan that `fault load --nested` has suspended
         #[arg(long)]

@@ -44,7 +44,8 @@ The command finds the cluster through these variables:
       with --jce, for the implicit login of the Java provider CloudHSM
 
 The exit code is the command's, or 128 plus the number of the signal that ended it. It's 127 if there is no such command, 126 if it can't
-be run, and 125 if there is no cluster.
+be run, and 125 if there is no cluster. With --fail-on-unfired, a command that succeeds gets 1 if a fault of any plan
+never fired, and 125 if that is unknown.
 
 Without a command, `run` prints how to use the cluster, as `up` does, and removes it when standard input ends. So a test
 framework in any language can have clusters that never outlive it.";
@@ -70,6 +71,9 @@ pub(crate) struct Run {
     /// Let the Java provider CloudHSM log in as the crypto user
     #[arg(long)]
     pub(crate) jce: bool,
+    /// Fail if a fault of a plan never fired
+    #[arg(long)]
+    pub(crate) fail_on_unfired: bool,
     /// Also start the console; print its address on standard error
     #[arg(long)]
     pub(crate) console: bool,

@@ -1,5 +1,6 @@
 //! `strongroom fault ...`.
 
+mod nodes;
 mod target;
 
 use std::io::{self, Read};
@@ -14,6 +15,7 @@ use strongroom_explore::report::{count, duration};
 use strongroom_faults::{InvalidPlan, Inventory, MAX_PLAN, Plan};
 use strongroom_model::NodeId;
 
+use self::nodes::NodeFaults;
 use super::node::show;
 use crate::args::{FaultCommand, NodeArgs, NodeFault};
 use crate::daemon::refused;
@@ -38,7 +40,8 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
             };
             let (cluster, status) = plan(selection, load)?;
             let faults = count(status.faults.len(), "fault");
-            Ok(describe(say(format!("Loaded a plan with {faults} for cluster {cluster}.")), &status))
+            let text = say(format!("Loaded a plan with {faults} for cluster {cluster}."));
+            Ok(describe(text, &status).with(json!(status)))
         }
         FaultCommand::List(selection) => {
             let (cluster, status) = plan(selection, FaultPlanCommand::Status)?;
@@ -52,14 +55,14 @@ pub(crate) fn run(command: &FaultCommand) -> Result<Output, CliError> {
                     duration((status.age_ms / 1000) as f64)
                 ),
             };
-            Ok(describe(say(sentence), &status))
+            Ok(with_nodes(say(sentence), &status, &NodeFaults::of(selection)))
         }
         FaultCommand::Clear { nested, selection } => {
             let clear = if *nested { FaultPlanCommand::ClearNested } else { FaultPlanCommand::Clear };
             let (cluster, status) = plan(selection, clear)?;
             let has =
                 if status.source.is_some() { "its former fault plan again" } else { "no fault plan now" };
-            Ok(describe(say(format!("Cluster {cluster} has {has}.")), &status))
+            Ok(with_nodes(say(format!("Cluster {cluster} has {has}.")), &status, &NodeFaults::of(selection)))
         }
     }
 }
@@ -103,16 +106,21 @@ impl FaultPlanFile {
         strongroom_text::decode(&self.text).expect("the plan was parsed").to_string()
     }
 
-    /// Loads the plan for a cluster.
-    pub(super) fn load(self, home: &Home, cluster: &str) -> Result<FaultPlanStatus, CliError> {
-        send(home, cluster, FaultPlanCommand::Load { source: self.source, text: self.text })
+    /// Loads the plan for a cluster. Returns a warning for each of its problems.
+    pub(super) fn load(self, home: &Home, cluster: &str) -> Result<Vec<String>, CliError> {
+        let plan = named(&self.source);
+        let status = send(home, cluster, FaultPlanCommand::Load { source: self.source, text: self.text })?;
+        Ok(status.problems.iter().map(|problem| format!("In {plan}, {problem}")).collect())
     }
 }
 
 fn wrong(source: &str, problem: &InvalidPlan) -> CliError {
+    CliError::new(ErrorCode::FaultPlan, format!("{}: {problem}", named(source)))
+}
+
+fn named(source: &str) -> String {
     // The test kits write to standard input, so their users know of no file.
-    let named = if source == "-" { String::new() } else { format!(" {source}") };
-    CliError::new(ErrorCode::FaultPlan, format!("the fault plan{named}: {problem}"))
+    if source == "-" { "the fault plan".to_owned() } else { format!("the fault plan {source}") }
 }
 
 /// Sends a command about the fault plan of a cluster.
@@ -126,13 +134,20 @@ pub(super) fn send(
 }
 
 /// Describes the faults of a plan, below a text.
-fn describe(mut text: Text, status: &FaultPlanStatus) -> Output {
+fn describe(mut text: Text, status: &FaultPlanStatus) -> Text {
     if !status.faults.is_empty() {
         let faults = status.faults.iter();
         let rows = faults.map(|fault| Row::new(&[&fault.line, &fault.text, &fault.happened, &fault.matched]));
         text = text.gap().table(&[Whole("line"), Prose("fault"), Whole("fired"), Extra("calls")], rows);
     }
-    status.problems.iter().fold(text, |text, problem| text.gap().warn(problem)).with(json!(status))
+    status.problems.iter().fold(text, |text, problem| text.gap().warn(format!("warning: {problem}")))
+}
+
+/// Describes the faults of a plan and those of the nodes, below a text.
+fn with_nodes(text: Text, status: &FaultPlanStatus, nodes: &NodeFaults) -> Output {
+    let mut data = json!(status);
+    data["node_faults"] = nodes.json();
+    nodes.describe(describe(text, status)).with(data)
 }
 
 /// Injects or ends a fault of a node, and returns the state of the cluster's nodes.

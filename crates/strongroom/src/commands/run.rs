@@ -19,6 +19,7 @@ use std::{env, fs, thread};
 use serde_json::{Value, json};
 use strongroom_client::{Config, STARTED_VARIABLE};
 use strongroom_daemon_home::{Home, Setting};
+use strongroom_explore::report::count;
 use strongroom_model::{DEFAULT_PORT, slot_alias};
 use strongroom_os::files::{create_folder, remove_tree, stamp};
 use strongroom_os::places::TEMPORARY_VARIABLE;
@@ -37,11 +38,14 @@ use crate::secrets::Secrets;
 use crate::{args, client_config, daemon, module_path};
 use aws_client::AwsClient;
 use kms_seed::SeedFile;
+use summary::Summary;
 
 /// The exit codes of commands that run another, as of `env` (POSIX.1-2024, "env", EXIT STATUS).
 const NO_CLUSTER: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
 const NOT_FOUND: u8 = 127;
+/// The exit code with `--fail-on-unfired` if a fault never fired, as for a failed test.
+const UNFIRED: u8 = 1;
 
 /// The longest path of a folder for temporary home directories: a socket in one has at most 107 bytes, of which the rest needs 61.
 const LONGEST_FOLDER: usize = 46;
@@ -80,6 +84,7 @@ struct TemporaryCluster {
     /// What `up` would print.
     described: Value,
     environment: BTreeMap<&'static str, String>,
+    fails_on_unfired: bool,
 }
 
 impl TemporaryCluster {
@@ -114,8 +119,14 @@ impl TemporaryCluster {
         let tokens = RunFolder::create(&home, &for_tokens)?;
         let options = StartOptions { aws: arguments.aws.map(Some), ..StartOptions::default() };
         let (daemon, status) = daemon::launch(&home, options, true)?;
-        let mut cluster =
-            Self { daemon, directory, tokens, described: Value::Null, environment: BTreeMap::new() };
+        let mut cluster = Self {
+            daemon,
+            directory,
+            tokens,
+            described: Value::Null,
+            environment: BTreeMap::new(),
+            fails_on_unfired: arguments.fail_on_unfired,
+        };
         if let Some(seed) = seed {
             seed.load(&home)?;
         }
@@ -172,7 +183,8 @@ impl TemporaryCluster {
     }
 
     /// Runs a program and returns its exit code.
-    fn run(self, program: &OsString, arguments: &[OsString]) -> u8 {
+    fn run(mut self, program: &OsString, arguments: &[OsString]) -> u8 {
+        self.print_plan_problems();
         name_inherited_options();
         let path = search_path::variable(self.directory.path());
         // Until now, a signal has ended this process, and the daemon with it.
@@ -188,13 +200,24 @@ impl TemporaryCluster {
         };
 
         let ended = child.wait();
-        self.print_summary(true);
-        ended.unwrap_or_else(|error| complain(&format!("{} is lost: {error}", program.display()), NO_CLUSTER))
+        let summary = self.print_summary(true);
+        match ended {
+            Ok(0) => self.code_after_success(summary),
+            Ok(code) => code,
+            Err(error) => complain(&format!("{} is lost: {error}", program.display()), NO_CLUSTER),
+        }
+    }
+
+    /// Warns of the faults of `--faults` that can't fire, before the command takes its time.
+    fn print_plan_problems(&self) {
+        for problem in summary::problems(&self.home(), self.name()) {
+            let _ = writeln!(io::stderr(), "strongroom run: warning: {problem}");
+        }
     }
 
     /// Says how to use the cluster, and keeps it until standard input ends.
     fn hold(mut self, printer: Printer) -> Result<u8, CliError> {
-        let home = Home::new(self.directory.path());
+        let home = self.home();
         // The test kits hold clusters. They need all PINs in the JSON.
         let shown = up::without_unseen_pins(&home, self.described.clone())?;
         let text =
@@ -212,19 +235,58 @@ impl TemporaryCluster {
         }
         // An error also means that nobody writes there any more.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        self.print_summary(false);
-        Ok(0)
+        let summary = self.print_summary(false);
+        Ok(self.code_after_success(summary))
     }
 
-    fn print_summary(&self, expects_use: bool) {
-        let cluster = self.described["cluster"].as_str().unwrap_or_default();
-        let home = Home::new(self.directory.path());
-        // The command may have stopped the daemon.
-        for line in summary::lines(&home, cluster, &self.tokens, expects_use).unwrap_or_default() {
+    /// Prints what may have made a test pass without testing anything. Fails if the command has stopped the
+    /// daemon.
+    fn print_summary(&self, has_command: bool) -> Result<Summary, CliError> {
+        let scope = summary::Scope {
+            expects_use: has_command,
+            // Without a command, a test kit holds the cluster, and reports the plans that it has ended.
+            has_earlier_plans: has_command || self.fails_on_unfired,
+        };
+        let summary = Summary::of(&self.home(), self.name(), &self.tokens, scope);
+        for line in summary.iter().flat_map(|summary| &summary.lines) {
             let _ = writeln!(io::stderr(), "strongroom run: {line}");
         }
 
         self.tokens.remove_bookmarks();
+        summary
+    }
+
+    /// Returns the exit code of a run that would end with 0 without `--fail-on-unfired`.
+    fn code_after_success(&mut self, summary: Result<Summary, CliError>) -> u8 {
+        const UNKNOWN: &str = "--fail-on-unfired can't tell whether all faults fired";
+        if !self.fails_on_unfired {
+            return 0;
+        }
+
+        // Another daemon that the command has started knows nothing of the earlier plans.
+        if !matches!(self.daemon.try_wait(), Ok(None)) {
+            let message =
+                format!("{UNKNOWN}, because the daemon has ended: keep it running, or omit the option");
+            return complain(&message, NO_CLUSTER);
+        }
+
+        match summary {
+            Ok(Summary { unfired: 0, .. }) => 0,
+            Ok(Summary { unfired, .. }) => {
+                let message =
+                    format!("--fail-on-unfired fails the run: {} didn't fire", count(unfired, "fault"));
+                complain(&message, UNFIRED)
+            }
+            Err(error) => complain(&format!("{UNKNOWN}: {error}"), NO_CLUSTER),
+        }
+    }
+
+    fn home(&self) -> Home {
+        Home::new(self.directory.path())
+    }
+
+    fn name(&self) -> &str {
+        self.described["cluster"].as_str().unwrap_or_default()
     }
 }
 

@@ -17,6 +17,7 @@ pub struct Builder {
     daemon_config: Option<String>,
     secure_password_hashes: bool,
     pub(super) durable: bool,
+    pub(crate) fails_on_unfired: bool,
 }
 
 impl Builder {
@@ -115,6 +116,13 @@ impl Builder {
         self
     }
 
+    /// Makes the test panic if a plan ends with a fault that never fired: when the test replaces or clears
+    /// the plan, stops or kills the daemon, or drops the cluster.
+    pub fn fail_on_unfired(mut self) -> Self {
+        self.fails_on_unfired = true;
+        self
+    }
+
     /// Starts the cluster.
     ///
     /// # Panics
@@ -135,6 +143,11 @@ impl Builder {
             return self.daemon_config.clone();
         }
         Some(format!("{FAST_HASHES} = true\n{own}"))
+    }
+
+    /// Reports whether `strongroom up` loads a plan.
+    pub(super) fn has_plan(&self) -> bool {
+        self.more.iter().any(|option| option == "--faults")
     }
 
     /// Returns the arguments for `strongroom up`.

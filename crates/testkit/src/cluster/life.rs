@@ -2,9 +2,10 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::Duration;
 
@@ -43,6 +44,7 @@ impl Cluster {
             officer_password: None,
             far: None,
             trial: Mutex::default(),
+            has_own_plan: AtomicBool::new(false),
         };
         cluster.start_again();
         if cluster.builder.by_tls {
@@ -60,6 +62,7 @@ impl Cluster {
     /// When it isn't running, or doesn't exit.
     #[track_caller]
     pub fn kill(&mut self) {
+        self.end_own_plan();
         let pid = Pid::from_raw(self.up.pid.cast_signed()).expect("the daemon's process id");
         kill_process(pid, Signal::KILL)
             .unwrap_or_else(|error| panic!("the daemon, process {}, can't be killed: {error}", self.up.pid));
@@ -73,6 +76,7 @@ impl Cluster {
     /// When that fails.
     #[track_caller]
     pub fn stop(&mut self) {
+        self.end_own_plan();
         run_with(&mut self.strongroom(&["down"]), b"", DOWN_TIMEOUT).expect_success();
         assert!(
             wait_for_end(self.up.pid, DOWN_TIMEOUT),
@@ -101,6 +105,10 @@ impl Cluster {
             let cluster = self.builder.name.as_deref().unwrap_or("default");
             secrets[cluster]["officer"]["password"].as_str().expect("the officer's password").to_string()
         });
+
+        if self.builder.has_plan() {
+            self.begin_own_plan(&self.list_plan());
+        }
     }
 
     /// Calls [`Self::stop`] and [`Self::start_again`].
@@ -135,6 +143,12 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        // The daemon must end even if a fault never fired, so that panic waits.
+        let mut verdict = Ok(());
+        if !thread::panicking() {
+            verdict = catch_unwind(AssertUnwindSafe(|| self.end_own_plan()));
+        }
+
         if thread::panicking() {
             let calls = catch_unwind(AssertUnwindSafe(|| self.failed_calls())).unwrap_or_default();
             if !calls.is_empty() {
@@ -154,6 +168,10 @@ impl Drop for Cluster {
         if let Some(pid) = (!gone).then_some(self.up.pid.cast_signed()).and_then(Pid::from_raw) {
             let _ = kill_process(pid, Signal::KILL);
             wait_for_end(self.up.pid, DOWN_TIMEOUT);
+        }
+
+        if let Err(panic) = verdict {
+            resume_unwind(panic);
         }
     }
 }

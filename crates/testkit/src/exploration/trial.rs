@@ -28,7 +28,7 @@ impl Cluster {
     pub(super) fn begin_trial(&self, failure: Option<&Failure>, arguments: &[String]) {
         let trial = match failure {
             Some(failure) => {
-                self.load_plan(&failure.plan);
+                self.replace_plan(&failure.plan);
                 Trial::Loaded
             }
             None => Trial::Recording(Recording::start(self.on_nodes(&["trace", "plans"]).args(arguments))),

@@ -1,7 +1,7 @@
 //! Sends a request for a fault to the daemon: by its control socket, or else as a client of the cluster.
 
 use std::net::ToSocketAddrs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, io};
 
@@ -24,12 +24,33 @@ use crate::session::selector::{find, pick};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const PORT_VARIABLE: &str = "STRONGROOM_FAULT_PORT";
 
+/// What the daemon has answered, and for which cluster.
+pub(super) struct Response<T> {
+    pub(super) content: T,
+    cluster: String,
+    /// The client's configuration that has the cluster.
+    config: Option<PathBuf>,
+}
+
 /// Returns the name of the selected cluster, and the response. `code` is for what the daemon refuses to do.
 pub(super) fn request<T: FromResponse>(
     selection: &ClusterArgs,
     request: &FaultRequest,
     code: ErrorCode,
 ) -> Result<(String, T), CliError> {
+    let Response { content, cluster, config } = send(selection, request, code)?;
+    if let Some(file) = config {
+        warn_of_mismatch(&file, &cluster);
+    }
+    Ok((cluster, content))
+}
+
+/// Does the same as [`request`] without a warning, for the second request of a command.
+pub(super) fn send<T: FromResponse>(
+    selection: &ClusterArgs,
+    request: &FaultRequest,
+    code: ErrorCode,
+) -> Result<Response<T>, CliError> {
     let configured = || {
         let selector = ClusterSelector { home: selection.home.clone(), cluster: selection.cluster.clone() };
         pick(find(&selector)?.1, selection.cluster.as_deref())
@@ -45,9 +66,9 @@ pub(super) fn request<T: FromResponse>(
         }
         Ok((Err(error @ ControlError::Denied { .. }), _)) => configured().map_err(|_| error)?,
         Ok((response, cluster)) => {
-            let response = response.map_err(refused(code))?;
-            warn_of_mismatch(&Home::new(selection.home.path()).client_config(), &cluster);
-            return Ok((cluster, response));
+            let content = response.map_err(refused(code))?;
+            let config = Some(Home::new(selection.home.path()).client_config());
+            return Ok(Response { content, cluster, config });
         }
         Err(error) if selection.home.home.is_some() => return Err(error),
         Err(_) => configured()?,
@@ -60,11 +81,8 @@ pub(super) fn request<T: FromResponse>(
             format!("the daemon of cluster {} didn't answer: {error}", config.name),
         )
     })?;
-    let response = response.map_err(refused(code))?;
-    if let Some(file) = &config.file {
-        warn_of_mismatch(file, &config.name);
-    }
-    Ok((config.name, response))
+    let content = response.map_err(refused(code))?;
+    Ok(Response { content, cluster: config.name, config: config.file })
 }
 
 /// Warns if applications won't meet the fault, so that a test doesn't pass without it.

@@ -13,53 +13,92 @@ use crate::error::CliError;
 const UNUSED: &str = "no program has used the cluster. Load the module in $PKCS11_MODULE, or for tests that load SoftHSM, \
                       run `strongroom softhsm on` (docs/guides/softhsm.md)";
 
-/// Returns the lines to print. `expects_use` is false without a command.
-pub(super) fn lines(
+/// What `run` has found at its end.
+pub(super) struct Summary {
+    /// The lines to print.
+    pub(super) lines: Vec<String>,
+    /// The number of faults that never fired.
+    pub(super) unfired: usize,
+}
+
+/// What a summary is about.
+#[derive(Clone, Copy)]
+pub(super) struct Scope {
+    /// Whether a program should have used the cluster.
+    pub(super) expects_use: bool,
+    /// Whether the plans that have ended or are suspended count, too.
+    pub(super) has_earlier_plans: bool,
+}
+
+impl Summary {
+    /// Asks the daemon, and ends those of SoftHSM tokens if there was a plan.
+    pub(super) fn of(home: &Home, cluster: &str, tokens: &RunFolder, scope: Scope) -> Result<Self, CliError> {
+        // This has a short timeout, so a daemon that a test has suspended doesn't delay the end.
+        let status: Status = call(home, ControlRequest::Status)?;
+        let mut lines = Vec::new();
+        let has_tokens = !tokens.reports().is_empty();
+        if scope.expects_use && !has_tokens && !call::<bool>(home, ControlRequest::IsUsed)? {
+            lines.push(UNUSED.to_owned());
+        }
+        if has_tokens && let Some(own) = status.clusters.iter().find(|own| own.name == cluster) {
+            lines.extend(ignored_options(own.profile, own.nodes.len()).map(str::to_owned));
+        }
+
+        let UnfiredFaults { listed, omitted, problems } = unfired_faults(home, &status, tokens, scope)?;
+        let unfired = listed.len() + omitted as usize;
+        lines.extend(listed.iter().map(|fault| describe(fault, cluster)));
+        if omitted > 0 {
+            lines.push(format!("{omitted} more never fired"));
+        }
+        if unfired > 0 {
+            lines.extend(problems);
+        }
+
+        // Remote clients choose some of these texts.
+        let lines = lines.iter().map(|line| line.replace(char::is_control, " ")).collect();
+        Ok(Self { lines, unfired })
+    }
+}
+
+/// Returns the problems of a cluster's plan. If the daemon doesn't answer, the command will notice.
+pub(super) fn problems(home: &Home, cluster: &str) -> Vec<String> {
+    fault::send(home, cluster, FaultPlanCommand::Status).map(|plan| plan.problems).unwrap_or_default()
+}
+
+/// Returns the faults that have fired neither in the daemon's clusters nor in a token.
+fn unfired_faults(
     home: &Home,
-    cluster: &str,
+    status: &Status,
     tokens: &RunFolder,
-    expects_use: bool,
-) -> Result<Vec<String>, CliError> {
-    // This has a short timeout, so a daemon that a test has suspended doesn't delay the end.
-    let status: Status = call(home, ControlRequest::Status)?;
-    let mut lines = Vec::new();
-    let has_tokens = !tokens.reports().is_empty();
-    if expects_use && !has_tokens && !call::<bool>(home, ControlRequest::IsUsed)? {
-        lines.push(UNUSED.to_owned());
+    scope: Scope,
+) -> Result<UnfiredFaults, CliError> {
+    let mut unfired = UnfiredFaults::default();
+    if scope.has_earlier_plans {
+        unfired = call(home, ControlRequest::UnfiredFaults)?;
     }
-    if let Some(own) = status.clusters.iter().find(|own| own.name == cluster).filter(|_| has_tokens) {
-        lines.extend(ignored_options(own.profile, own.nodes.len()).map(str::to_owned));
-    }
-    // Without a command, a test kit holds the cluster, and reports the plans that it has ended.
-    let mut unfired: UnfiredFaults =
-        if expects_use { call(home, ControlRequest::UnfiredFaults)? } else { UnfiredFaults::default() };
-    let mut problems = Vec::new();
+
     let mut has_plan = !unfired.listed.is_empty();
     for name in status.clusters.iter().map(|cluster| &cluster.name) {
         let plan = fault::send(home, name, FaultPlanCommand::Status)?;
         has_plan |= !plan.faults.is_empty();
-        unfired.add(name, &plan.source.unwrap_or_default(), plan.faults);
-        problems.extend(plan.problems);
+        unfired.add(name, plan);
     }
+
     if has_plan {
         for plan in plans_of(tokens) {
             merge_counts(&mut unfired.listed, &plan);
-            problems.extend(plan.problems);
+            unfired.add_problems(&plan);
         }
     }
-    let faults = unfired.listed.iter().filter(|fault| fault.status.happened == 0);
-    lines.extend(faults.map(|fault| describe(fault, cluster)));
-    lines.extend((unfired.omitted > 0).then(|| format!("{} more never fired", unfired.omitted)));
-    Ok([lines, problems].concat())
+    unfired.listed.retain(|fault| fault.status.happened == 0);
+    Ok(unfired)
 }
 
 fn describe(UnfiredFault { cluster, source, status }: &UnfiredFault, own_cluster: &str) -> String {
     let source = if source == "-" { "a plan" } else { source };
     let cluster = if cluster == own_cluster { String::new() } else { format!(" for cluster {cluster}") };
     let FaultStatus { line, text, matched, .. } = status;
-    // Remote clients choose some of these texts.
     format!("the fault in line {line} of {source}{cluster} never fired (matching calls: {matched}): {text}")
-        .replace(char::is_control, " ")
 }
 
 /// Ends the daemons of the tokens, which then report on their plans.

@@ -205,7 +205,7 @@ pub(super) fn bring_up_with(
         file.install(home, new)?;
     }
     if let Some(plan) = plan {
-        plan.load(home, &new.cluster)?;
+        warnings.extend(plan.load(home, &new.cluster)?);
     }
 
     let mut described = activate(home, module, new, &secrets, status)?;

@@ -110,7 +110,7 @@ for _ in range(3):
         assert cluster.plan == []
         with pytest.raises(StrongroomError, match="the fault plan: `function = \"C_Sing\"`: .*nearest is `C_Sign`"):
             cluster.load_plan({"function": "C_Sing", "hang": "1s"})
-        with pytest.raises(StrongroomError, match="line 3, column 8"):
+        with pytest.raises(StrongroomError, match="line 2, column 8"):
             cluster.load_plan("[[fault]]\nhang = 1")
         with pytest.raises(TypeError, match=r"write load_plan\(\*faults\) for a list"):
             cluster.load_plan([{"function": "C_Sign", "hang": "1s"}])  # type: ignore[arg-type]

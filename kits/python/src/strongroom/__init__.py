@@ -11,5 +11,6 @@ With pytest, use the fixture ``strongroom`` instead.
 from strongroom.cluster import Cluster, FaultStatus, NodeStatus
 from strongroom.command import StrongroomError
 from strongroom.exploration import Failure
+from strongroom.fault_plan import FaultPlanWarning
 
-__all__ = ["Cluster", "Failure", "FaultStatus", "NodeStatus", "StrongroomError"]
+__all__ = ["Cluster", "Failure", "FaultPlanWarning", "FaultStatus", "NodeStatus", "StrongroomError"]

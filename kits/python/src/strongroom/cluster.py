@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
@@ -13,11 +14,11 @@ from typing import Any, Protocol
 
 from strongroom import command, moto_hook
 from strongroom.command import StrongroomError
-from strongroom.fault_plan import Fault, plan_text, without_numbers
+from strongroom.fault_plan import Fault, FaultPlanWarning, plan_source, problems, without_numbers
 from strongroom.loaded_module import initialised_again
 from strongroom.module_copy import ModuleCopy
 from strongroom.process import Run
-from strongroom.settings import Users, arguments
+from strongroom.settings import FAIL_ON_UNFIRED, Users, arguments
 
 _KMS_CLUSTER = "aws-kms"
 
@@ -64,6 +65,9 @@ class FaultStatus:
 class Observer(Protocol):
     """A test framework that reports on all clusters, including those that tests start themselves."""
 
+    #: Whether a test's body runs.
+    is_in_test: bool
+
     def started(self, cluster: Cluster) -> None: ...
 
     def stopping(self, cluster: Cluster, *, has_failed: bool) -> None: ...
@@ -95,6 +99,7 @@ class Cluster:
         options: Sequence[str] = (),
         officers: Users = (),
         quorum: int | None = None,
+        fail_on_unfired: bool = False,
     ) -> None:
         """Checks the settings; `with` or `start` start the cluster.
 
@@ -107,8 +112,12 @@ class Cluster:
         options: more options of ``strongroom up``, such as ["--quirk", "zero-iv=off"]
         officers: officers beside admin, in the form of users; all officers then get approval keys
         quorum: how many officers must approve
+        fail_on_unfired: whether a fault that never fired fails the test; without pytest, `stop` raises StrongroomError
         """
-        self._arguments = arguments(nodes, profile, users, name, client, options, token_label, officers, quorum)
+        given = arguments(nodes, profile, users, name, client, options, token_label, officers, quorum, fail_on_unfired)
+        # The kit applies this option itself, because it knows the test that a plan belongs to.
+        self._arguments = [argument for argument in given if argument != FAIL_ON_UNFIRED]
+        self._fails_on_unfired = FAIL_ON_UNFIRED in given
         self._run: Run | None = None
         self._last_log = ""
         #: Ends the recording or the fault of an exploring test, before the test changes the plan.
@@ -119,6 +128,12 @@ class Cluster:
         self._has_own_plan = False
         #: The faults of the test's earlier plans that never fired.
         self._missed: list[FaultStatus] = []
+        #: Whether the body of the present test has loaded the plan, and not a fixture that other tests may share.
+        self._is_plan_of_test = False
+        #: The values of `_has_own_plan` for the plans that blocks have suspended, with the outermost first.
+        self._suspended: list[bool] = []
+        #: Why ``fail_on_unfired`` fails the test.
+        self._unmet: list[str] = []
 
     def __repr__(self) -> str:
         return f"<Cluster in {self.home}>" if self.running else "<Cluster that doesn't run>"
@@ -147,6 +162,8 @@ class Cluster:
         self._module_copy = ModuleCopy(self._data["module"], self.home)
         if observers:
             observers[-1].started(self)
+        if any(argument.partition("=")[0] == "--faults" for argument in self._arguments):
+            self._begin_first_plan()
         return self
 
     def stop(self) -> None:
@@ -154,11 +171,15 @@ class Cluster:
         if self._run is not None:
             for observer in observers:
                 observer.stopping(self, has_failed=sys.exc_info()[1] is not None)
-            self._note_missed()
+            self._note_all_missed()
             self._module_copy.release()
             self._last_log = self.log
             run, self._run = self._run, None
             run.stop()
+
+            # A test framework fails the right test. Another exception is the better explanation.
+            if not observers and (unmet := self._take_unmet()) and sys.exc_info()[1] is None:
+                raise StrongroomError("\n".join(unmet))
 
     @contextmanager
     def active(self) -> Iterator[Cluster]:
@@ -311,22 +332,31 @@ class Cluster:
         had_own_plan = self._has_own_plan
         # The plan of an exploration ends when the test loads one.
         nested = ["--nested"] if had_own_plan or not (self._is_in_trial or command.is_explored()) else []
-        self._load_plan(faults, seed, *nested)
+        was_plan_of_test = self._is_plan_of_test
+        loaded = self._load_plan(faults, seed, *nested)
+        if nested:
+            self._suspended.append(had_own_plan)
+
         try:
+            # A filter can turn a warning into an exception, and the plan must end then, too.
+            _warn(loaded, stacklevel=3)
             yield
         finally:
             if self.running:
                 self._clear_plan(*nested)
-                self._has_own_plan = had_own_plan
+                self._has_own_plan = self._suspended.pop() if nested and self._suspended else False
+                self._is_plan_of_test = was_plan_of_test
 
     def load_plan(self, *faults: Fault, seed: int = 0) -> None:
         """Loads a fault plan, replacing the current one: which calls fail, when, and how.
 
         Each fault is a dictionary such as ``{"function": "C_Sign", "nth": 3, "return": "CKR_DEVICE_ERROR"}``,
         or a TOML string with one or more ``[[fault]]``. docs/guides/faults.md lists the members.
-        The plan stays until `clear_plan`, or until the cluster ends.
+        A `Path` names the file of a whole plan. The plan stays until `clear_plan`, or until the cluster ends.
+
+        A fault that an earlier one hides causes a `FaultPlanWarning`.
         """
-        self._load_plan(faults, seed)
+        _warn(self._load_plan(faults, seed), stacklevel=2)
 
     @property
     def plan(self) -> list[FaultStatus]:
@@ -385,32 +415,75 @@ class Cluster:
         data: dict[str, Any] = self._run.started
         return data
 
-    def _load_plan(self, faults: Sequence[Fault], seed: int, *options: str) -> None:
-        text = "\n".join([f"seed = {seed}", *map(plan_text, faults)])
+    def _load_plan(self, faults: Sequence[Fault], seed: int, *options: str) -> Any:
+        file, text = plan_source(faults, seed)
         self._before_plan_changes()
         # A plan that is only suspended can still fire.
         if "--nested" not in options:
             self._note_missed()
 
         try:
-            self._fault_plan("load", "-", *options, text=text)
+            loaded = self._fault_plan("load", file, *options, text=text)
         except StrongroomError as error:
-            if any(isinstance(fault, str) for fault in faults):
+            if any(isinstance(fault, (str, Path)) for fault in faults):
                 raise
             raise StrongroomError(without_numbers(str(error), text)) from None
         self._has_own_plan = True
+        self._is_plan_of_test = bool(observers) and observers[-1].is_in_test
+        return loaded
+
+    def _begin_first_plan(self) -> None:
+        """Treats the plan of the option ``--faults`` like one of `load_plan`."""
+        self._has_own_plan = True
+        self._is_plan_of_test = False
+        try:
+            _warn(self._fault_plan("list"), stacklevel=3)
+        except BaseException:
+            self.stop()
+            raise
 
     def _clear_plan(self, *options: str) -> None:
         self._before_plan_changes()
-        self._note_missed()
+        if "--nested" in options:
+            self._note_missed()
+        else:
+            self._note_all_missed()
         self._fault_plan("clear", *options)
 
-    def _note_missed(self) -> None:
-        if self._has_own_plan:
-            self._has_own_plan = False
-            # The test may have killed the daemon.
+    def _note_all_missed(self) -> None:
+        """Notes the faults that never fired, also in suspended plans, whose counts are readable once they resume."""
+        self._note_missed()
+        while self._suspended:
+            self._has_own_plan = self._suspended.pop()
+            # If the test has killed the daemon, `_note_missed` fails too, and reports that.
             with suppress(StrongroomError):
-                self._missed += [fault for fault in self.plan if not fault.happened]
+                self._fault_plan("clear", "--nested")
+            self._note_missed()
+
+    def _note_missed(self) -> None:
+        if not self._has_own_plan:
+            return
+        self._has_own_plan = False
+
+        try:
+            status = self._fault_plan("list")
+        except StrongroomError as error:
+            # The test may have killed the daemon.
+            self._unmet.append(f"it's unknown whether all faults fired: {error}")
+            return
+
+        missed = [FaultStatus(**fault) for fault in status["faults"] if not fault["happened"]]
+        self._missed += missed
+        if status["source"] is None:
+            self._unmet.append("it's unknown whether all faults fired, because the plan ended without `clear_plan`")
+        elif missed:
+            self._unmet += [f"this fault never fired: {fault.text}" for fault in missed] + problems(status)
+
+    def _take_unmet(self) -> list[str]:
+        """Returns why ``fail_on_unfired`` fails the test, each reason only once."""
+        unmet = self._unmet
+        self._unmet = []
+        return unmet if self._fails_on_unfired else []
 
     def _variable(self, name: str, whose: str) -> str:
         try:
@@ -439,6 +512,12 @@ class Cluster:
         if all(cluster["name"] != name for cluster in self.strongroom("status")["clusters"]):
             # Any fault of a node creates the cluster, and this one changes nothing else.
             self.strongroom("fault", "node", "clear", "0", "--cluster", name)
+
+
+def _warn(status: Any, stacklevel: int) -> None:
+    """Warns of the problems of a plan. ``stacklevel`` counts from the caller."""
+    for problem in problems(status):
+        warnings.warn(problem, FaultPlanWarning, stacklevel=stacklevel + 1)
 
 
 def _set_variables(variables: dict[str, str | None]) -> None:

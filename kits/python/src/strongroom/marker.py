@@ -10,7 +10,7 @@ from typing import Any, Literal, NamedTuple
 import pytest
 
 from strongroom.cluster import Cluster
-from strongroom.settings import arguments, plan_arguments
+from strongroom.settings import FAIL_ON_UNFIRED, arguments, plan_arguments
 
 Scope = Literal["function", "class", "module", "package", "session"]
 
@@ -25,12 +25,13 @@ class Wanted(NamedTuple):
     arguments: tuple[str, ...] = ()
 
 
-def read(marker: pytest.Mark, default_scope: Scope, test_file: Path) -> Wanted:
+def read(marker: pytest.Mark, default: Wanted, test_file: Path) -> Wanted:
     """Returns what a marker says. Raises TypeError if it's wrong."""
     settings = dict(inspect.signature(Cluster).parameters)
     _check_names(marker, ["scope", *settings], "nodes=3")
-    scope = check_scope(marker.kwargs.get("scope", default_scope))
+    scope = check_scope(marker.kwargs.get("scope", default.scope))
     given = {name: marker.kwargs.get(name, setting.default) for name, setting in settings.items()}
+    given["fail_on_unfired"] = marker.kwargs.get("fail_on_unfired", FAIL_ON_UNFIRED in default.arguments)
     if isinstance(given["profile"], (str, Path)):
         given["profile"] = _find_profile(given["profile"], test_file)
     return Wanted(scope, tuple(arguments(**given)))

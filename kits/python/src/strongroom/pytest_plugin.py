@@ -9,26 +9,34 @@ import pytest
 from strongroom import pytest_exploration
 from strongroom.cluster import Cluster, observers
 from strongroom.command import StrongroomError
-from strongroom.marker import SCOPES, Wanted, check_scope, read, refusal
+from strongroom.marker import SCOPES, Scope, Wanted, check_scope, read, refusal
 from strongroom.report import Reporter
+from strongroom.settings import FAIL_ON_UNFIRED
 
 #: The option of pytest's configuration with the scope of unmarked tests.
 _SCOPE = "strongroom_scope"
+
+#: The option of pytest's configuration with the default of the marker's ``fail_on_unfired``.
+_FAIL_ON_UNFIRED = "strongroom_fail_on_unfired"
 
 #: The title of a report's section with the faults that never fired.
 _MISSED = "Strongroom's faults that never fired"
 
 _REPORTER = pytest.StashKey[Reporter]()
 
+#: Whether a test has passed so far.
+_HAS_PASSED = pytest.StashKey[bool]()
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini(_SCOPE, f"scope of the fixture strongroom: {', '.join(SCOPES)}", default="function")
+    parser.addini(_FAIL_ON_UNFIRED, "fail a test if a fault of its plan never fired", type="bool", default=False)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        "strongroom(scope, nodes, profile, users, name, token_label, client, options): "
+        "strongroom(scope, nodes, profile, users, name, token_label, client, options, fail_on_unfired): "
         "choose the cluster of the fixture strongroom",
     )
     config.pluginmanager.register(pytest_exploration)
@@ -48,11 +56,11 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if not hasattr(pytest, "HIDDEN_PARAM"):
         message = f"the fixture strongroom needs pytest 8.4 or later, and this is {pytest.__version__}: upgrade pytest"
         raise pytest.fail.Exception(message, pytrace=False)
-    wanted = Wanted(metafunc.config.getini(_SCOPE))
+    wanted = _default(metafunc.config, metafunc.config.getini(_SCOPE))
     marker = metafunc.definition.get_closest_marker("strongroom")
     if marker is not None:
         try:
-            wanted = read(marker, wanted.scope, metafunc.definition.path)
+            wanted = read(marker, wanted, metafunc.definition.path)
         except TypeError as error:
             raise refusal("strongroom", metafunc.definition, str(error)) from None
     if metafunc.definition.get_closest_marker(pytest_exploration.MARKER) is not None:
@@ -73,7 +81,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.fixture(scope="session")
 def strongroom(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """A temporary Strongroom cluster. PKCS#11 clients in this process find it by their environment variables."""
-    wanted = getattr(request, "param", Wanted("session"))
+    wanted = getattr(request, "param", _default(request.config, "session"))
     cluster = Cluster(options=wanted.arguments)
     try:
         cluster.start()
@@ -94,6 +102,7 @@ def pytest_runtest_makereport(
     report = yield
     reporter = item.config.stash[_REPORTER]
     reporter.is_in_test = call.when == "setup" and report.passed
+    _fail_on_unfired(item, report, reporter)
     if report.failed:
         report.sections += [(title, "\n".join(lines)) for title, lines in reporter.sections()]
     if call.when == "teardown" and (unfired := reporter.end_test()):
@@ -112,3 +121,18 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     if lines:
         terminalreporter.section(_MISSED, yellow=True)
         terminalreporter.line("\n".join(lines))
+
+
+def _default(config: pytest.Config, scope: Scope) -> Wanted:
+    """Returns the cluster of a test without a marker."""
+    return Wanted(scope, (FAIL_ON_UNFIRED,) if config.getini(_FAIL_ON_UNFIRED) else ())
+
+
+def _fail_on_unfired(item: pytest.Item, report: pytest.TestReport, reporter: Reporter) -> None:
+    """Fails a test whose fault never fired. One that has failed or was skipped keeps its outcome."""
+    has_passed = report.passed and (report.when == "setup" or item.stash[_HAS_PASSED])
+    unmet = reporter.take_unmet()
+    if has_passed and unmet:
+        report.outcome = "failed"
+        report.longrepr = "\n".join(["fail_on_unfired is set, and the test may have tested nothing:", *unmet])
+    item.stash[_HAS_PASSED] = has_passed and not unmet

@@ -54,6 +54,16 @@ class Reporter:
                     sections.append((title + label, lines))
         return sections
 
+    def take_unmet(self) -> list[str]:
+        """Returns why ``fail_on_unfired`` fails the test. A plan that the test's body has left is judged now."""
+        unmet = []
+        for entry, label in self._labeled():
+            cluster = entry.cluster
+            if cluster.running and cluster._fails_on_unfired and cluster._is_plan_of_test:
+                cluster._note_missed()
+            unmet += [reason + label for reason in cluster._take_unmet()]
+        return unmet
+
     def end_test(self) -> list[str]:
         """Returns the faults that never fired, each only once, and forgets the clusters that have ended."""
         unfired = []

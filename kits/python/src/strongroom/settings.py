@@ -10,6 +10,9 @@ from typing import Any, Union
 #: Names of users, or their passwords by name.
 Users = Union[Sequence[str], Mapping[str, str]]
 
+#: The option of ``strongroom run`` for the setting ``fail_on_unfired``.
+FAIL_ON_UNFIRED = "--fail-on-unfired"
+
 
 def arguments(
     nodes: int | None,
@@ -21,6 +24,7 @@ def arguments(
     token_label: str | None = None,
     officers: Users = (),
     quorum: int | None = None,
+    fail_on_unfired: bool = False,
 ) -> list[str]:
     """Returns the arguments for ``strongroom run``, which checks the values.
 
@@ -31,6 +35,7 @@ def arguments(
     _check("quorum", quorum, int, "a number")
     _check("name", name, str, "a string")
     _check("token_label", token_label, str, "a string")
+    _check_flag("fail_on_unfired", fail_on_unfired)
     rendered = [] if token_label is None else [f"--token-label={token_label}"]
     for option, value in (("--nodes", nodes), ("--profile", profile), ("--cluster", name), ("--quorum", quorum)):
         if value is not None:
@@ -40,13 +45,14 @@ def arguments(
         raise TypeError(f'client={client!r} isn\'t valid: use a dictionary, such as {{"retry": "off"}}')
     for setting, value in (client or {}).items():
         rendered += ["--client", f"{setting}={value if isinstance(value, str) else json.dumps(value)}"]
+    if fail_on_unfired:
+        rendered.append(FAIL_ON_UNFIRED)
     return rendered + _strings("options", options)
 
 
 def plan_arguments(failures: Sequence[str] = (), calls: Sequence[str] = (), thorough: bool = False) -> list[str]:
     """Returns the arguments for ``strongroom trace plans``, which checks the values. Raises TypeError as above."""
-    if not isinstance(thorough, bool):
-        raise TypeError(f"thorough={thorough!r} isn't valid: use True or False")
+    _check_flag("thorough", thorough)
     lists = {"failures": _strings("failures", failures), "calls": _strings("calls", calls)}
     rendered = [f"--{option}={','.join(values)}" for option, values in lists.items() if values]
     return [*rendered, "--thorough"] if thorough else rendered
@@ -64,6 +70,11 @@ def _check(setting: str, value: Any, wanted: type, called: str) -> None:
     # True is an int for Python.
     if value is not None and (not isinstance(value, wanted) or isinstance(value, bool)):
         raise TypeError(f"{setting}={value!r} isn't valid: use {called}")
+
+
+def _check_flag(setting: str, value: Any) -> None:
+    if not isinstance(value, bool):
+        raise TypeError(f"{setting}={value!r} isn't valid: use True or False")
 
 
 def _strings(setting: str, value: Any) -> list[str]:

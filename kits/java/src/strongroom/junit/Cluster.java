@@ -16,7 +16,6 @@ import java.util.Map;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
-import java.util.stream.Stream;
 
 /**
  * A temporary cluster with a daemon of its own. All methods throw {@link StrongroomException} if they fail, and wait
@@ -34,8 +33,8 @@ public final class Cluster extends Nodes implements AutoCloseable {
     private Token token;
     private Runnable deselect;
     private volatile Runnable beforePlanChanges = () -> {};
-    /** Whether the test has loaded the present plan itself. An exploration reports its own plans. */
-    private volatile boolean hasOwnPlan;
+    /** The plans that tests load themselves. An exploration reports its own. */
+    private final OwnPlans ownPlans;
     /** The length of the log after the start, which is the same in all tests. */
     private final int logStart;
 
@@ -44,6 +43,9 @@ public final class Cluster extends Nodes implements AutoCloseable {
         this.providerOptions = providerOptions;
         List<String> arguments = new ArrayList<>(List.of("run"));
         arguments.addAll(options);
+        // The kit applies this option itself, because it knows the test that a plan belongs to.
+        boolean failsOnUnfired = arguments.removeIf(OwnPlans.FAIL_ON_UNFIRED::equals);
+        ownPlans = new OwnPlans(this::listPlan, failsOnUnfired);
         ProcessBuilder command = Command.strongroom(arguments);
         // It ends when its standard input does, and thus with this JVM.
         process = Command.start(command);
@@ -53,6 +55,9 @@ public final class Cluster extends Nodes implements AutoCloseable {
         started = Command.nextData(output, errors, process, command);
         logStart = log().length();
         cloudHsm = isCloudHsm ? new CloudHsm(this, providerType, implicitLogin) : null;
+        if (options.stream().anyMatch(option -> option.equals("--faults") || option.startsWith("--faults="))) {
+            ownPlans.begin(listPlan());
+        }
     }
 
     /** Returns a builder for a cluster with other than the default settings. */
@@ -205,20 +210,19 @@ public final class Cluster extends Nodes implements AutoCloseable {
 
     /**
      * Loads a fault plan, replacing the current one: which PKCS#11 calls fail, when, and how.
-     * {@code docs/guides/faults.md} describes it.
+     * {@code docs/guides/faults.md} describes it. Prints a warning for each fault that an earlier one hides.
      *
      * @param plan a TOML string with one or more {@code [[fault]]}
      */
     public void loadPlan(String plan) {
-        replacePlan(plan);
-        hasOwnPlan = true;
+        ownPlans.begin(replacePlan(plan));
     }
 
-    /** Loads a plan whose faults needn't happen. */
-    void replacePlan(String plan) {
+    /** Loads a plan whose faults needn't happen, and returns the output of the command. */
+    Object replacePlan(String plan) {
         beforePlanChanges.run();
-        printMissedFaults();
-        Command.run(commandOnNodes(List.of("fault", "load", "-")), plan);
+        ownPlans.end();
+        return Command.data(Command.run(commandOnNodes(List.of("fault", "load", "-")), plan));
     }
 
     /**
@@ -242,13 +246,15 @@ public final class Cluster extends Nodes implements AutoCloseable {
 
     /** Returns how often each fault of the current plan fired, in the order of the plan. */
     public List<Long> faultsHappened() {
-        return faults().map(fault -> (Long) fault.get("happened")).collect(Collectors.toList());
+        return OwnPlans.faults(listPlan()).stream()
+                .map(fault -> (Long) fault.get("happened"))
+                .collect(Collectors.toList());
     }
 
     /** Removes the fault plan, and ends all that it caused. In a test with {@link Explore}, no later call fails. */
     public void clearPlan() {
         beforePlanChanges.run();
-        printMissedFaults();
+        ownPlans.end();
         onNodes("fault", "clear");
     }
 
@@ -277,10 +283,14 @@ public final class Cluster extends Nodes implements AutoCloseable {
         }
     }
 
-    /** Removes the cluster and its files. Does nothing the second time. */
+    /**
+     * Removes the cluster and its files. Does nothing the second time.
+     *
+     * @throws AssertionError with {@link ClusterBuilder#failOnUnfired}, if a fault never fired
+     */
     @Override
     public void close() {
-        printMissedFaults();
+        ownPlans.end();
         synchronized (this) {
             if (token != null) {
                 token.close();
@@ -301,6 +311,7 @@ public final class Cluster extends Nodes implements AutoCloseable {
             // It ends by itself, because its input has ended.
             Thread.currentThread().interrupt();
         }
+        OwnPlans.failFor(ownPlans.takeUnmet());
     }
 
     private synchronized Token token() {
@@ -352,22 +363,12 @@ public final class Cluster extends Nodes implements AutoCloseable {
         return log.substring(Math.min(logStart, log.length())).lines().collect(Collectors.toList());
     }
 
-    private Stream<Map<?, ?>> faults() {
-        return ((List<?>) ((Map<?, ?>) onNodes("fault", "list")).get("faults")).stream().map(fault -> (Map<?, ?>) fault);
+    OwnPlans ownPlans() {
+        return ownPlans;
     }
 
-    /** A test whose fault never happens can pass without having tested anything. */
-    private void printMissedFaults() {
-        if (!hasOwnPlan) {
-            return;
-        }
-        hasOwnPlan = false;
-        try {
-            faults().filter(fault -> fault.get("happened").equals(0L))
-                    .forEach(fault -> System.err.println("Strongroom: this fault never fired: " + fault.get("text")));
-        } catch (StrongroomException error) {
-            System.err.println("Strongroom: " + error.getMessage());
-        }
+    private Object listPlan() {
+        return onNodes("fault", "list");
     }
 
     boolean hasCryptoUser() {

@@ -32,6 +32,9 @@ public final class ClusterBuilder {
         if (settings.quorum() != 1) {
             builder.quorum(settings.quorum());
         }
+        if (settings.failOnUnfired()) {
+            builder.failOnUnfired();
+        }
         for (String option : settings.options()) {
             builder.option(option);
         }
@@ -82,6 +85,14 @@ public final class ClusterBuilder {
     /** Sets how many officers must approve. The default is 1, which needs no approval. */
     public ClusterBuilder quorum(int quorum) {
         return option("--quorum=" + quorum);
+    }
+
+    /**
+     * Fails the test if a fault of its plan never fired. Without an extension, {@link Cluster#close()} throws an
+     * {@link AssertionError}.
+     */
+    public ClusterBuilder failOnUnfired() {
+        return option(OwnPlans.FAIL_ON_UNFIRED);
     }
 
     /** Adds an option of {@code strongroom run}, such as {@code --quirk=certificate-storage=on}. */

@@ -4,6 +4,7 @@ import java.lang.reflect.Constructor;
 import java.lang.reflect.Method;
 import java.security.KeyStore;
 import java.security.Provider;
+import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
@@ -29,6 +30,9 @@ abstract class ClusterExtension implements ParameterResolver, InvocationIntercep
     private static final int LOG_LINES = 30;
 
     private static final Namespace CLUSTERS = Namespace.create(ClusterExtension.class);
+
+    /** The key of the time at which a test started, by {@link System#nanoTime}. */
+    private static final Object STARTED_AT = new Object();
 
     /** Returns the cluster for a parameter. */
     abstract Cluster cluster(ParameterContext parameter, ExtensionContext context);
@@ -64,6 +68,7 @@ abstract class ClusterExtension implements ParameterResolver, InvocationIntercep
 
     @Override
     public void beforeEach(ExtensionContext context) {
+        context.getStore(CLUSTERS).put(STARTED_AT, System.nanoTime());
         Exploration.announce(context);
         ofApplication(context).ifPresent(cluster -> atEnd(context, new Turn(cluster)::close));
     }
@@ -101,6 +106,7 @@ abstract class ClusterExtension implements ParameterResolver, InvocationIntercep
     @Override
     public void afterEach(ExtensionContext context) {
         printLogs(context);
+        failOnUnfired(context);
     }
 
     @Override
@@ -134,17 +140,39 @@ abstract class ClusterExtension implements ParameterResolver, InvocationIntercep
         return user.getStore(CLUSTERS).getOrComputeIfAbsent(key, any -> ConcurrentHashMap.newKeySet(), Set.class);
     }
 
+    private Set<Cluster> usedWithParents(ExtensionContext context) {
+        Set<Cluster> clusters = new LinkedHashSet<>();
+        for (ExtensionContext user = context; user != null; user = user.getParent().orElse(null)) {
+            clusters.addAll(used(user));
+        }
+        return clusters;
+    }
+
+    /** Fails a test whose fault never fired. One that has failed or was aborted keeps its outcome. */
+    private void failOnUnfired(ExtensionContext context) {
+        // If another extension has failed before the test, there is no such time.
+        Long startedAt = context.getStore(CLUSTERS).get(STARTED_AT, Long.class);
+        if (startedAt == null) {
+            return;
+        }
+
+        List<String> unmet = new ArrayList<>();
+        for (Cluster cluster : usedWithParents(context)) {
+            cluster.ownPlans().endTest(startedAt);
+            unmet.addAll(cluster.ownPlans().takeUnmet());
+        }
+        if (context.getExecutionException().isEmpty()) {
+            OwnPlans.failFor(unmet);
+        }
+    }
+
     private void printLogs(ExtensionContext context) {
         Throwable failure = context.getExecutionException().orElse(null);
         if (failure == null || failure instanceof TestAbortedException) {
             return;
         }
-        Set<Cluster> clusters = new LinkedHashSet<>();
-        for (ExtensionContext user = context; user != null; user = user.getParent().orElse(null)) {
-            clusters.addAll(used(user));
-        }
         StringBuilder report = new StringBuilder();
-        for (Cluster cluster : clusters) {
+        for (Cluster cluster : usedWithParents(context)) {
             String whose = " of cluster " + cluster.tokenLabel() + ", used by " + context.getDisplayName();
             append(report, "last failed calls" + whose, cluster.failedCallsOrWhyNot());
             List<String> log = cluster.logSinceStart();

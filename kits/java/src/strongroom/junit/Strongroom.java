@@ -48,6 +48,9 @@ public @interface Strongroom {
     /** Returns how many officers must approve. 1 needs no approval. */
     int quorum() default 1;
 
+    /** Returns whether a test fails if a fault of its plan never fired. */
+    boolean failOnUnfired() default false;
+
     /** Returns more options of {@code strongroom run}, such as {@code --quirk=certificate-storage=on}. */
     String[] options() default {};
 

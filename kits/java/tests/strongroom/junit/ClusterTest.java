@@ -107,6 +107,17 @@ class ClusterTest {
         assertTrue(type.contains("the member delay of the fault is a java.lang.Object: use a string"), type);
     }
 
+    @Test
+    void closeFailsForAnUnfiredFaultOfAReplacedPlan() {
+        Cluster cluster = Cluster.builder().nodes(1).failOnUnfired().start();
+        cluster.loadPlan(Map.of("function", "C_Sign", "hang", "1s"));
+        cluster.loadPlan(Map.of("clock", "+1h"));
+
+        String message = assertThrows(AssertionError.class, cluster::close).getMessage();
+        assertTrue(message.contains("C_Sign") && !message.contains("clock"), message);
+        assertFalse(Files.exists(cluster.home()));
+    }
+
     private static String refused(Cluster cluster, Map<String, ?> fault) {
         return assertThrows(StrongroomException.class, () -> cluster.loadPlan(fault)).getMessage();
     }

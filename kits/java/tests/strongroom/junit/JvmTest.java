@@ -46,6 +46,32 @@ class JvmTest {
     }
 
     @Test
+    void unfiredFaultFailsOnlyItsOwnTest() throws Exception {
+        String selected = "--select-class=" + Unfired.class.getName();
+        Process process = java("org.junit.platform.console.ConsoleLauncher", selected).start();
+        String printed = Command.text(process.getInputStream());
+
+        assertEquals(1, process.waitFor(), printed);
+        assertTrue(printed.contains(" 1 tests failed") && printed.contains(" 0 containers failed"), printed);
+        assertTrue(printed.contains("methodName = 'hides'") && printed.contains("failOnUnfired is set"), printed);
+        assertTrue(printed.contains("warning: the fault in line 3 (nth = 2, hang = '1s') never fires"), printed);
+    }
+
+    /** Isn't found by its name, so only the test above runs it. */
+    @Strongroom(nodes = 1, failOnUnfired = true)
+    static class Unfired {
+        @Test
+        void hides(Cluster cluster) {
+            cluster.loadPlan("[[fault]]\ndelay = '1ms'\n[[fault]]\nnth = 2\nhang = '1s'");
+        }
+
+        @Test
+        void fires(Cluster cluster) {
+            cluster.loadPlan("[[fault]]\nclock = '+1h'");
+        }
+    }
+
+    @Test
     void nothingRemainsOfAJvmThatIsKilled() throws Exception {
         Process process = java(Holds.class.getName()).start();
         BufferedReader output = new BufferedReader(new InputStreamReader(process.getInputStream()));

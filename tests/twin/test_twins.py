@@ -23,10 +23,12 @@ true = ["EXTRACTABLE"]
 ["generate ec-private"]
 ignored = ["SENSITIVE=true", "PRIVATE=true", "EXTRACTABLE=false"]
 """
+CARD = '[token]\n"number 6" = ["max-sessions"]\n"number 3" = ["max-rw-sessions"]\ntrue = ["removable"]\n'
 
 # An application. Its arguments are expressions, and it prints their values or return codes.
 CLIENT = """
 import ctypes, json, os, sys
+from concurrent.futures import ThreadPoolExecutor
 import PyKCS11
 from PyKCS11 import *
 
@@ -62,6 +64,14 @@ def mechanisms():
     numbers, count = (ctypes.c_ulong * 1000)(), ctypes.c_ulong(1000)
     assert raw.C_GetMechanismList(ctypes.c_ulong(slot), numbers, ctypes.byref(count)) == 0
     return sorted(CKM.get(number, hex(number)) for number in numbers[:count.value])
+
+def opened(attempts, flags=0):
+    def attempt(_):
+        arguments = map(ctypes.c_ulong, (slot, CKF_SERIAL_SESSION | flags))
+        return raw.C_OpenSession(*arguments, None, None, ctypes.byref(ctypes.c_ulong()))
+    codes = list(ThreadPoolExecutor(8).map(attempt, range(attempts)))
+    assert set(codes) <= {CKR_OK, CKR_SESSION_COUNT}, codes
+    return codes.count(CKR_OK)
 
 def read(key, *types):
     return session.getAttributeValue(key, types)
@@ -190,7 +200,7 @@ class Files(Case):
             DEVICE.replace("VALUE", "VALU"): "line 2: unknown answer.*VALU_",
             f'{DEVICE}ok = [\r\n"LABEL",\r\n"TOKEN=false"]': "line 5.*line 2",
             DEVICE[:-5]: "line 2",
-            f"format = 3\n{DEVICE}": "line 1: format 3 is newer",
+            f"format = 4\n{DEVICE}": "line 1: format 4 is newer",
             f'unfinished = "0badcafe"\n{DEVICE}': "unfinished",
             "": "no answers",
         }
@@ -203,6 +213,41 @@ class Files(Case):
         for name, cause in {"device.toml": "larger", "pipe.toml": "regular file", "missing.toml": "missing"}.items():
             self.assertIn(cause, self.up("--profile", name, ok=False))
         self.assertEqual((self.twins(), self.copy.exists()), ({"default": None}, False))
+
+
+class Slots(Case):
+    """The client begins with one read/write session."""
+
+    def test_session_limits_hold_for_threads_and_closing_frees_places(self):
+        self.twin(CARD)
+        self.assertEqual(self.call("opened(40, CKF_RW_SESSION)", "opened(40)"), [2, 3])
+
+        found = self.call(
+            "opened(9)", "session.closeSession()", "opened(9)", "library.closeAllSessions(slot)", "opened(9)"
+        )
+        self.assertEqual(found, [5, "ok", 1, "ok", 6])
+
+    def test_forked_child_counts_the_sessions_that_it_inherits(self):
+        self.twin(CARD)
+        self.assertEqual(self.call("opened(2)", "continue_in_child()", "opened(9)"), [2, "ok", 2])
+
+    def test_report_mode_names_the_limit_and_opens_the_session(self):
+        self.twin(CARD)
+        self.assertEqual(self.call("opened(9)", STRONGROOM_TWIN="report", STRONGROOM_LOG="warn"), [9])
+        self.assertIn("device.toml:2: token: max-sessions", self.stderr)
+
+    def test_probe_of_a_twin_finds_its_limits_and_its_removable_slot(self):
+        self.twin(CARD)
+        output = self.cluster.root / "probed.toml"
+        probe = ["probe", "--module", self.cluster.up["module"], "--token", "twin", "--read-only", "--output", output]
+        self.cluster.run(BIN / "strongroom", *probe, "--yes", env=self.environment())
+
+        probed = tomllib.loads(output.read_text())
+        self.assertEqual(probed["format"], 3)
+        self.assertEqual(
+            [probed["token"][f"number {most}"] for most in (6, 3)], [["max-sessions"], ["max-rw-sessions"]]
+        )
+        self.assertIn("removable", probed["token"]["true"])
 
 
 class Protection(Case):
@@ -325,7 +370,7 @@ class Clusters(Case):
 
     def test_bad_file_or_standard_leaves_the_twin_as_it_is(self):
         self.twin()
-        self.twin("format = 3\n", ok=False)
+        self.twin("format = 4\n", ok=False)
         self.assertIn("device.toml", self.up("--profile", "standard", ok=False))
         self.assertEqual(self.call(REFUSED), [INVALID])
 

@@ -131,6 +131,9 @@ impl Answers {
         let find = |subject, question| Some((subject, self.entry(subject, question)?));
         find(subject, question).or_else(|| match subject {
             Subject::Mechanisms => find(subject, Word::Others.into()),
+            Subject::Token if question == Word::MaxRwSessions.into() => {
+                find(subject, Word::MaxSessions.into())
+            }
             _ => find(subject.general()?, question),
         })
     }

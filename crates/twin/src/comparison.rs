@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use strongroom_model::Profile;
 
 use crate::names::named;
-use crate::{Answer, Answers, Question, Subject};
+use crate::{Answer, Answers, Question, Subject, Word};
 
 /// The result of [`compare`].
 #[derive(Debug, Default)]
@@ -47,7 +47,11 @@ pub fn compare(first: &Answers, second: &Answers) -> Comparison {
     for (subject, question) in questions {
         let answers = [first, second].map(|file| {
             let answer = |file: &Answers| match subject {
-                Subject::Mechanisms => file.effective(subject, question).cloned(),
+                // The probe writes this fact only if it's true.
+                Subject::Token if question == Word::Removable.into() => {
+                    Some(file.get(subject, question).cloned().unwrap_or(Answer::Bool(false)))
+                }
+                Subject::Token | Subject::Mechanisms => file.effective(subject, question).cloned(),
                 _ => file.get(subject, question).cloned(),
             };
             answer(file).or_else(|| answer(&standard).filter(|_| !file.is_probed()))

@@ -31,4 +31,4 @@ pub use strongroom_model::function::Operation;
 pub use subject::{Origin, Storage, Subject};
 
 /// The latest version of the file's format. [`Question::format`] says what each has added.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;

@@ -44,7 +44,8 @@ named! {
     Word {
         Plain = "plain", All = "all", Others = "others",
         Cryptoki = "cryptoki", Manufacturer = "manufacturer", Model = "model", Firmware = "firmware",
-        MaxSessions = "max-sessions", Hardware = "hardware", Rng = "rng", DualOperations = "dual-operations",
+        MaxSessions = "max-sessions", MaxRwSessions = "max-rw-sessions", Hardware = "hardware",
+        Removable = "removable", Rng = "rng", DualOperations = "dual-operations",
         LoggedOut = "logged-out", ReadOnly = "read-only", Callback = "callback", DuringSearch = "during-search",
         DuringDigest = "during-digest", NotSerial = "not-serial", Idle = "idle", Twice = "twice", NoObject = "no-object",
         Prohibited = "prohibited", RawPoint = "raw-point", HmacType = "hmac-type",
@@ -104,6 +105,7 @@ impl Question {
     pub(crate) fn format(self) -> u32 {
         match self {
             Self::Word(Word::HmacType) => 2,
+            Self::Word(Word::MaxRwSessions | Word::Removable) => 3,
             _ => 1,
         }
     }

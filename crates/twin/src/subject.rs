@@ -153,7 +153,9 @@ impl Subject {
         match (self, question) {
             (_, Q::Word(Word::Cryptoki | Word::Firmware)) => matches!(answer, A::Version(..)),
             (_, Q::Word(Word::Manufacturer | Word::Model)) => matches!(answer, A::Text(_)),
-            (_, Q::Word(Word::MaxSessions | Word::MaxData)) => matches!(answer, A::Number(_)),
+            (_, Q::Word(Word::MaxSessions | Word::MaxRwSessions | Word::MaxData)) => {
+                matches!(answer, A::Number(_))
+            }
             (Self::Token, _) | (_, Q::Word(Word::GeneratesIv)) => matches!(answer, A::Bool(_)),
             (Self::Default(..), Q::Attribute(attribute)) => match answer {
                 A::Bool(_) => attribute.shape() == Some(Shape::Bool),

@@ -1,8 +1,8 @@
 //! Questions about the token, its list of mechanisms, its sessions and its functions.
 
 use cryptoki_sys::{
-    CK_MECHANISM_INFO, CK_TOKEN_INFO, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT, CKF_RNG, CKF_RW_SESSION,
-    CKF_SERIAL_SESSION,
+    CK_MECHANISM_INFO, CK_TOKEN_INFO, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT, CKF_REMOVABLE_DEVICE, CKF_RNG,
+    CKF_RW_SESSION, CKF_SERIAL_SESSION,
 };
 use strongroom_crypto::random;
 use strongroom_model::{AttributeType as A, Attributes, Function, KeyType, ReturnCode};
@@ -87,16 +87,32 @@ pub(crate) fn token_facts(info: &CK_TOKEN_INFO) -> Vec<(Word, Answer)> {
         (Word::Rng, flag(CKF_RNG)),
         (Word::DualOperations, flag(CKF_DUAL_CRYPTO_OPERATIONS)),
     ];
-    identity(info).into_iter().chain(stated).collect()
+    let mut facts: Vec<_> = identity(info).into_iter().chain(stated).collect();
+
+    // This fact needs format 3, which older modules can't read, so it's left out if it adds nothing.
+    if info.ulMaxRwSessionCount != info.ulMaxSessionCount {
+        facts.push((Word::MaxRwSessions, Answer::Number(widen_value(info.ulMaxRwSessionCount))));
+    }
+    facts
 }
 
 /// Returns what the slot and the module say, as far as they answer.
-pub(crate) fn module_facts(token: Token<'_>) -> impl Iterator<Item = (Word, Answer)> {
-    let hardware =
-        token.slot_info().map(|info| (Word::Hardware, Answer::Bool(info.flags & CKF_HW_SLOT != 0)));
-    let version = token.module().info().map(|info| info.cryptokiVersion);
-    let version = version.map(|version| (Word::Cryptoki, Answer::Version(version.major, version.minor)));
-    [hardware, version].into_iter().flatten()
+pub(crate) fn module_facts(token: Token<'_>) -> Vec<(Word, Answer)> {
+    let mut facts = Vec::new();
+    if let Ok(slot) = token.slot_info() {
+        facts.push((Word::Hardware, Answer::Bool(slot.flags & CKF_HW_SLOT != 0)));
+
+        // This fact needs format 3, which older modules can't read, so it's left out if it's false.
+        if slot.flags & CKF_REMOVABLE_DEVICE != 0 {
+            facts.push((Word::Removable, Answer::Bool(true)));
+        }
+    }
+
+    if let Ok(module) = token.module().info() {
+        let version = module.cryptokiVersion;
+        facts.push((Word::Cryptoki, Answer::Version(version.major, version.minor)));
+    }
+    facts
 }
 
 /// Returns the answer for a listed mechanism.

@@ -7,6 +7,7 @@ mod attribute_values;
 mod ineffective;
 mod operations;
 mod protection;
+mod sessions;
 mod standard;
 mod templates;
 

@@ -35,8 +35,19 @@ impl CheckedCall<'_> {
                 self.begin(session, operation, mechanism, body)
             }
             (Some(session), Some(_), None) => self.go_on(session, body),
+            _ if function == Function::C_OpenSession => self.open_session(body),
             _ => body(),
         }
+    }
+
+    /// Runs `C_OpenSession`, if the device has a place for another session.
+    fn open_session(&self, body: Body<'_>) -> Result<()> {
+        let _opening = lock(&self.device.opening);
+        let is_read_write = self.call.flags() & CKF_RW_SESSION != 0;
+        let (read_only, read_write) = self.target.slot.login_state.sessions();
+
+        self.device.enforce(self.device.twin.check_new_session(is_read_write, read_only, read_write))?;
+        body()
     }
 
     /// Runs a function that names its mechanism.

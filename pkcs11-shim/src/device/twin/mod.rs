@@ -10,7 +10,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use cryptoki_sys::{
-    CK_FLAGS, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT, CKF_RNG,
+    CK_FLAGS, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT,
+    CKF_REMOVABLE_DEVICE, CKF_RNG,
 };
 use strongroom_client::{ClusterConfig, NodeResponse, SendOptions, process_log};
 use strongroom_model::{Error, Handle, MechanismType, Result, ReturnCode};
@@ -38,11 +39,18 @@ pub(crate) struct TwinDevice {
     only_reports: bool,
     /// The objects that this process has created lately.
     created: Mutex<HashMap<Handle, Provenance>>,
+    /// Held during `C_OpenSession`, so that two threads can't both take the last place.
+    opening: Mutex<()>,
 }
 
 impl Device for TwinDevice {
     fn describe_slot(&self, _module: &Module, _slot: &Slot, info: &mut CK_SLOT_INFO) {
         info.flags = self.with_flag(info.flags, Word::Hardware, CKF_HW_SLOT);
+
+        // A slot whose token is absent needs the flag in any case, so a twin never clears it.
+        if self.fact(Word::Removable) == Some(&Answer::Bool(true)) {
+            info.flags |= CKF_REMOVABLE_DEVICE;
+        }
     }
 
     /// Replaces what a token says about its kind. Its label, its serial number and the state of its PINs
@@ -58,8 +66,10 @@ impl Device for TwinDevice {
             info.firmwareVersion = CK_VERSION { major, minor };
         }
         if let Some(&Answer::Number(most)) = self.fact(Word::MaxSessions) {
-            let most = narrow_limit(most);
-            (info.ulMaxSessionCount, info.ulMaxRwSessionCount) = (most, most);
+            info.ulMaxSessionCount = narrow_limit(most);
+        }
+        if let Some(&Answer::Number(most)) = self.fact(Word::MaxRwSessions) {
+            info.ulMaxRwSessionCount = narrow_limit(most);
         }
         info.flags = self.with_flag(info.flags, Word::Rng, CKF_RNG);
         info.flags = self.with_flag(info.flags, Word::DualOperations, CKF_DUAL_CRYPTO_OPERATIONS);
@@ -119,7 +129,13 @@ impl TwinDevice {
         }
 
         let name = path.file_name().unwrap_or_default().to_string_lossy().into();
-        Ok(Some(Self { twin: Arc::new(twin), name, only_reports: mode.is_some(), created: Mutex::default() }))
+        Ok(Some(Self {
+            twin: Arc::new(twin),
+            name,
+            only_reports: mode.is_some(),
+            created: Mutex::default(),
+            opening: Mutex::default(),
+        }))
     }
 
     /// Returns the twin for a forked child.
@@ -130,6 +146,7 @@ impl TwinDevice {
             name: self.name.clone(),
             only_reports: self.only_reports,
             created: Mutex::new(created),
+            opening: Mutex::default(),
         }
     }
 
@@ -161,7 +178,7 @@ impl TwinDevice {
     }
 
     fn fact(&self, word: Word) -> Option<&Answer> {
-        self.twin.answers().get(Subject::Token, word)
+        self.twin.answers().effective(Subject::Token, word.into())
     }
 
     /// Fails with the first refusal, or only notes all of them.

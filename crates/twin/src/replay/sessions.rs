@@ -1,0 +1,85 @@
+//! Applies the limits on sessions that a device announces.
+
+use strongroom_model::ReturnCode;
+use strongroom_model::ck::CK_EFFECTIVELY_INFINITE;
+
+use super::{Refusal, Twin};
+use crate::{Answer, Subject, Word};
+
+impl Twin {
+    /// Checks a new session, given the numbers of read-only and of read/write sessions that are open.
+    pub fn check_new_session(
+        &self,
+        is_read_write: bool,
+        read_only: usize,
+        read_write: usize,
+    ) -> Option<Refusal> {
+        let of_all = self.check_session_limit(Word::MaxSessions, read_only + read_write);
+        if of_all.is_some() || !is_read_write {
+            return of_all;
+        }
+        self.check_session_limit(Word::MaxRwSessions, read_write)
+    }
+
+    fn check_session_limit(&self, limit: Word, open: usize) -> Option<Refusal> {
+        let entry = self.device.entry(Subject::Token, limit.into())?;
+        let Answer::Number(most) = entry.answer else { return None };
+
+        // `CK_UNAVAILABLE_INFORMATION` needs no case of its own, because it's the largest number.
+        if most == CK_EFFECTIVELY_INFINITE || (open as u64) < most {
+            return None;
+        }
+
+        Some(Refusal {
+            subject: Subject::Token,
+            question: entry.question,
+            code: ReturnCode::SESSION_COUNT,
+            is_later: false,
+            line: entry.line,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_model::Profile;
+
+    use super::*;
+    use crate::{Answers, compare};
+
+    fn answers(facts: &str) -> Answers {
+        format!("[token]\n{facts}").parse().unwrap()
+    }
+
+    #[test]
+    fn each_limit_refuses_only_the_sessions_that_it_counts() {
+        let file = answers("'number 4' = ['max-sessions']\n'number 2' = ['max-rw-sessions']");
+        let twin = Twin::new(file, false).unwrap();
+        let line = |is_read_write, read_only, read_write| {
+            twin.check_new_session(is_read_write, read_only, read_write).map(|refusal| refusal.line)
+        };
+
+        assert_eq!([line(true, 2, 1), line(false, 1, 2)], [None, None]);
+        assert_eq!([line(false, 2, 2), line(true, 4, 0)], [Some(2), Some(2)]);
+        assert_eq!(line(true, 0, 2), Some(3));
+    }
+
+    #[test]
+    fn infinite_and_unavailable_limits_refuse_nothing() {
+        for most in [0, u64::MAX] {
+            let file = answers(&format!("'number {most}' = ['max-sessions', 'max-rw-sessions']"));
+
+            assert_eq!(Twin::new(file, false).unwrap().check_new_session(true, 5000, 5000), None);
+        }
+    }
+
+    #[test]
+    fn comparison_has_the_facts_that_the_probe_leaves_out() {
+        let card = answers("'number 1' = ['max-rw-sessions']\ntrue = ['removable']");
+
+        let comparison = compare(&card, &Answers::of_profile(Profile::Standard));
+
+        let questions: Vec<_> = comparison.differences.iter().map(|difference| difference.question).collect();
+        assert_eq!(questions, [Word::MaxRwSessions.into(), Word::Removable.into()]);
+    }
+}

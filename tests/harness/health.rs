@@ -29,15 +29,23 @@ fn cause(cluster: &Cluster, part: &str) -> String {
 #[test]
 fn status_names_the_process_that_locked_a_user() {
     let cluster = Cluster::builder().nodes(1).start();
-    for _ in 0..10 {
-        let mut list = cluster.strongroom(&["key", "list"]);
-        list.env("STRONGROOM_PIN", "app:a wrong password").env("STRONGROOM_ROLE", "crypto-user");
-        run_any(&mut list).expect_failure();
-    }
-    for trouble in ["CKR_PIN_INCORRECT", "app is locked"] {
-        let cause = cause(&cluster, trouble);
-        assert!(cause.contains("10 of app from pid "), "{cause}");
-    }
+    let fail_logins = |count| {
+        for _ in 0..count {
+            let mut list = cluster.strongroom(&["key", "list"]);
+            list.env("STRONGROOM_PIN", "app:a wrong password").env("STRONGROOM_ROLE", "crypto-user");
+            run_any(&mut list).expect_failure();
+        }
+    };
+
+    fail_logins(9);
+    let wrong = cause(&cluster, "CKR_PIN_INCORRECT");
+    assert!(wrong.contains("9 of app from pid "), "{wrong}");
+
+    // The lock replaces the troubles of the logins, and has only one count of them.
+    fail_logins(2);
+    let locked = cause(&cluster, "app is locked");
+    assert!(locked.contains("11 of app from pid ") && !locked.contains("10 logins"), "{locked}");
+    assert_eq!(data(&cluster, &["status"])["troubles"].as_array().map(Vec::len), Some(1));
     assert!(cause(&cluster, "app is locked").contains("strongroom user reset-password"));
 }
 

@@ -106,10 +106,10 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
         ["Node 1 is stopped", { "node": 1 }],
         ["Node 0 delays answers by 5 ms", { "node": 0 }],
         ["1 call failed with CKR_0x80000001", { "result": "CKR_0x80000001" }],
-        ["A fault plan is loaded", { "plan": true }],
     ]);
     assert_eq!(columns(troubles, &["text", "about"]), expected);
     assert!(troubles[0]["cause"].as_str().is_some_and(|cause| cause.starts_with("Line 5 of the fault plan")));
+    assert!(troubles[2]["cause"].as_str().is_some_and(|cause| cause.contains("line 1 of the fault plan")));
     let since = |at: usize| troubles[at]["since"].as_f64().expect("a time");
     assert!(since(0) < since(1), "{troubles}");
 
@@ -135,6 +135,33 @@ fn a_console_that_starts_late_knows_the_troubles_and_their_causes() {
     ] {
         assert!(marks.iter().any(|made| made.starts_with(mark)), "{mark} isn't in {marks:#?}");
     }
+}
+
+#[test]
+fn errors_are_unknown_and_each_cause_is_named_once_without_nodes() {
+    let cluster = Cluster::builder().nodes(3).start();
+    let console = console(&cluster);
+    let overview = || console.get("/overview")["clusters"][0].clone();
+    cluster.load_plan("[[fault]]\nfunction = \"C_Sign\"\nreturn = \"CKR_DEVICE_ERROR\"\n");
+
+    cluster.stop_node(0);
+    cluster.stop_node(1);
+    assert_eq!(overview()["errors"], 0.0);
+    assert_eq!(columns(&overview()["nodes"], &["errors"]), json!([[null], [null], [0.0]]));
+
+    for fault in ["hang", "stop"] {
+        data(&cluster, &["fault", "node", fault, "2"]);
+        assert!(overview()["errors"].is_null(), "{fault}");
+    }
+    let troubles = &data(&cluster, &["status", "--check"])["troubles"];
+    assert_eq!(columns(troubles, &["text"]), json!([["No node is up"], ["A fault plan is loaded"]]));
+    assert_eq!(
+        troubles[0]["cause"],
+        "Nodes 0, 1 and 2 are stopped. The daemon's owner ran `fault node stop`"
+    );
+
+    data(&cluster, &["fault", "node", "start", "0"]);
+    assert_eq!(overview()["errors"], 0.0);
 }
 
 #[test]

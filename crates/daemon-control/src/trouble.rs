@@ -59,7 +59,7 @@ pub enum About {
     Plan,
     /// The daemon or its installation, and no single cluster.
     Daemon,
-    /// All nodes of the cluster.
+    /// Several nodes of the cluster, or all.
     Nodes,
     /// Calls of an AWS API that failed.
     AwsCalls,
@@ -88,6 +88,9 @@ impl ClusterTroubles {
 }
 
 impl Trouble {
+    /// The text of the daemon's trouble while it can't reach etcd, which disconnects all its nodes.
+    pub const ETCD_UNREACHABLE: &str = "The daemon can't reach etcd";
+
     /// Creates a trouble without a cause and a time.
     pub const fn new(severity: Severity, text: String, about: About) -> Self {
         Self { severity, text, cause: None, since_ms: None, about }

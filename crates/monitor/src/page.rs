@@ -16,6 +16,7 @@ pub(crate) const FILES: &[(&str, &str, &str)] = &[
     ("/calls.js", SCRIPT, include_str!("page/calls.js")),
     ("/cluster.js", SCRIPT, include_str!("page/cluster.js")),
     ("/clusters.js", SCRIPT, include_str!("page/clusters.js")),
+    ("/commands.js", SCRIPT, include_str!("page/commands.js")),
     ("/daemon.js", SCRIPT, include_str!("page/daemon.js")),
     ("/dom.js", SCRIPT, include_str!("page/dom.js")),
     ("/editor.js", SCRIPT, include_str!("page/editor.js")),

@@ -68,6 +68,7 @@ pub(super) fn a_keyboard_stops_and_starts_a_node(Console { browser, cluster, .. 
     browser.press(&format!("{ENTER}{TAB}{ENTER}"));
     browser.wait_for_text(".nodes .state", "Stopped");
     assert_eq!(cluster.node(0).state, "stopped");
+    browser.wait_for_text(".nodes .is-bad [data-name='Errors/s']", "unknown");
     browser.wait_for("document.querySelector('#announcement').textContent.includes('Node 0 is stopped')");
 
     tab_to(browser, "[aria-label='Stop: node 1 of cluster default']");
@@ -130,6 +131,9 @@ pub(super) fn a_phone_needs_no_scrolling_to_the_side(Console { browser, .. }: &C
         browser.wait_for(&format!("{too_wide} === 0"));
     };
     fits(".tabs a", "Calls", "table.calls");
+    let broken = "[...document.querySelectorAll('code .word')].filter((word) => word.innerText.startsWith('--'))\
+                  .map((option) => option.offsetHeight > 1.5 * parseFloat(getComputedStyle(option).lineHeight))";
+    browser.wait_for(&format!("{broken}.length > 0 && !{broken}.includes(true)"));
     fits(".tabs a", "Nodes", ".nodes");
     fits(".tabs a", "Keys", ".keys");
     fits(".keys a", MARKUP, ".attributes");
@@ -144,6 +148,7 @@ pub(super) fn old_figures_look_old_until_the_daemon_is_back(Console { browser, c
     cluster.stop();
     browser.wait_to_see(".lost", " s old");
     browser.wait_for_text(".old .nodes .state", "Was running");
+    browser.wait_for_text(".old .clusters [data-name='Errors/s']", "unknown");
     assert_eq!(browser.evaluate("document.title"), "No response from the daemon · Strongroom");
     assert_eq!(
         browser.evaluate("document.querySelectorAll('.nodes button:not([aria-disabled=true])').length"),

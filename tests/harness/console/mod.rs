@@ -58,6 +58,8 @@ fn an_operator_finds_and_causes_troubles_in_the_console() {
         editor::an_example_is_loaded_and_makes_calls_fail(&console);
         editor::a_mistake_is_marked_in_its_line_and_the_text_stays(&console);
         troubles::prepare(&console);
+        troubles::command_can_be_copied(&console);
+        troubles::call_shows_its_program_as_text_and_its_whole_label(&console);
         troubles::each_cause_is_three_clicks_away_at_most(&console);
         handling::the_address_keeps_the_view(&console);
         handling::a_phone_needs_no_scrolling_to_the_side(&console);

@@ -69,6 +69,36 @@ pub(super) fn each_cause_is_three_clicks_away_at_most(console: &Console) {
     });
 }
 
+pub(super) fn command_can_be_copied(console: &Console) {
+    let browser = &console.browser;
+    console.open("?cluster=default");
+    browser.wait_to_see(".troubles code", "change-password");
+    browser.evaluate("void (navigator.clipboard.writeText = async (text) => { window.copied = text; })");
+
+    browser.click(".troubles button.copy", "");
+
+    browser.wait_for("window.copied === find('.troubles code', 'change-password').textContent");
+}
+
+pub(super) fn call_shows_its_program_as_text_and_its_whole_label(console: &Console) {
+    let browser = &console.browser;
+    console.open("?cluster=default");
+    // A test can't choose the name of a client's program, so it changes the daemon's answers.
+    let details =
+        "{ program: '<b>nginx', process: 4711, key: 'payments-eu-west-1-receipts-signing-key-2027' }";
+    browser.evaluate(&format!(
+        "void ((json) => Response.prototype.json = async function () {{
+            const answer = await json.call(this);
+            if (answer.choices) answer.calls.forEach((call) => Object.assign(call, {details}));
+            return answer;
+        }})(Response.prototype.json)"
+    ));
+
+    browser.wait_for("document.querySelector('table.calls .program')?.textContent === '<b>nginx 4711'");
+    let label = find("table.calls .key bdi", "payments");
+    browser.wait_for(&format!("{label}.scrollWidth <= {label}.clientWidth"));
+}
+
 pub(super) fn daemon_trouble_is_above_the_clusters(console: &Console) {
     let Console { browser, cluster, .. } = console;
     fs::remove_dir_all(cluster.home().join("audit/archive/0")).expect("the log's folder");

@@ -101,7 +101,8 @@ impl RunningPlan {
         match self.source.as_str() {
             "-" => "standard input".to_owned(),
             CONSOLE_PLAN => "the console".to_owned(),
-            file => short(file),
+            // The console shows text in backticks as a command to run, and a client chooses the file's name.
+            file => short(file).replace('`', "\""),
         }
     }
 

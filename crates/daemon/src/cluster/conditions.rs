@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_daemon_control::{NodeState, NodeStatus};
+use strongroom_daemon_control::{Fault, NodeState, NodeStatus};
 use strongroom_model::NodeId;
 use strongroom_monitor::{Mark, MarkKind, Moment};
 
@@ -17,6 +17,8 @@ pub(crate) struct Condition {
     pub(crate) lacks_etcd: bool,
     /// Its other faults. Each text continues a sentence that begins with the node.
     pub(crate) faults: Vec<String>,
+    /// Whether it's on this machine and answers requests, so that the daemon can count its errors.
+    pub(crate) is_counted: bool,
     /// When it got into this condition; `None` if it has had it since the cluster started.
     pub(crate) since: Option<Moment>,
     /// A sentence that says why.
@@ -87,11 +89,15 @@ impl ClusterService {
             known.insert(node, condition);
         }
         before.into_keys().for_each(|node| mark(node, MarkKind::Stop, "was removed", None));
+
+        self.interceptor.timeline.note_answering(known.values().any(|node| node.is_counted), now);
     }
 
     /// `has_news` says whether this machine still learns what happens on the others.
     fn condition_of(&self, status: NodeStatus, cause: Option<&str>, has_news: bool) -> Condition {
         let lacks_etcd = self.lacks_etcd(&status);
+        let is_counted =
+            status.machine.is_none() && status.state != NodeState::Stopped && !self.hangs(status.node);
         let NodeStatus { mut state, mut faults, machine, .. } = status;
         faults.retain(|fault| fault != STOPPED && fault != DISCONNECTED);
         let cause = match machine {
@@ -109,7 +115,12 @@ impl ClusterService {
             }
             None => cause.map(str::to_owned),
         };
-        Condition { state, lacks_etcd, faults, since: None, cause }
+        Condition { state, lacks_etcd, faults, is_counted, since: None, cause }
+    }
+
+    fn hangs(&self, node: NodeId) -> bool {
+        let injected = self.node_entries.lock().get(&node).and_then(|entry| entry.interceptor.faults.now());
+        injected.is_some_and(|injected| injected.hangs)
     }
 
     /// Returns whether a node of this machine is disconnected without a fault that says so.
@@ -123,6 +134,22 @@ impl ClusterService {
 /// How a node's status says that it's stopped, or disconnected.
 pub(super) const STOPPED: &str = "is stopped";
 pub(super) const DISCONNECTED: &str = "is disconnected from its cluster";
+
+/// Returns the command that causes a fault. It lacks the arguments, so that several nodes can have one cause.
+pub(crate) fn fault_command(fault: Fault) -> String {
+    let subcommand = match fault {
+        Fault::Stop => "stop",
+        Fault::Start => "start",
+        Fault::Cut => "disconnect",
+        Fault::Heal => "reconnect",
+        Fault::Delay { .. } => "delay",
+        Fault::Drop { .. } => "drop",
+        Fault::Throttle { .. } => "throttle",
+        Fault::Hang => "hang",
+        Fault::Clear => "clear",
+    };
+    format!("`fault node {subcommand}`")
+}
 
 /// Describes what has happened to a node. Each text continues a sentence that begins with it.
 fn changes(old: &Condition, new: &Condition) -> Vec<(MarkKind, String)> {

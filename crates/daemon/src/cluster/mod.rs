@@ -35,7 +35,7 @@ use strongroom_wire::{Member, quirks_file};
 
 use crate::cluster::addresses::Addresses;
 
-pub(crate) use conditions::Condition;
+pub(crate) use conditions::{Condition, fault_command};
 pub(crate) use error::{NotServedError, ServiceError};
 
 /// How long a removed node may take to finish the calls that it has.

@@ -17,7 +17,7 @@ use strongroom_monitor::{Mark, MarkKind, Moment};
 use strongroom_os::files::{read_at, write_at};
 
 use crate::cluster::fault_server::Handler;
-use crate::cluster::{ClusterService, ServiceError};
+use crate::cluster::{ClusterService, ServiceError, fault_command};
 use crate::manager::{ClusterManager, ManagerError};
 
 /// The most plans that nested ones can suspend.
@@ -118,7 +118,7 @@ impl ClusterManager {
                     &name,
                     node,
                     fault,
-                    "A remote client ran `strongroom fault node`",
+                    &format!("A remote client ran {}", fault_command(fault)),
                 )?),
                 FaultRequest::Plan(command) => manager.plan_command(&name, command, reach)?,
             })

@@ -50,7 +50,7 @@ use strongroom_monitor::Moment;
 use strongroom_store::{SledStore, Store, StoreError, StoreFollower};
 
 use crate::cluster::addresses::Addresses;
-use crate::cluster::{ClusterService, ServiceError};
+use crate::cluster::{ClusterService, ServiceError, fault_command};
 use crate::manager::authorities::{Authorities, AuthorityError};
 use crate::manager::clock::HsmClocks;
 use crate::manager::disk_space::DiskSpace;
@@ -253,7 +253,7 @@ impl ClusterManager {
     ///
     /// [`ManagerError`]. Then nothing has changed.
     pub fn fault(&self, cluster: &str, node: NodeId, fault: Fault) -> Result<ClusterStatus, ManagerError> {
-        self.cause_fault(cluster, node, fault, "Somebody ran `fault node`")
+        self.cause_fault(cluster, node, fault, &format!("The daemon's owner ran {}", fault_command(fault)))
     }
 
     /// Does the same as [`Self::fault`]. `cause` says who wants it, for the console.

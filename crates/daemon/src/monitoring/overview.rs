@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use strongroom_daemon_control::{About, ClusterTroubles, NodeState, Trouble};
-use strongroom_monitor::{Moment, Totals};
+use strongroom_monitor::{Moment, Recent, Totals};
 
 use super::figures::last_backup;
 use crate::cluster::ClusterService;
@@ -37,11 +37,7 @@ pub(super) fn of(manager: &ClusterManager, troubles: &[ClusterTroubles]) -> Valu
 fn cluster(manager: &ClusterManager, troubles: &ClusterTroubles, now: Moment) -> Value {
     let mut described = match manager.cluster_of(&troubles.name) {
         Ok(service) => served(manager, &service, now),
-        Err(_) => {
-            let unserved =
-                json!({ "is_served": false, "objects": 0, "revision": 0, "faults": 0, "nodes": [] });
-            with_rates(unserved, None, 1)
-        }
+        Err(_) => json!({ "is_served": false, "objects": 0, "revision": 0, "faults": 0, "nodes": [] }),
     };
     described["last_backup"] =
         last_backup(&manager.backups_of(&troubles.name)).map(|time| time.saturating_mul(1000)).into();
@@ -56,7 +52,7 @@ fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Va
     let recent = service.interceptor().timeline.recent(common.measured_since().unwrap_or(now), now);
     let nodes = status.nodes.iter().filter_map(|node| {
         let condition = conditions.get(&node.node)?;
-        let described = json!({
+        let mut described = json!({
             "node": node.node.0,
             "state": match condition.state {
                 NodeState::Running => "running",
@@ -70,9 +66,15 @@ fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Va
             "machine": node.machine,
             "connections": node.connections,
         });
-        Some(with_rates(described, recent.nodes.get(&node.node), recent.seconds))
+        if condition.is_counted
+            && let Some(Recent { nodes, seconds, .. }) = &recent
+        {
+            add_rates(&mut described, nodes.get(&node.node).unwrap_or(&Totals::default()), *seconds);
+        }
+        Some(described)
     });
-    let described = json!({
+
+    let mut described = json!({
         "is_served": true,
         "profile": status.profile.to_string(),
         "capacity": service.capacity().map(|hsm_type| hsm_type.to_string()),
@@ -81,20 +83,24 @@ fn served(manager: &ClusterManager, service: &ClusterService, now: Moment) -> Va
         "faults": service.active_faults(),
         "nodes": nodes.collect::<Vec<_>>(),
     });
-    with_rates(described, Some(&recent.all), recent.seconds)
+    if let Some(Recent { all, seconds, .. }) = &recent {
+        add_rates(&mut described, all, *seconds);
+    }
+    described
 }
 
-fn with_rates(mut described: Value, totals: Option<&Totals>, seconds: u64) -> Value {
-    let rate = |count: Option<u64>| Value::from(count.unwrap_or(0) as f64 / seconds as f64);
-    described["calls"] = rate(totals.map(|totals| totals.calls));
-    described["errors"] = rate(totals.map(Totals::errors));
-    described["p99"] = totals.and_then(|totals| totals.percentile(0.99)).into();
-    described
+/// Adds the rates of a cluster or a node. Without them, the page says that its errors are unknown.
+fn add_rates(described: &mut Value, totals: &Totals, seconds: u64) {
+    let rate = |count: u64| Value::from(count as f64 / seconds as f64);
+    described["calls"] = rate(totals.calls);
+    described["errors"] = rate(totals.errors());
+    described["p99"] = totals.percentile(0.99).into();
 }
 
 fn trouble(Trouble { severity, text, cause, since_ms, about }: &Trouble) -> Value {
     let about = match about {
-        About::Cluster | About::Daemon | About::Nodes | About::AwsCalls => json!({}),
+        About::Cluster | About::Daemon | About::AwsCalls => json!({}),
+        About::Nodes => json!({ "nodes": true }),
         About::Node(node) => json!({ "node": node.0 }),
         About::Result(code) => json!({ "result": code.to_string() }),
         About::User { name, role } => json!({ "user": name, "role": role }),

@@ -63,16 +63,17 @@ impl Source for ManagerSource {
 
     fn act(&self, cluster: &str, action: Action) -> Result<(), SourceError> {
         let manager = self.manager()?;
-        let fault = |node, fault| {
-            manager.cause_fault(cluster, NodeId(node), fault, "Somebody did that in the console").map(drop)
+        let fault = |node, fault, button: &str| {
+            let cause = format!("The console's user chose \"{button}\"");
+            manager.cause_fault(cluster, NodeId(node), fault, &cause).map(drop)
         };
         let done = match action {
-            Action::Stop { node } => fault(node, Fault::Stop),
-            Action::Start { node } => fault(node, Fault::Start),
-            Action::Disconnect { node } => fault(node, Fault::Cut),
-            Action::Reconnect { node } => fault(node, Fault::Heal),
-            Action::Delay { node, ms } => fault(node, Fault::Delay { ms }),
-            Action::Clear { node } => fault(node, Fault::Clear),
+            Action::Stop { node } => fault(node, Fault::Stop, "Stop"),
+            Action::Start { node } => fault(node, Fault::Start, "Start"),
+            Action::Disconnect { node } => fault(node, Fault::Cut, "Disconnect"),
+            Action::Reconnect { node } => fault(node, Fault::Heal, "Reconnect"),
+            Action::Delay { node, ms } => fault(node, Fault::Delay { ms }, "Delay"),
+            Action::Clear { node } => fault(node, Fault::Clear, "Clear faults"),
             Action::LoadPlan { plan } => {
                 manager.load_plan(cluster, CONSOLE_PLAN.to_owned(), plan.as_bytes(), Reach::Daemon).map(drop)
             }

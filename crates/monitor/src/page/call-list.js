@@ -11,8 +11,8 @@ import { draw, redraw } from "./screen.js";
 /** The most lines that the daemon gives at once. */
 const MOST = 500;
 const COLUMNS = [
-  ["Time", "time"], ["Function", "function"], ["Result", "result"], ["Key", "key"], ["User", "user"], ["Node", "number node"],
-  ["Calls", "number count"], ["Longest", "number duration"],
+  ["Time", "time"], ["Function", "function"], ["Result", "result"], ["Key", "key"], ["User and program", "user"],
+  ["Node", "number node"], ["Calls", "number count"], ["Longest", "number duration"],
 ];
 
 /** A list with filters of its own. */
@@ -119,11 +119,20 @@ function row(call) {
     h("td.result", { class: (!isOk || call.fault !== null) && "long" },
       h("span.code", { class: tone }, call.result), " ", reason(call)),
     h("td.key", { "data-name": "key" }, call.handle === null ? key : link({ tab: "keys", key: call.handle }, {}, key)),
-    h("td.user", { "data-name": "user" }, call.user !== null && link({ tab: "users", user: call.user }, {}, h("bdi", null, call.user))),
+    h("td.user", { "data-name": "by" }, caller(call)),
     h("td.number.node", { "data-name": "node" }, call.node ?? "–"),
     h("td.number.count", { "data-name": "×" }, figure(call.count)),
     h("td.number.duration", null, duration(call.duration)),
   );
+}
+
+/** Describes who made a call: the user, and the program and its process ID as far as the daemon knows them. */
+function caller({ user, program, process }) {
+  const origin = [program && h("bdi", { title: program }, program), program && process && " ", process && String(process)];
+  return [
+    user !== null && [link({ tab: "users", user }, {}, h("bdi", null, user)), " "],
+    origin.some(Boolean) && h("span.quiet.program", null, origin.map((part) => part || null)),
+  ];
 }
 
 /** Describes why a call failed, or which fault happened to it. */

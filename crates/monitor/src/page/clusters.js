@@ -4,7 +4,7 @@ import { link, view } from "./address.js";
 import { h } from "./dom.js";
 import { age, counted, duration, figure } from "./format.js";
 import { failure, now, overview } from "./overview.js";
-import { empty, figureCell, healthIcon, since, table } from "./parts.js";
+import { empty, errorsCell, figureCell, healthIcon, since, table } from "./parts.js";
 import { draw } from "./screen.js";
 
 /** Healthy clusters after so many lines are folded, so that the chosen cluster begins in the first window. */
@@ -48,7 +48,7 @@ function line(cluster) {
     h("td.state", null, state(cluster)),
     cell("Nodes", `${running} of ${nodes.length}`, running < nodes.length && "bad"),
     cell("Calls/s", figure(cluster.calls)),
-    cell("Errors/s", figure(cluster.errors), cluster.errors > 0 ? "bad" : "quiet"),
+    errorsCell(cluster),
     cell("p99", duration(cluster.p99)),
     cell("Faults", figure(cluster.faults), cluster.faults > 0 ? "warning" : "quiet"),
     figureCell("Backup", cluster.last_backup ? `${age(now() - cluster.last_backup)} ago` : "none", "quiet"),

@@ -17,6 +17,7 @@ const STROKES = {
   failover: "M2.5 5h11L11 2.5M13.5 11h-11L5 13.5",
   backup: "M2 3h12v3H2zM3 6v7h10V6M6.5 9h3",
   clock: `${CIRCLE}M8 4.5V8l2.5 1.5`,
+  copy: "M5.5 5.5h8v8h-8zM10.5 3.5v-1h-8v8h1",
   next: "M6 3.5L10.5 8L6 12.5",
   close: "M4 4l8 8M12 4l-8 8",
   logo: "M2 2h12v12H2zM8 5a3 3 0 1 0 0 6a3 3 0 0 0 0-6zM8 8l2-2",

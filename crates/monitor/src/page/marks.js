@@ -1,11 +1,11 @@
 // The marks of the timeline: as signs above the plots, and as a list.
 
 import { link, view } from "./address.js";
+import { withCommands } from "./commands.js";
 import { h } from "./dom.js";
 import { clock, figure, moment } from "./format.js";
 import { icon } from "./icons.js";
 import { now } from "./overview.js";
-import { withCommands } from "./parts.js";
 
 /** The colour of each kind of mark. Of marks at the same place, the kind that comes first here is the one to see. */
 const KINDS = {
@@ -50,18 +50,20 @@ export function signs(groups, share, point) {
 
 /** Describes the list, with the newest mark first. */
 export function markList(marks) {
-  const item = (mark) => h("li", { key: `${mark.time} ${mark.text}` },
+  const newestFirst = marks.toReversed();
+  // A run of marks with the same cause has that cause once, below its last mark.
+  const item = (mark, at) => h("li", { key: `${mark.time} ${mark.text}` },
     link(callsAt(mark), { class: view.tab === "calls" && view.time === Math.round(mark.time) && "current" },
       icon(mark.kind, { tone: tone(mark) }),
       h("span", null, markText(mark)), " ",
       h("time", null, moment(mark.time, now())), " ",
-      mark.cause && h("span.cause", null, withCommands(mark.cause)),
+      mark.cause && mark.cause !== newestFirst[at + 1]?.cause && h("span.cause", null, withCommands(mark.cause)),
     ),
   );
   return h("div.marks", null,
     h("h3", { id: "marks-name" }, "What happened"),
     marks.length > 0
-      ? h("ol", { "aria-labelledby": "marks-name" }, marks.toReversed().map(item))
+      ? h("ol", { "aria-labelledby": "marks-name" }, newestFirst.map(item))
       : h("p.quiet", null, `Nothing in the last ${view.range} minutes. Stops, faults, failovers, slow commits and backups appear here.`),
   );
 }

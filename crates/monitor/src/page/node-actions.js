@@ -1,10 +1,10 @@
 // Actions on a node, and the dialog that says what a dangerous one will do.
 
+import { withCommands } from "./commands.js";
 import { act } from "./daemon.js";
 import { h } from "./dom.js";
 import { counted, sentence } from "./format.js";
 import { failure, refresh } from "./overview.js";
-import { withCommands } from "./parts.js";
 import { draw } from "./screen.js";
 
 /** The longest delay that the daemon accepts, in milliseconds. */

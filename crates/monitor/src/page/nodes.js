@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { duration, figure, sentence } from "./format.js";
 import { actionDialog, actionNote, confirm, perform } from "./node-actions.js";
 import { failure } from "./overview.js";
-import { actionButton, figureCell, healthIcon, since, table, withCommands } from "./parts.js";
+import { actionButton, errorsCell, figureCell, healthIcon, since, table } from "./parts.js";
 
 const COLUMNS = [
   ["Node", "name"], ["State", "state"], ["Calls/s", "number"], ["Errors/s", "number"], ["p99", "number"],
@@ -20,9 +20,7 @@ export function nodesTab(cluster) {
 }
 
 function row(cluster, node) {
-  const troubles = cluster.troubles.filter(({ about }) => about.node === node.node);
-  const health = troubles[0]?.severity ?? (node.state === "running" ? "good" : "bad");
-  const causes = new Set(troubles.map(({ cause }) => cause).filter(Boolean));
+  const health = healthOf(node);
   const state = [failure ? `was ${node.state}` : node.state, ...node.faults].join(", ");
   const cell = (name, text, kind) => figureCell(name, node.machine ? "–" : text, kind);
   return h("tr", { key: node.node, class: `is-${health}${node.node === view.node ? " chosen" : ""}` },
@@ -31,15 +29,19 @@ function row(cluster, node) {
     h("td.state", null,
       h(health === "good" ? "span" : "strong", { class: health !== "good" && health }, sentence(state).slice(0, -1)), " ",
       health !== "good" && since(node.since), " ",
-      [...causes].map((cause) => h("span.cause", null, withCommands(sentence(cause)))),
       actionNote(cluster, node),
     ),
     cell("Calls/s", figure(node.calls)),
-    cell("Errors/s", figure(node.errors), node.errors > 0 ? "bad" : "quiet"),
+    errorsCell(node),
     cell("p99", duration(node.p99), node.delay_ms > 0 && "warning"),
     cell("Connections", figure(node.connections), "connections"),
     h("td.actions", null, node.machine ? h("span.quiet", null, "On the machine ", h("bdi", null, node.machine)) : actions(cluster, node)),
   );
+}
+
+function healthOf({ state, faults }) {
+  if (state !== "running") return "bad";
+  return faults.length > 0 ? "warning" : "good";
 }
 
 /** Describes the buttons of a node. Those that end a fault act at once; those that cause one say first what they will do. */

@@ -2,7 +2,7 @@
 
 import { change, link, view } from "./address.js";
 import { h } from "./dom.js";
-import { age, moment } from "./format.js";
+import { age, figure, moment } from "./format.js";
 import { icon } from "./icons.js";
 import { failure, now } from "./overview.js";
 
@@ -23,11 +23,6 @@ export function label(text) {
   return text === "" ? h("i.quiet", null, "no label") : h("bdi", null, text);
 }
 
-/** Describes a text of the daemon that may quote a command. It's not for texts with labels, which could pose as advice. */
-export function withCommands(text) {
-  return text.split(/`([^`]*)`/).map((part, at) => (at % 2 === 1 ? h("code", null, part) : part));
-}
-
 /** Describes when something began. */
 export function since(time) {
   return time !== null && h("span.since", null, `since ${moment(time, now())} (${age(now() - time)})`);
@@ -42,6 +37,15 @@ export function table(name, caption, columns, rows) {
 /** Describes a cell with a figure. Narrow windows have no headings, and show `name` beside the figure. */
 export function figureCell(name, text, kind = null) {
   return h("td.number", { "data-name": name, class: kind }, text);
+}
+
+/** Describes the errors per second of a cluster or a node. Zero would claim that no call fails, also where nobody can count them. */
+export function errorsCell({ errors, nodes = [] }) {
+  if (errors === undefined || failure) return figureCell("Errors/s", "unknown", "quiet");
+
+  // The nodes of other machines have errors of their own.
+  const place = nodes.some((node) => node.machine) ? " here" : "";
+  return figureCell("Errors/s", figure(errors) + place, errors > 0 ? "bad" : "quiet");
 }
 
 /** Describes what an empty list would show, and a command that fills it. */

@@ -69,6 +69,11 @@ export function blank(position) {
   return h("path.blank", { d: `M0,0H${position}V${HEIGHT}H0z` });
 }
 
+/** Describes the points for which `flags` is true, as a band behind the figures. */
+export function band(flags, kind) {
+  return h("path.band", { class: kind, d: flags.map((isSet, at) => (isSet ? `M${at},0h1V${HEIGHT}h-1z` : "")).join("") });
+}
+
 /** Returns the coordinates of each run of values without a gap. */
 function runs(values, top) {
   const found = [];

@@ -8,7 +8,7 @@ import { clock, duration, figure } from "./format.js";
 import { icon } from "./icons.js";
 import { grouped, markList, markText, signs, tone } from "./marks.js";
 import { overview } from "./overview.js";
-import { area, bars, blank, ceiling, line, plot, rule, withoutSpikes } from "./plot.js";
+import { area, band, bars, blank, ceiling, line, plot, rule, withoutSpikes } from "./plot.js";
 import { redraw } from "./screen.js";
 
 /** The distances between the times on the axis, in minutes, and the pixels that each time needs. */
@@ -54,7 +54,7 @@ async function load(parameters, signal) {
   const [start, points] = [answer.start - missing * step, missing + answer.calls.length];
   return {
     start, step, points, marks, span: points * step,
-    calls: padded(answer.calls), p50: padded(answer.p50), p99: padded(answer.p99),
+    calls: padded(answer.calls), p50: padded(answer.p50), p99: padded(answer.p99), uncounted: padded(answer.uncounted),
     errors: Object.fromEntries(Object.entries(answer.errors).map(([code, values]) => [code, padded(values)])),
     share: (time) => Math.min(1, Math.max(0, (time - start) / (points * step))),
     pointAt: (time) => Math.min(points - 1, Math.max(0, Math.floor((time - start) / step))),
@@ -81,13 +81,14 @@ function chart(data) {
   const sums = data.calls.map((_, at) => codes.reduce((sum, code) => sum + data.errors[code][at], 0));
   const total = (values) => figure(Math.round((values.reduce((sum, value) => sum + value, 0) * data.step) / 1000));
   const errors = codes.map((code) => swatch(colours.get(code), `${code} × ${total(data.errors[code])}`));
+  if (data.uncounted.includes(true)) errors.push(swatch("uncounted", "unknown while no node answered"));
   return h("div.lanes", null,
     signs(groups, share, (time) => point(time && { time })),
     h("div.plots", controls(data),
       lane("Calls per second", h("span", null, `${total(data.calls)} in all`), data.calls, figure,
         (top) => [area(data.calls, top, "calls"), line(data.calls, top, "calls")]),
       lane("Errors per second", errors.length > 0 ? errors : h("span", null, "none"), sums, figure,
-        (top) => bars(codes.map((code) => [data.errors[code], colours.get(code)]), top)),
+        (top) => [band(data.uncounted, "uncounted"), bars(codes.map((code) => [data.errors[code], colours.get(code)]), top)]),
       lane("Latency", [swatch("p99", "p99"), swatch("p50", "p50")], withoutSpikes(data.p99), duration,
         (top) => [line(data.p99, top, "p99"), line(data.p50, top, "p50")]),
       axis(data),
@@ -178,7 +179,8 @@ function figuresAt(data, at) {
   return [
     ["calls", "Calls/s", figure(data.calls[at])],
     ...errors.map(([code, values]) => [colours.get(code), code, figure(values[at])]),
-    ...(errors.length === 0 ? [["others", "Errors/s", figure(data.calls[at] === null ? null : 0)]] : []),
+    ...(data.uncounted[at] ? [["uncounted", "Errors/s", "unknown"]] : []),
+    ...(errors.length === 0 && !data.uncounted[at] ? [["others", "Errors/s", figure(data.calls[at] === null ? null : 0)]] : []),
     ["p99", "p99", duration(data.p99[at])],
     ["p50", "p50", duration(data.p50[at])],
   ];

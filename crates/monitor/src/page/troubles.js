@@ -1,15 +1,16 @@
 // The troubles of the daemon, and those of a cluster.
 
 import { link } from "./address.js";
+import { withCommands } from "./commands.js";
 import { h } from "./dom.js";
 import { counted, sentence } from "./format.js";
 import { icon } from "./icons.js";
 import { overview } from "./overview.js";
-import { healthIcon, since, withCommands } from "./parts.js";
+import { healthIcon, since } from "./parts.js";
 import { draw } from "./screen.js";
 
-/** Troubles after so many are folded: each of 28 nodes can have one. */
-const TROUBLES = 7;
+/** Troubles after so many are folded, so that the timeline and the tabs stay in sight. */
+const TROUBLES = 4;
 
 let isUnfolded = false;
 
@@ -43,8 +44,9 @@ function trouble({ severity, text, cause, since: time, about }) {
 }
 
 /** Returns the place that says more about a trouble, and the text of the link to it. */
-function destination({ node, result, user, role, plan }) {
+function destination({ node, nodes, result, user, role, plan }) {
   if (node !== undefined) return [{ tab: "nodes", node }, `Show node ${node}`];
+  if (nodes) return [{ tab: "nodes" }, "Show the nodes"];
   if (result) return [{ tab: "calls", result }, "Show the calls"];
   if (user) return [{ tab: "users", user, role }, "Show the user"];
   return plan ? [{ tab: "plan" }, "Show the plan"] : [];

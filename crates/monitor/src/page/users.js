@@ -2,11 +2,12 @@
 
 import { link, view } from "./address.js";
 import { CallList } from "./call-list.js";
+import { withCommands } from "./commands.js";
 import { h } from "./dom.js";
 import { Feed } from "./feed.js";
 import { figure } from "./format.js";
 import { KeyList } from "./key-list.js";
-import { empty, facts, figureCell, pageHeading, subheading, table, withCommands } from "./parts.js";
+import { empty, facts, figureCell, pageHeading, subheading, table } from "./parts.js";
 
 const COLUMNS = [
   ["User", "name"], ["Role", "role"], ["State", "state"], ["Failed logins", "number"], ["Second factor", "number"], ["Quorum key", "number"],

@@ -4,6 +4,7 @@
 
 mod calls;
 mod marks;
+mod outages;
 mod series;
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,7 @@ use self::calls::Lines;
 pub use self::calls::{CallFilter, ListedCall};
 use self::marks::Marks;
 pub use self::marks::{Mark, MarkKind};
+use self::outages::Outages;
 use self::series::Range;
 pub use self::totals::Totals;
 use crate::{Epoch, Moment};
@@ -42,6 +44,7 @@ const TROUBLES_FOR: Duration = Duration::from_secs(300);
 pub struct Timeline {
     calls: Mutex<Calls>,
     marks: Mutex<Marks>,
+    outages: Mutex<Outages>,
 }
 
 #[derive(Debug, Default)]
@@ -55,8 +58,8 @@ struct Calls {
     present: BTreeMap<Option<NodeId>, Totals>,
     errors: Lines,
     others: Lines,
-    /// The calls that have failed for applications. `errors` has the requests that have failed at nodes, which
-    /// differ: clients retry some requests, and send others for no call.
+    /// The calls that have failed for applications. `errors` has the requests that have failed at nodes,
+    /// which differ: clients retry some requests, and send others for no call.
     failed: Lines,
 }
 
@@ -77,7 +80,7 @@ pub struct Recent {
     pub nodes: BTreeMap<NodeId, Totals>,
 }
 
-/// The errors with one code.
+/// The errors with one code and one cause.
 #[derive(Debug)]
 pub struct Errors {
     /// The last of them.
@@ -120,6 +123,16 @@ impl Timeline {
         self.marks.lock().repeat(mark, moment);
     }
 
+    /// Notes whether a node of this machine answers. While none does, the number of errors is unknown.
+    pub fn note_answering(&self, is_answering: bool, now: Moment) {
+        let mut outages = self.outages.lock();
+        if is_answering {
+            outages.end(now);
+        } else {
+            outages.begin(now);
+        }
+    }
+
     /// Lists calls.
     pub fn list(&self, filter: &CallFilter, epoch: Epoch, now: Moment) -> Value {
         let calls = self.calls_at(now);
@@ -133,14 +146,18 @@ impl Timeline {
         let range = Range::last(seconds, now);
         let past: Vec<_> = self.calls_at(now).past.iter().cloned().collect();
         let mut described = series::describe(&past, range, measured_since, epoch);
+        described["uncounted"] = series::uncounted(&self.outages.lock(), range).into();
         described["now"] = epoch.time(now).into();
         described["marks"] = self.marks.lock().since(Moment::of_second(range.start), epoch);
         described
     }
 
-    /// Returns the totals of the last ten seconds, or of those since calls are measured.
-    pub fn recent(&self, measured_since: Moment, now: Moment) -> Recent {
-        let first = now.second().saturating_sub(RECENT).max(measured_since.second());
+    /// Returns the totals of the last ten seconds, or of those since calls are measured or a node answers
+    /// again. Returns `None` while no node answers.
+    pub fn recent(&self, measured_since: Moment, now: Moment) -> Option<Recent> {
+        let counted_since = self.outages.lock().counted_since()?.max(measured_since);
+        let first = now.second().saturating_sub(RECENT).max(counted_since.second());
+
         let seconds = self.calls_at(now).recent.clone();
         let mut recent = Recent { seconds: now.second().saturating_sub(first).max(1), ..Recent::default() };
         for (node, totals) in seconds.iter().filter(|(number, _)| *number >= first).flat_map(|(_, of)| of) {
@@ -149,33 +166,40 @@ impl Timeline {
                 recent.nodes.entry(*node).or_default().add(totals);
             }
         }
-        recent
+        Some(recent)
     }
 
-    /// Returns the failed PKCS#11 calls of the last five minutes by their codes, the most frequent first.
-    pub fn errors(&self, now: Moment) -> Vec<Errors> {
+    /// Returns the failed PKCS#11 calls of the last five minutes by their codes and causes, the most frequent
+    /// first. `cause_of` gets each call with its time.
+    pub fn errors<C: Copy + Ord>(
+        &self,
+        now: Moment,
+        cause_of: impl Fn(&ListedCall, Moment) -> C,
+    ) -> Vec<(C, Errors)> {
         let lines = self.calls_at(now).failed.clone();
-        let mut by_code: BTreeMap<u64, Errors> = BTreeMap::new();
+        let mut groups: BTreeMap<(u64, C), Errors> = BTreeMap::new();
         for line in lines.newest_first().filter(|line| line.call.aws_result.is_none() && line.call.is_error())
         {
-            let (moment, is_new) = (line.moment, now.since(line.moment) <= TROUBLES_FOR);
-            if is_new {
+            let moment = line.moment;
+            let key = (line.call.result.0, cause_of(&line.call, moment));
+            if now.since(moment) <= TROUBLES_FOR {
                 let first = || Errors { latest: line.call.clone(), last: moment, since: moment, count: 0 };
-                by_code.entry(line.call.result.0).or_insert_with(first).count += line.count;
+                groups.entry(key).or_insert_with(first).count += line.count;
             }
-            if let Some(errors) = by_code.get_mut(&line.call.result.0)
+            if let Some(errors) = groups.get_mut(&key)
                 && errors.since.since(moment) <= TROUBLES_FOR
             {
                 errors.since = moment;
             }
         }
-        let mut errors: Vec<_> = by_code.into_values().collect();
-        errors.sort_by_key(|errors| std::cmp::Reverse(errors.count));
+
+        let mut errors: Vec<_> = groups.into_iter().map(|((_, cause), errors)| (cause, errors)).collect();
+        errors.sort_by_key(|(_, errors)| std::cmp::Reverse(errors.count));
         errors
     }
 
-    /// Returns the last failed calls, the newest first, each with its age and the number of equal calls in its
-    /// second.
+    /// Returns the last failed calls, the newest first, each with its age and the number of equal calls in
+    /// its second.
     pub fn last_errors(&self, limit: usize, now: Moment) -> Vec<(ListedCall, Duration, u64)> {
         let lines = self.calls_at(now).failed.clone();
         lines

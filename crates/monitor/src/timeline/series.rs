@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value, json};
 
 use super::Second;
+use super::outages::Outages;
 use super::totals::{Totals, add};
 use crate::{Epoch, Moment};
 
@@ -30,6 +31,12 @@ impl Range {
         let (step, end) = (seconds.div_ceil(MAX_POINTS).max(1), now.second());
         Self { start: end.saturating_sub(seconds).div_ceil(step) * step, end, step }
     }
+}
+
+/// Returns for each point whether its errors are incomplete, because no node answered in a part of its time.
+pub(super) fn uncounted(outages: &Outages, Range { start, end, step }: Range) -> Vec<bool> {
+    let time_of = |first: u64| Moment::of_second(first)..Moment::of_second(end.min(first + step));
+    (start..end).step_by(step as usize).map(|first| outages.overlap(&time_of(first))).collect()
 }
 
 /// Describes the plots. Before `measured_since` only errors were counted.

@@ -100,9 +100,9 @@ fn plots_show_rates_percentiles_and_gaps() {
     assert_eq!(plots["p99"], json!([null, null, 200.0, null]));
     assert!((2.0..2.2).contains(&plots["p50"][2].as_f64().unwrap()), "{plots}");
 
-    let recent = timeline.recent(at(2000), at(4100));
+    let recent = timeline.recent(at(2000), at(4100)).unwrap();
     assert_eq!((recent.seconds, recent.all.calls, recent.nodes[&NodeId(1)].calls), (2, 100, 50));
-    assert_eq!(timeline.recent(at(2000), at(13_000)).all.calls, 0);
+    assert_eq!(timeline.recent(at(2000), at(13_000)).unwrap().all.calls, 0);
 
     // The last point of an hour has three of its twelve seconds.
     for code in 0..40 {
@@ -124,10 +124,38 @@ fn errors_are_a_trouble_for_five_minutes_and_keep_their_beginning() {
     // A request that failed is no failed call: the client may have retried it.
     timeline.add(failed(ReturnCode::FUNCTION_FAILED), at(800_000), None);
 
-    let errors = timeline.errors(at(850_000));
-    assert_eq!((errors.len(), errors[0].count), (1, 3));
-    assert_eq!((errors[0].since, errors[0].last), (at(400_000), at(800_000)));
-    assert!(timeline.errors(at(1_101_000)).is_empty());
+    let [((), errors)] = &timeline.errors(at(850_000), |_, _| ())[..] else { panic!("one code") };
+    assert_eq!((errors.count, errors.since, errors.last), (3, at(400_000), at(800_000)));
+    assert!(timeline.errors(at(1_101_000), |_, _| ()).is_empty());
+}
+
+#[test]
+fn errors_with_one_code_are_counted_for_each_cause() {
+    let timeline = Timeline::default();
+    for fault in [None, Some(2), Some(2)] {
+        timeline.add_failed(ListedCall { fault, ..failed(ReturnCode::DEVICE_ERROR) }, at(0));
+    }
+
+    let errors = timeline.errors(at(1000), |call, _| call.fault);
+
+    let counts: Vec<_> = errors.iter().map(|(cause, errors)| (*cause, errors.count)).collect();
+    assert_eq!(counts, [(Some(2), 2), (None, 1)]);
+}
+
+#[test]
+fn errors_are_unknown_while_no_node_answers() {
+    let timeline = Timeline::default();
+    let uncounted = |now| timeline.plots(60, None, EPOCH, at(now))["uncounted"].clone();
+
+    timeline.note_answering(false, at(1500));
+    timeline.note_answering(false, at(2500));
+    assert!(timeline.recent(at(0), at(3000)).is_none());
+    assert_eq!(uncounted(3000), json!([false, true, true]));
+
+    // The seconds of the outage don't lower the rates after it.
+    timeline.note_answering(true, at(3200));
+    assert_eq!(timeline.recent(at(0), at(5000)).unwrap().seconds, 2);
+    assert_eq!(uncounted(5000), json!([false, true, true, true, false]));
 }
 
 #[test]

@@ -129,17 +129,18 @@ fn troubles(home: &Home, status: &Status) -> Vec<ClusterTroubles> {
     unserved.chain(served).map(|(name, troubles)| ClusterTroubles { name: name.clone(), troubles }).collect()
 }
 
-/// Corrects the state of nodes whose machine doesn't reach etcd. The status says that they run, and only the troubles know better.
+/// Corrects the state of nodes whose machine doesn't reach etcd. The status says that they run, and only the
+/// troubles know better.
 fn mark_disconnected(status: &mut Status, troubles: &[ClusterTroubles]) {
-    for cluster in &mut status.clusters {
-        let Some(own) = troubles.iter().find(|troubles| troubles.name == cluster.name) else { continue };
-        for node in cluster.nodes.iter_mut().filter(|node| node.state == NodeState::Running) {
-            let is_down = |trouble: &Trouble| {
-                (trouble.severity, &trouble.about) == (Severity::Bad, &About::Node(node.node))
-            };
-            if own.troubles.iter().any(is_down) {
-                node.state = NodeState::Disconnected;
-            }
+    if !each(troubles)
+        .any(|(cluster, trouble)| cluster.is_none() && trouble.text == Trouble::ETCD_UNREACHABLE)
+    {
+        return;
+    }
+
+    for node in status.clusters.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
+        if node.machine.is_none() && node.state == NodeState::Running {
+            node.state = NodeState::Disconnected;
         }
     }
 }

@@ -10,13 +10,29 @@ use super::{MAX_OF_KIND, counted, plain};
 /// How long a refused client is a trouble. It may try only once, when its application starts.
 const REFUSAL_LASTS: Duration = Duration::from_secs(3600);
 
-/// Returns a trouble for each of the last clients that were refused.
-pub(super) fn refusals(clients: &Clients) -> impl Iterator<Item = Trouble> {
-    let recent = clients.refusals().into_iter().filter(|refusal| refusal.last.elapsed() < REFUSAL_LASTS);
-    recent.take(MAX_OF_KIND).map(|Incident { peer, what, count, .. }| {
-        let text = format!("A client was refused {}", counted(count, "time"));
-        Trouble::new(Severity::Warning, text, About::Cluster).because(plain(&format!("It's {peer}: {what}")))
-    })
+/// Returns a trouble for each of the last reasons for which clients were refused.
+pub(super) fn refusals(clients: &Clients) -> Vec<Trouble> {
+    of_refusals(clients.refusals())
+}
+
+fn of_refusals(mut refusals: Vec<Incident>) -> Vec<Trouble> {
+    refusals.retain(|refusal| refusal.last.elapsed() < REFUSAL_LASTS);
+
+    let mut troubles = Vec::new();
+    while troubles.len() < MAX_OF_KIND
+        && let Some(Incident { peer, what, .. }) = refusals.first().cloned()
+    {
+        let alike: Vec<_> = refusals.extract_if(.., |refusal| refusal.what == what).collect();
+        let times = counted(alike.iter().map(|refusal| refusal.count).sum(), "time");
+        let (text, cause) = match alike.len() {
+            1 => (format!("A client was refused {times}"), format!("It's {peer}: {what}")),
+            clients => {
+                (format!("{clients} clients were refused {times}"), format!("The last was {peer}: {what}"))
+            }
+        };
+        troubles.push(Trouble::new(Severity::Warning, text, About::Cluster).because(plain(&cause)));
+    }
+    troubles
 }
 
 /// Adds to a trouble's cause where the last failed logins came from: those of one user, or of any.
@@ -26,7 +42,30 @@ pub(super) fn with_failed_logins(mut trouble: Trouble, clients: &Clients, user: 
     let described = |Incident { peer, what, count, .. }| format!("{count} of {what} from {peer}");
     let sources: Vec<_> = logins.take(MAX_OF_KIND).map(described).collect();
     if let Some(cause) = trouble.cause.as_mut().filter(|_| !sources.is_empty()) {
-        *cause = format!("{cause}. Failed logins: {}", plain(&sources.join("; ")));
+        *cause = format!("{cause}. Failed logins since the cluster's start: {}", plain(&sources.join("; ")));
     }
     trouble
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use super::*;
+
+    #[test]
+    fn clients_that_were_refused_for_one_reason_are_one_trouble() {
+        let refusal = |(peer, what): (&str, &str)| Incident {
+            peer: peer.to_owned(),
+            what: what.to_owned(),
+            count: 2,
+            last: Instant::now(),
+        };
+
+        let troubles =
+            of_refusals([("a", "too old"), ("b", "no certificate"), ("c", "too old")].map(refusal).into());
+
+        let texts: Vec<_> = troubles.iter().map(|trouble| trouble.text.as_str()).collect();
+        assert_eq!(texts, ["2 clients were refused 4 times", "A client was refused 2 times"]);
+    }
 }

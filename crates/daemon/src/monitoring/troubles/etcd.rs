@@ -10,7 +10,7 @@ pub(super) fn trouble(manager: &ClusterManager) -> Option<Trouble> {
     let since = nodes.find(|node| node.lacks_etcd)?.since;
     let trouble = Trouble::of_daemon(
         Severity::Bad,
-        "The daemon can't reach etcd",
+        Trouble::ETCD_UNREACHABLE,
         "Check etcd's members, and the network to them",
     );
     Some(begun(manager, trouble, since))

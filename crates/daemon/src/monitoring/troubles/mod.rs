@@ -3,6 +3,8 @@
 mod apis;
 mod audit_logs;
 mod backups;
+mod calls;
+mod causes;
 mod certificates;
 mod client_config;
 mod clients;
@@ -11,6 +13,8 @@ mod cluster;
 mod disk;
 mod etcd;
 mod labels;
+mod nodes;
+mod session_objects;
 
 use std::time::Duration;
 

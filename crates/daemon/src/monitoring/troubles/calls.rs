@@ -1,0 +1,153 @@
+//! Decides which failed calls are a trouble, and which other trouble has the same cause.
+
+use std::time::Duration;
+
+use strongroom_daemon_control::{About, Severity, Trouble};
+use strongroom_faults::Event;
+use strongroom_model::ReturnCode;
+use strongroom_monitor::{Errors, ListedCall, Moment, short};
+
+use super::causes::Cause;
+use super::nodes::Nodes;
+use super::{STILL_FAILS, counted, plain};
+
+/// The codes by which a cluster fails. With other codes it refuses an application's mistake.
+const OF_CLUSTER: [ReturnCode; 7] = [
+    ReturnCode::DEVICE_ERROR,
+    ReturnCode::DEVICE_MEMORY,
+    ReturnCode::DEVICE_REMOVED,
+    ReturnCode::TOKEN_NOT_PRESENT,
+    ReturnCode::FUNCTION_FAILED,
+    ReturnCode::GENERAL_ERROR,
+    ReturnCode::HOST_MEMORY,
+];
+/// The calls that a stop cuts off fail a moment before the daemon notes the node's new condition.
+const NOTED_WITHIN: Duration = Duration::from_secs(1);
+
+/// What can make the calls of a cluster fail at present.
+pub(super) struct Circumstances<'a> {
+    pub(super) nodes: &'a Nodes,
+    /// The events of the plan that last, with their beginnings and causes.
+    pub(super) events: &'a [(Event, Moment, String)],
+    /// When the present plan was loaded.
+    pub(super) plan_loaded: Option<Moment>,
+    pub(super) locked_users: Vec<&'a str>,
+}
+
+impl<'a> Circumstances<'a> {
+    /// Returns the cause of a call that failed at a moment, if other troubles can have the same.
+    pub(super) fn cause_of(&self, call: &ListedCall, moment: Moment) -> Option<Cause<'a>> {
+        for (event, begun, cause) in self.events {
+            if fails_with(event, call.result) && begun.since(moment) <= NOTED_WITHIN {
+                return Some(Cause::Stated(cause));
+            }
+        }
+
+        if let Some(line) = call.fault {
+            // The line of an earlier plan means nothing in the present one.
+            if moment < self.plan_loaded? {
+                return None;
+            }
+            return Some(Cause::PlanLine(line));
+        }
+
+        if is_wrong_login(call.result) && self.locked_users.contains(&call.user.as_deref()?) {
+            return Some(Cause::LockedUser);
+        }
+
+        if matches!(call.result, ReturnCode::DEVICE_ERROR | ReturnCode::FUNCTION_FAILED) {
+            return self.fault_of_node(call, moment);
+        }
+        None
+    }
+
+    /// Returns the cause of the fault that a call's node had at a moment, if the node still has that fault.
+    fn fault_of_node(&self, call: &ListedCall, moment: Moment) -> Option<Cause<'a>> {
+        let conditions = &self.nodes.conditions;
+        let node = match call.node {
+            Some(node) => conditions.get(&node)?,
+            None if self.nodes.running() == 0 => conditions.values().max_by_key(|node| node.since)?,
+            None => return None,
+        };
+
+        if node.since.is_some_and(|since| since.since(moment) > NOTED_WITHIN) {
+            return None;
+        }
+        self.nodes.cause_of(node)
+    }
+}
+
+pub(super) fn is_wrong_login(code: ReturnCode) -> bool {
+    matches!(code, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED)
+}
+
+/// Describes the errors with one code.
+pub(super) fn trouble(Errors { latest, last, count, .. }: &Errors, now: Moment) -> Trouble {
+    let code = latest.result;
+    let is_bad = OF_CLUSTER.contains(&code) && now.since(*last) < STILL_FAILS;
+    let text = format!("{} failed with {code}", counted(*count, "call"));
+    let user = latest.user.as_ref().map(|user| format!(" of {user}")).unwrap_or_default();
+    let key = match latest.key.as_deref() {
+        None => String::new(),
+        Some("") => " with a key without a label".to_owned(),
+        Some(label) => format!(" with the key {}", short(label)),
+    };
+    let why = latest.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
+    let severity = if is_bad { Severity::Bad } else { Severity::Warning };
+    Trouble {
+        cause: Some(plain(&format!("The last was {}{user}{key}{why}", latest.function))),
+        ..Trouble::new(severity, text, About::Result(code))
+    }
+}
+
+/// Reports whether calls fail with a code while an event lasts.
+fn fails_with(event: &Event, code: ReturnCode) -> bool {
+    match event {
+        Event::RemoveToken => matches!(code, ReturnCode::DEVICE_REMOVED | ReturnCode::TOKEN_NOT_PRESENT),
+        Event::FullDisk | Event::FullAuditLog => code == ReturnCode::DEVICE_MEMORY,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use strongroom_daemon_control::NodeState;
+    use strongroom_model::{NodeId, Profile};
+
+    use super::*;
+    use crate::cluster::Condition;
+
+    #[test]
+    fn call_has_only_a_cause_that_existed_when_it_failed() {
+        let before = Moment::now();
+        let after = Moment::of(Instant::now() + Duration::from_secs(60));
+        let stopped = Condition {
+            state: NodeState::Stopped,
+            lacks_etcd: false,
+            faults: Vec::new(),
+            is_counted: false,
+            since: Some(after),
+            cause: Some("stop".to_owned()),
+        };
+        let circumstances = Circumstances {
+            nodes: &Nodes { profile: Profile::Standard, conditions: [(NodeId(0), stopped)].into() },
+            events: &[(Event::RemoveToken, after, "removal".to_owned())],
+            plan_loaded: Some(after),
+            locked_users: Vec::new(),
+        };
+
+        for (result, fault, cause) in [
+            (ReturnCode::DEVICE_ERROR, None, Some(Cause::Stated("stop"))),
+            (ReturnCode::DEVICE_ERROR, Some(2), Some(Cause::PlanLine(2))),
+            (ReturnCode::DEVICE_REMOVED, None, Some(Cause::Stated("removal"))),
+            (ReturnCode::KEY_HANDLE_INVALID, None, None),
+        ] {
+            let call = ListedCall { result, fault, ..ListedCall::of("C_Sign", Some(NodeId(0))) };
+
+            assert_eq!(circumstances.cause_of(&call, after), cause, "{result}");
+            assert_eq!(circumstances.cause_of(&call, before), None, "{result}");
+        }
+    }
+}

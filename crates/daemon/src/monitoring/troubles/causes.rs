@@ -1,0 +1,74 @@
+//! Joins the troubles that have one cause, so that a list names each cause once.
+
+use std::cmp::Reverse;
+
+use strongroom_daemon_control::Trouble;
+
+/// A cause that several troubles can have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Cause<'a> {
+    /// Too many nodes are down for the cluster to work.
+    Outage,
+    /// A line of the plan that is loaded has fired in calls.
+    PlanLine(usize),
+    /// A user is locked.
+    LockedUser,
+    /// A command, an event of the plan or a machine, with the sentence that names it.
+    Stated(&'a str),
+}
+
+/// A trouble, with its cause if other troubles can have the same.
+pub(super) type Symptom<'a> = (Option<Cause<'a>>, Trouble);
+
+/// Returns one trouble for each cause: its worst symptom, whose explanation names the other symptoms.
+pub(super) fn join(mut symptoms: Vec<Symptom<'_>>) -> Vec<Trouble> {
+    symptoms.sort_by_key(|(_, trouble)| Reverse(trouble.severity));
+
+    let mut joined: Vec<Symptom<'_>> = Vec::new();
+    for (cause, trouble) in symptoms {
+        match joined.iter_mut().find(|(known, _)| cause.is_some() && *known == cause) {
+            Some((_, worst)) => add_sentence(worst, &trouble.text),
+            None => joined.push((cause, trouble)),
+        }
+    }
+
+    for (cause, trouble) in &mut joined {
+        if let Some(Cause::Stated(sentence)) = cause {
+            add_sentence(trouble, sentence);
+        }
+    }
+    joined.into_iter().map(|(_, trouble)| trouble).collect()
+}
+
+/// Adds a sentence to the explanation of a trouble.
+pub(super) fn add_sentence(trouble: &mut Trouble, sentence: &str) {
+    trouble.cause = Some(match &trouble.cause {
+        Some(earlier) => format!("{earlier}. {sentence}"),
+        None => sentence.to_owned(),
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_daemon_control::{About, Severity};
+
+    use super::*;
+
+    #[test]
+    fn worst_symptom_stands_for_its_cause_and_names_the_others() {
+        let symptom =
+            |cause, severity, text: &str| (cause, Trouble::new(severity, text.to_owned(), About::Plan));
+        let throttled = Some(Cause::Stated("It was throttled"));
+
+        let troubles = join(vec![
+            symptom(None, Severity::Warning, "One"),
+            symptom(throttled, Severity::Warning, "A node is busy"),
+            symptom(None, Severity::Warning, "Another"),
+            symptom(throttled, Severity::Bad, "Calls failed"),
+        ]);
+
+        let texts: Vec<_> = troubles.iter().map(|trouble| trouble.text.as_str()).collect();
+        assert_eq!(texts, ["Calls failed", "One", "Another"]);
+        assert_eq!(troubles[0].cause.as_deref(), Some("A node is busy. It was throttled"));
+    }
+}

@@ -1,7 +1,7 @@
 //! Groups runs into findings.
 
 use std::cmp::Reverse;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::Hash;
 
 use serde::{Deserialize, Serialize};
@@ -92,16 +92,25 @@ pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, V
     let ids = Ids::new(judged);
     let mut findings = Vec::new();
     let mut notes: Vec<_> = judged.iter().filter_map(|one| one.note.clone()).collect();
+    let mut shared = BTreeMap::<_, Vec<_>>::new();
     for mut members in groups(judged.len(), |at| ids.of(at)) {
         members.sort_by_key(|at| judged[*at].rank());
         let example = &judged[members[0]];
         let (Some(cause), Some(id)) = (&example.cause, ids.shown(&members)) else { continue };
         let accepted = ids.acceptance(&members, known);
-        if let Some(former) = accepted.and_then(|(_, former)| former) {
-            notes.push(format!(
-                "The known ID {former} depends on the order of the calls, so it can hide another mistake. Replace it with {id}."
-            ));
+        match accepted {
+            Some((_, Some(earlier))) => notes.push(format!(
+                "The known ID {earlier} is from an earlier version of the program or of Strongroom, and may fit \
+                 another caller, too. Replace it with {id}."
+            )),
+            Some((_, None)) => {}
+            None => {
+                for known_id in ids.shared(&members, known) {
+                    shared.entry(known_id).or_default().push(id.clone());
+                }
+            }
         }
+
         let first = &runs[members[0]];
         let mut headline = cause.headline(&first.reason);
         if cause.mistake == Mistake::NoReconnect
@@ -138,6 +147,14 @@ pub fn findings(judged: &[Judged], known: &Known, command: &str) -> (Vec<Run>, V
     for (at, finding) in findings.iter_mut().enumerate() {
         finding.name = format!("F{}", at + 1);
         finding.runs.iter().for_each(|run| runs[*run].finding = Some(finding.name.clone()));
+    }
+
+    for (known_id, fitting) in shared {
+        notes.push(format!(
+            "The known ID {known_id} covers more than one caller, so it doesn't accept {}. Replace it with the ID \
+             of the finding that you have reviewed.",
+            fitting.join(" or ")
+        ));
     }
     let unused = ids.unused(known).join(", ");
     notes.extend(

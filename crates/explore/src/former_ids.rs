@@ -13,11 +13,14 @@ pub(crate) struct FormerId {
     run: String,
     /// A hash of the rule and the failed call. Runs with the same one were one finding.
     group: String,
+    /// The whole site of the failed call. The group has only its innermost frames.
+    #[serde(default)]
+    pub(crate) caller: String,
 }
 
 impl FormerId {
-    pub(crate) fn new(plan: &Plan, result: RunResult, trigger: &str) -> Self {
-        Self { run: run_id(plan, result), group: digest(&format!("{result} {trigger}")) }
+    pub(crate) fn new(plan: &Plan, result: RunResult, trigger: &str, caller: String) -> Self {
+        Self { run: run_id(plan, result), group: digest(&format!("{result} {trigger}")), caller }
     }
 }
 

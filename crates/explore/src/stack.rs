@@ -4,10 +4,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// So many frames of the application identify a call site: a wrapper, its caller, and one more.
-const SITE_DEPTH: usize = 3;
-/// The most frames that identify a call site, with those of libraries.
-const MAX_SITE_FRAMES: usize = 10;
+use crate::findings::distinct;
+
+/// The most frames of the application at [`Depth::Inner`].
+pub(crate) const INNER_APPLICATION_FRAMES: usize = 3;
+/// The most frames at [`Depth::Inner`], with those of libraries.
+const INNER_FRAMES: usize = 10;
 /// The longest parameter list of a C++ function that is printed, in bytes.
 const MAX_PARAMETERS: usize = 40;
 
@@ -49,7 +51,7 @@ const RUNTIME_FILES: [&str; 16] = [
 const LIBRARY_FILES: [&str; 5] = ["-packages/", "/registry/src/", "/pkg/mod/", "/usr/include/", "/vendor/"];
 
 /// A function that runs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Frame {
     /// Its name; `None` without symbols.
     pub function: Option<String>,
@@ -62,6 +64,15 @@ pub struct Frame {
 /// The frames of a thread, the innermost first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stack(pub Vec<Frame>);
+
+/// How much of a stack identifies a call site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Depth {
+    /// All callers, however many wrappers lie between them and the call.
+    Whole,
+    /// The innermost frames only. Earlier versions made their IDs from these, and users' files have those IDs.
+    Inner,
+}
 
 /// Whose code a frame is. A report prefers the first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,20 +89,30 @@ impl Stack {
     }
 
     /// Returns a text that is the same for calls from one place.
-    pub(crate) fn site(&self) -> String {
-        self.site_frames().iter().map(|frame| format!("{frame};")).collect()
+    pub(crate) fn site(&self, depth: Depth) -> String {
+        self.site_frames(depth).iter().map(|frame| format!("{frame};")).collect()
     }
 
     /// Returns the frames that identify a call site.
-    pub(crate) fn site_frames(&self) -> Vec<&Frame> {
-        let is_all_runtime = self.0.iter().all(|frame| frame.owner() == Owner::Runtime);
-        let frames = self.0.iter().filter(|frame| is_all_runtime || frame.owner() != Owner::Runtime);
+    pub(crate) fn site_frames(&self, depth: Depth) -> Vec<&Frame> {
+        let is_all_runtime = self.0.iter().all(Frame::is_runtime);
+        let frames: Vec<_> = self.0.iter().filter(|frame| is_all_runtime || !frame.is_runtime()).collect();
+
         let mut own = 0;
-        let inner = frames.take(MAX_SITE_FRAMES).take_while(|frame| {
-            own += usize::from(frame.owner() == Owner::Application);
-            own <= SITE_DEPTH
+        let inner = frames.iter().take(INNER_FRAMES).take_while(|frame| {
+            own += usize::from(frame.is_application());
+            own <= INNER_APPLICATION_FRAMES
         });
-        inner.collect()
+        let (inner, outer) = frames.split_at(inner.count());
+        if depth == Depth::Inner || is_all_runtime || inner.iter().any(|frame| frame.is_test()) {
+            return inner.to_vec();
+        }
+
+        // Many tests reach the same code, and don't make it several sites. Frames without a line include
+        // generated classes, whose names differ from run to run.
+        let outer = outer.iter().take_while(|frame| !frame.is_test()).filter(|frame| frame.line.is_some());
+        // A recursion is one site, however deep it goes.
+        distinct(inner.iter().chain(outer).copied())
     }
 }
 
@@ -102,6 +123,15 @@ impl Frame {
 
     pub(crate) fn is_runtime(&self) -> bool {
         self.owner() == Owner::Runtime
+    }
+
+    /// Reports whether it's a test, by the naming conventions of pytest, Go, JUnit and Rust.
+    fn is_test(&self) -> bool {
+        let stem = self.file_name().split('.').next().unwrap_or_default();
+
+        stem.starts_with("test_")
+            || ["_test", "Test", "Tests"].iter().any(|end| stem.ends_with(end))
+            || self.function.as_ref().is_some_and(|function| function.contains("::tests::"))
     }
 
     pub(crate) fn file_name(&self) -> &str {

@@ -1,10 +1,12 @@
 //! The call sites of a baseline. They are the same whichever plans run, so the IDs of findings can use them.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use strongroom_model::function::Stage;
 
 use crate::recording::RecordedCall;
+use crate::stack::Depth;
 use crate::{Frame, Recording, functions};
 
 /// Where a command makes its calls.
@@ -12,16 +14,18 @@ use crate::{Frame, Recording, functions};
 pub(crate) struct Sites {
     /// For each site, the call that completes its operation.
     completions: BTreeMap<String, RecordedCall>,
+    /// The same for the sites at [`Depth::Inner`].
+    inner_completions: BTreeMap<String, RecordedCall>,
     /// For each process in order, the operations that give it a result or change something.
     work: Vec<BTreeSet<String>>,
 }
 
 impl Sites {
     pub(super) fn new(recording: &Recording) -> Self {
-        let mut completions = BTreeMap::new();
+        let mut completions = HashMap::new();
         let mut running = HashMap::new();
         let mut work = HashMap::<_, BTreeSet<_>>::new();
-        for call in recording.calls.iter().rev() {
+        for (at, call) in recording.calls.iter().enumerate().rev() {
             let operation = functions::operation(&call.function);
             let key = (call.process, call.arguments.session, operation);
             let mut last = call;
@@ -35,13 +39,26 @@ impl Sites {
                     running.remove(&key);
                 }
             }
-            completions.insert(call.site(), last);
+            completions.insert(call.site(), (at, call, last));
             if functions::result_of(operation).is_some() || functions::changes(operation) {
                 work.entry(call.process).or_default().insert(operation.to_owned());
             }
         }
+
+        // The first call from a site decides, so it's collected last.
+        let mut completions: Vec<_> = completions.into_values().collect();
+        completions.sort_by_key(|(at, ..)| Reverse(*at));
+        let by_site = |depth| {
+            let mut sites = BTreeMap::new();
+            for (_, call, last) in &completions {
+                sites.insert(call.site_at(depth), RecordedCall::clone(last));
+            }
+            sites
+        };
+
         Self {
-            completions: completions.into_iter().map(|(site, call)| (site, call.clone())).collect(),
+            completions: by_site(Depth::Whole),
+            inner_completions: by_site(Depth::Inner),
             work: recording
                 .processes()
                 .iter()
@@ -52,23 +69,30 @@ impl Sites {
 
     /// Returns the call that completes a call's operation. An error ends the operation, so one check there
     /// covers all of its steps.
-    pub(crate) fn completion<'a>(&'a self, call: &'a RecordedCall) -> &'a RecordedCall {
-        self.completions.get(&call.site()).unwrap_or(call)
+    pub(crate) fn completion<'a>(&'a self, call: &'a RecordedCall, depth: Depth) -> &'a RecordedCall {
+        self.at(depth).get(&call.site_at(depth)).unwrap_or(call)
     }
 
     /// Returns the calls that complete operations.
-    pub(crate) fn completions(&self) -> impl Iterator<Item = &RecordedCall> {
-        self.completions.values()
+    pub(crate) fn completions(&self, depth: Depth) -> impl Iterator<Item = &RecordedCall> {
+        self.at(depth).values()
     }
 
     /// Reports whether a frame's function is on the way to any call.
     pub(crate) fn makes_calls(&self, frame: &Frame) -> bool {
         let name = frame.stable_name();
-        self.completions().any(|call| call.stack().0.iter().any(|other| other.stable_name() == name))
+        self.completions.values().any(|call| call.stack().0.iter().any(|other| other.stable_name() == name))
     }
 
     /// Names the work of the process with this index.
     pub(crate) fn work_of(&self, process: usize) -> String {
         self.work.get(process).into_iter().flatten().cloned().collect::<Vec<_>>().join(" ")
+    }
+
+    const fn at(&self, depth: Depth) -> &BTreeMap<String, RecordedCall> {
+        match depth {
+            Depth::Whole => &self.completions,
+            Depth::Inner => &self.inner_completions,
+        }
     }
 }

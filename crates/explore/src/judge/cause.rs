@@ -6,12 +6,14 @@
 use serde::{Deserialize, Serialize};
 use strongroom_model::UnusualAnswer;
 
-use super::place::Place;
+use super::location::Location;
+use super::place::{Lines, Place};
 use super::{Case, STAYS_DOWN, Verdict, WAITS};
 use crate::baseline::EXTRA_OBJECTS;
 use crate::catalogue::Loss;
 use crate::former_ids::FormerId;
 use crate::recording::RecordedCall;
+use crate::stack::Depth;
 use crate::{Effect, RunResult, digest, functions};
 
 /// The mistake that a run shows.
@@ -32,6 +34,19 @@ pub struct Cause {
     /// those.
     #[serde(default)]
     pub(crate) by_trigger: Option<(String, String)>,
+    /// The IDs that it may have had before an edit of its callers, or in an earlier version.
+    #[serde(default)]
+    pub(crate) aliases: Vec<String>,
+    /// The same for its ID by trigger.
+    #[serde(default)]
+    pub(crate) trigger_aliases: Vec<String>,
+}
+
+/// The hashes of a mistake at its location. [`Cause`] describes them.
+struct Identity {
+    id: String,
+    key: String,
+    aliases: Vec<String>,
 }
 
 /// A kind of mistake. IDs contain these names, so they must not change.
@@ -81,7 +96,7 @@ pub enum Mistake {
 pub(super) struct Diagnosis<'a> {
     pub(super) mistake: Mistake,
     pub(super) title: String,
-    pub(super) place: Place,
+    pub(super) location: Location,
     pub(super) call: Option<&'a RecordedCall>,
 }
 
@@ -110,34 +125,48 @@ impl Case<'_> {
             (_, RunResult::Hang) if rule == STAYS_DOWN => self.diagnose_stall(&stall, &mut verdict),
             _ => self.diagnose(&verdict, &rule),
         };
-        let by_trigger = self.move_to_cause(&mut diagnosis);
-        let (id, key) = self.identify(&diagnosis);
+        let trigger = self.move_to_cause(&mut diagnosis);
+        let (by_trigger, trigger_aliases) = match trigger {
+            Some(Identity { id, key, aliases }) => (Some((id, key)), aliases),
+            None => (None, Vec::new()),
+        };
+        let Identity { id, key, aliases } = self.identify(&diagnosis);
 
         let loss = Loss::id(self.failure.loss);
         let symptom = format!("{key} {loss} {}", stall.failure.map_or("", |call| &call.result));
         let Diagnosis { mistake, title, call, .. } = diagnosis;
         verdict.has_recurring_code = stall.failure.is_some();
         verdict.stack = call.map(RecordedCall::stack).cloned().unwrap_or_default();
-        verdict.cause = Some(Cause { mistake, id, key, symptom, title, former, by_trigger });
+        verdict.cause =
+            Some(Cause { mistake, id, key, symptom, title, former, by_trigger, aliases, trigger_aliases });
         verdict
     }
 
-    /// Returns the ID and the key of a mistake.
-    fn identify(&self, Diagnosis { mistake, place, .. }: &Diagnosis<'_>) -> (String, String) {
-        let id = digest(&format!("{mistake:?} {}", place.name));
+    fn identify(&self, Diagnosis { mistake, location, .. }: &Diagnosis<'_>) -> Identity {
         let variant = if *mistake == Mistake::NoReconnect { Loss::id(self.failure.loss) } else { "" };
-        let lines: String =
-            place.lines.iter().map(|(line, file)| format!("{file}:{};", line.unwrap_or(0))).collect();
-        let key = digest(&format!("{id} {lines} {variant}"));
-        (id, key)
+        let id_of = |name: &String| digest(&format!("{mistake:?} {name}"));
+        let key_of = |id: &str, lines: &Lines| {
+            let lines: String =
+                lines.iter().map(|(line, file)| format!("{file}:{};", line.unwrap_or(0))).collect();
+            digest(&format!("{id} {lines} {variant}"))
+        };
+
+        let id = id_of(&location.name);
+        let key = key_of(&id, &location.lines);
+
+        let inner_id = id_of(&location.inner_name);
+        let mut aliases = vec![key_of(&inner_id, &location.inner_lines), inner_id];
+        aliases.extend(location.aliases.iter().map(id_of));
+        aliases.retain(|alias| *alias != id && *alias != key);
+        Identity { id, key, aliases }
     }
 
     /// Moves a crash or a deadlock from its trigger to the place that all of its triggers share. Returns the
-    /// ID and the key that it had.
-    fn move_to_cause<'a>(&'a self, diagnosis: &mut Diagnosis<'a>) -> Option<(String, String)> {
+    /// identity that it had.
+    fn move_to_cause<'a>(&'a self, diagnosis: &mut Diagnosis<'a>) -> Option<Identity> {
         let by_trigger = self.identify(diagnosis);
         match diagnosis.mistake {
-            Mistake::Crash if !self.plan.is_load() => diagnosis.place = self.crash_place()?,
+            Mistake::Crash if !self.plan.is_load() => diagnosis.location = self.crash_location()?,
             // That of a server is at its last failed call already.
             Mistake::Deadlock if self.run.server.is_none() => {
                 *diagnosis = self.deadlock(Some(self.last_failure_of_thread(diagnosis.call?)?));
@@ -159,7 +188,7 @@ impl Case<'_> {
         };
 
         let call = self.since_fault().first();
-        Diagnosis { place: self.place(call, Place::of_caller), ..self.at_call(mistake, words, call) }
+        Diagnosis { location: self.locate(call, Place::of_caller), ..self.at_call(mistake, words, call) }
     }
 
     fn diagnose(&self, verdict: &Verdict, rule: &str) -> Diagnosis<'_> {
@@ -176,7 +205,8 @@ impl Case<'_> {
                 _ => self.ignored_error(culprit),
             },
             RunResult::Crash => Diagnosis {
-                place: self.place(culprit, |call| Place::of_crash(call, &verdict.crash_stack)),
+                location: self
+                    .locate(culprit, |call, depth| Place::of_crash(call, &verdict.crash_stack, depth)),
                 ..at_culprit(Mistake::Crash, "crashes after a failed")
             },
             RunResult::Hang if rule == WAITS => self.deadlock(culprit),
@@ -187,7 +217,7 @@ impl Case<'_> {
             RunResult::Damage => {
                 let mut diagnosis = self.half_done(culprit);
                 if let Some(destroyed) = self.baseline.state.destroyed(&self.run.state).into_iter().next() {
-                    diagnosis.place = Place::named(destroyed.text);
+                    diagnosis.location = Location::named(destroyed.text);
                 }
                 Diagnosis {
                     mistake: Mistake::EarlyOverwrite,
@@ -199,7 +229,7 @@ impl Case<'_> {
             RunResult::Leftover => self.leftover_cause(culprit),
             _ => {
                 let mut diagnosis = at_culprit(Mistake::NoRetry, "gives up after a failed");
-                diagnosis.place.name += Loss::id(self.failure.loss);
+                diagnosis.location.append(Loss::id(self.failure.loss));
                 diagnosis
             }
         }
@@ -213,7 +243,7 @@ impl Case<'_> {
         call: Option<&'a RecordedCall>,
     ) -> Diagnosis<'a> {
         let title = format!("{words} {}", call.map_or(&self.plan.function, |call| &call.function));
-        Diagnosis { mistake, title, place: self.place(call, Place::of_call), call }
+        Diagnosis { mistake, title, location: self.locate(call, Place::of_call), call }
     }
 
     pub(super) fn endless_retry(&self) -> Diagnosis<'_> {
@@ -225,8 +255,8 @@ impl Case<'_> {
     }
 
     pub(super) fn deadlock<'a>(&self, call: Option<&'a RecordedCall>) -> Diagnosis<'a> {
-        let place = self.place(call, Place::of_deadlock);
-        Diagnosis { place, ..self.at_call(Mistake::Deadlock, "hangs after a failed", call) }
+        let location = self.locate(call, Place::of_deadlock);
+        Diagnosis { location, ..self.at_call(Mistake::Deadlock, "hangs after a failed", call) }
     }
 
     fn ignored_error<'a>(&'a self, culprit: Option<&'a RecordedCall>) -> Diagnosis<'a> {
@@ -245,7 +275,7 @@ impl Case<'_> {
         Diagnosis {
             mistake: Mistake::IgnoredError,
             title: format!("ignores the exit code of {program}"),
-            place: Place::named(format!(
+            location: Location::named(format!(
                 "{} {}",
                 reported.program_name(),
                 self.baseline.sites.work_of(process)
@@ -266,7 +296,7 @@ impl Case<'_> {
             _ => "leaves its work half done after",
         };
         let mut diagnosis = self.at_call(Mistake::NoRollback, words, change);
-        diagnosis.place.name += " done";
+        diagnosis.location.append(" done");
         Diagnosis { call: culprit, ..diagnosis }
     }
 
@@ -278,7 +308,7 @@ impl Case<'_> {
         match self.since_fault().iter().find(destroys).filter(|call| call.has_failed()) {
             _ if self.failure.effect == Effect::LostReply => {
                 let mut diagnosis = self.half_done(culprit);
-                diagnosis.place.name += " lost";
+                diagnosis.location.append(" lost");
                 diagnosis
             }
             None => self.half_done(culprit),
@@ -289,13 +319,14 @@ impl Case<'_> {
     fn former_id(&self, verdict: &Verdict, rule: &str) -> FormerId {
         let culprit = self.culprit(verdict.result);
         let key = self.plan.key.as_deref().filter(|_| culprit.is_some_and(RecordedCall::is_known_by_key));
-        let site =
-            culprit.map_or_else(|| self.plan.function.clone(), RecordedCall::site) + key.unwrap_or_default();
+        let site = culprit.map_or_else(|| self.plan.function.clone(), |call| call.site_at(Depth::Inner))
+            + key.unwrap_or_default();
         let loss = if verdict.result == RunResult::Lasting { Loss::id(self.failure.loss) } else { "" };
         FormerId::new(
             self.plan,
             verdict.result,
-            &format!("{rule} {site} {loss} {}", verdict.crash_stack.site()),
+            &format!("{rule} {site} {loss} {}", verdict.crash_stack.site(Depth::Inner)),
+            culprit.map(RecordedCall::site).unwrap_or_default(),
         )
     }
 }

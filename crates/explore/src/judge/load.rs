@@ -1,7 +1,7 @@
 //! The rules for runs in which no call fails: many requests, or calls that overlap.
 
 use super::cause::{Diagnosis, Mistake};
-use super::place::Place;
+use super::location::Location;
 use super::{Case, Verdict, failed_check, judge_command};
 use crate::baseline::Difference;
 use crate::recording::{Leak, RecordedCall};
@@ -154,9 +154,9 @@ impl Case<'_> {
             Load::Parallel if rule != WEARS_OUT => Mistake::Race,
             Load::Repeated | Load::Parallel => Mistake::Exhaustion,
         };
-        let crash = if load == Load::Repeated { self.crash_place() } else { None };
-        let place = crash.unwrap_or_else(|| Place::named("under load"));
-        Diagnosis { mistake, title: title.to_owned(), place, call: self.race() }
+        let crash = if load == Load::Repeated { self.crash_location() } else { None };
+        let location = crash.unwrap_or_else(|| Location::named("under load"));
+        Diagnosis { mistake, title: title.to_owned(), location, call: self.race() }
     }
 }
 

@@ -5,6 +5,7 @@
 mod calls;
 mod cause;
 mod load;
+mod location;
 mod place;
 mod server;
 mod stall;

@@ -1,61 +1,64 @@
-//! Names the place of a mistake, in a way that survives edits.
-
-use std::collections::BTreeSet;
+//! Finds the frames of a program to which a mistake belongs.
 
 use super::Case;
-use crate::findings::distinct;
 use crate::recording::RecordedCall;
-use crate::{Crash, Effect, Frame, Stack, functions};
+use crate::stack::Depth;
+use crate::{Crash, Frame, Stack, functions};
+
+/// The lines or addresses of frames, with their files.
+pub(super) type Lines = Vec<(Option<u32>, String)>;
 
 /// A place in a program.
 #[derive(Debug)]
 pub(super) struct Place {
-    /// Its functions and files.
-    pub(super) name: String,
-    /// The lines or addresses in them.
-    pub(super) lines: Vec<(Option<u32>, String)>,
+    pub(super) operation: String,
+    /// Its functions with their files, the innermost first.
+    pub(super) functions: Vec<String>,
+    pub(super) lines: Lines,
+    /// Whether the functions are all callers of a call. Otherwise they are chosen, and each of them matters.
+    pub(super) is_call_path: bool,
 }
 
 impl Place {
-    pub(super) fn named(name: impl Into<String>) -> Self {
-        Self { name: name.into(), lines: Vec::new() }
-    }
-
     fn of_frames(operation: &str, frames: &[&Frame]) -> Self {
         // An update of a library must not change the IDs of the application's mistakes.
         let has_application = frames.iter().any(|frame| frame.is_application());
         let named = frames.iter().filter(|frame| frame.is_application() || !has_application);
-        let mut names: Vec<_> = named.map(|frame| frame.stable_name()).collect();
-        names.dedup();
+        let mut functions: Vec<_> = named.map(|frame| frame.stable_name()).collect();
+        functions.dedup();
+
         Self {
-            name: format!("{operation} {}", names.join(";")),
+            operation: operation.to_owned(),
+            functions,
             lines: frames.iter().map(|frame| (frame.line, frame.file_name().to_owned())).collect(),
+            is_call_path: false,
         }
     }
 
-    pub(super) fn of_call(call: &RecordedCall) -> Self {
-        Self::of_frames(functions::operation(&call.function), &call.stack().site_frames())
+    pub(super) fn of_call(call: &RecordedCall, depth: Depth) -> Self {
+        let frames = call.stack().site_frames(depth);
+        Self { is_call_path: true, ..Self::of_frames(functions::operation(&call.function), &frames) }
     }
 
     /// Returns the place of a call after which the program waits forever. A library that keeps a lock does so
     /// for all of its callers.
-    pub(super) fn of_deadlock(call: &RecordedCall) -> Self {
-        match call.stack().site_frames()[..] {
+    pub(super) fn of_deadlock(call: &RecordedCall, depth: Depth) -> Self {
+        match call.stack().site_frames(depth)[..] {
             [innermost, ..] if !innermost.is_application() => {
                 Self::of_frames(functions::operation(&call.function), &[innermost])
             }
-            _ => Self::of_call(call),
+            _ => Self::of_call(call, depth),
         }
     }
 
     /// Returns the place of the code that makes a call, whoever calls that.
-    pub(super) fn of_caller(call: &RecordedCall) -> Self {
+    pub(super) fn of_caller(call: &RecordedCall, _: Depth) -> Self {
         Self::of_frames(functions::operation(&call.function), &Vec::from_iter(call.stack().caller()))
     }
 
     /// Returns the place of a call after which the program crashes. A function that uses a bad result needs
     /// one check, whoever calls it, and whichever call of its helper has failed.
-    pub(super) fn of_crash(call: &RecordedCall, crash: &Stack) -> Self {
+    pub(super) fn of_crash(call: &RecordedCall, crash: &Stack, depth: Depth) -> Self {
         let stack = call.stack();
         let in_call = |frame: &Frame| stack.0.iter().find(|other| other.stable_name() == frame.stable_name());
         let user = crash.caller().filter(|frame| frame.is_application());
@@ -69,17 +72,23 @@ impl Place {
                 if Some(source) == stack.caller() { functions::operation(&call.function) } else { "" };
             return Self::of_frames(operation, &[source, user]);
         }
-        let mut place = Self::of_call(call);
-        place.lines.extend(Self::of_frames("", &crash.site_frames()).lines);
+
+        let mut place = Self::of_call(call, depth);
+        place.lines.extend(Self::of_frames("", &crash.site_frames(depth)).lines);
         place
+    }
+
+    /// Returns a text with its operation and all of its functions.
+    pub(super) fn name(&self) -> String {
+        format!("{} {}", self.operation, self.functions.join(";"))
     }
 }
 
 impl Case<'_> {
     /// Returns the place of a crash, if its stack tells it from other crashes.
-    pub(super) fn crash_place(&self) -> Option<Place> {
+    pub(super) fn crash_place(&self, depth: Depth) -> Option<Place> {
         let Crash { stack, script, .. } = self.crashed_process()?;
-        let mut frames = if script.0.is_empty() { stack.site_frames() } else { script.site_frames() };
+        let mut frames = if script.0.is_empty() { stack } else { script }.site_frames(depth);
         // The JVM aborts in one place after every crash.
         let innermost =
             *frames.first().filter(|frame| !frame.is_runtime() && !frame.file.contains("libjvm"))?;
@@ -91,34 +100,5 @@ impl Case<'_> {
             frames.truncate(at + 1);
         }
         Some(Place::of_frames("crash in", &frames))
-    }
-
-    /// Returns the place of a call's operation. If the baseline has several with one name, the name gets a
-    /// number and their count. So a new call in the same function changes the IDs, and inherits none.
-    pub(super) fn place(&self, call: Option<&RecordedCall>, of: impl Fn(&RecordedCall) -> Place) -> Place {
-        let Some(call) = call else { return Place::named(&self.plan.function) };
-        let sites = &self.baseline.sites;
-        let mut place = of(sites.completion(call));
-        let namesakes = sites.completions().map(of).filter(|other| other.name == place.name);
-        let lines: BTreeSet<_> = namesakes.map(|other| other.lines).chain([place.lines.clone()]).collect();
-        // Each test has its own baseline, so the numbers would depend on which test runs first.
-        if lines.len() > 1 && self.plan.test.is_none() {
-            let number = lines.iter().take_while(|other| **other != place.lines).count();
-            place.name += &format!(" {number} of {}", lines.len());
-        }
-        if matches!(self.failure.effect, Effect::Answer(_)) {
-            return place;
-        }
-
-        // The IDs of keys are random, so those without an alias are numbered.
-        match call.key.as_deref().filter(|_| call.is_known_by_key()) {
-            Some(alias) if alias.starts_with("alias/") => place.name += alias,
-            Some(key) => {
-                let keys = distinct(self.run.recording.calls.iter().filter_map(|call| call.key.as_deref()));
-                place.name += &format!(" key {}", keys.iter().take_while(|other| **other != key).count());
-            }
-            None => {}
-        }
-        place
     }
 }

@@ -3,6 +3,7 @@
 
 use super::calls::MIN_LOOP_CALLS;
 use super::cause::{Diagnosis, Mistake};
+use super::location::Location;
 use super::place::Place;
 use super::{Case, Verdict};
 use crate::catalogue::Loss;
@@ -108,16 +109,22 @@ impl Case<'_> {
             );
         }
         let state = match stall.failure {
-            Some(call) => format!("{} {}", self.place(Some(call), Place::of_call).name, call.result),
-            None if stall.makes_calls => "calls succeed".to_owned(),
-            None => "no calls".to_owned(),
-        };
-        let (mistake, title, name) = match self.missing_step(stall) {
-            Some("C_Login") if self.has_new_session() => {
-                (Mistake::NoReconnect, "reconnects without C_Login".to_owned(), String::new())
+            Some(call) => {
+                let mut location = self.locate(Some(call), Place::of_call).without_lines();
+                location.append(&format!(" {}", call.result));
+                location
             }
-            Some("C_Login") => (Mistake::NoReconnect, "never reconnects".to_owned(), String::new()),
-            Some(step) => (Mistake::PartialReconnect, format!("reconnects without {step}"), step.to_owned()),
+            None if stall.makes_calls => Location::named("calls succeed"),
+            None => Location::named("no calls"),
+        };
+        let (mistake, title, mut location) = match self.missing_step(stall) {
+            Some("C_Login") if self.has_new_session() => {
+                (Mistake::NoReconnect, "reconnects without C_Login".to_owned(), Location::named(""))
+            }
+            Some("C_Login") => (Mistake::NoReconnect, "never reconnects".to_owned(), Location::named("")),
+            Some(step) => {
+                (Mistake::PartialReconnect, format!("reconnects without {step}"), Location::named(step))
+            }
             None if self.plan.at_start => (Mistake::FailedStart, "starts without its key".to_owned(), state),
             None if self.tries_to_reconnect()
                 && stall.failure.is_some_and(RecordedCall::names_missing_object) =>
@@ -126,12 +133,11 @@ impl Case<'_> {
             }
             None => (Mistake::StaleState, "never recovers from an error".to_owned(), state),
         };
-        let mut place = Place::named(name);
         if self.run.server.is_none() {
             // A script can run several programs with the same mistake.
-            place.name += &first.map(RecordedCall::program_name).unwrap_or_default();
+            location.append(&first.map(RecordedCall::program_name).unwrap_or_default());
         }
-        Diagnosis { mistake, title, place, call: stall.failure.or(first) }
+        Diagnosis { mistake, title, location, call: stall.failure.or(first) }
     }
 
     /// Returns the function that a program needs after losing its login, and never tries.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use strongroom_model::{AWS_OK, AwsService, UnusualAnswer};
 
+use crate::stack::Depth;
 use crate::{Frame, Plan, Stack, functions};
 
 const DAY: f64 = 86_400.0;
@@ -52,6 +53,9 @@ pub(crate) struct RecordedCall {
     pub(crate) stack_name: Option<String>,
     #[serde(skip)]
     pub(crate) frames: Option<Arc<Stack>>,
+    /// A hash of the frames that identify its site. Many calls share a stack, so it's computed once for each.
+    #[serde(skip)]
+    pub(super) site_digest: String,
     /// The exception that AWS can answer, because the call needs something that this run has created.
     #[serde(skip)]
     pub(crate) if_stale: Option<&'static str>,
@@ -142,7 +146,15 @@ impl RecordedCall {
 
     /// Returns a text that is the same for the calls of one function from one place.
     pub(crate) fn site(&self) -> String {
-        format!("{} {}", self.function, self.stack().site())
+        format!("{} {}", self.function, self.site_digest)
+    }
+
+    /// Returns such a text for a depth of the stack.
+    pub(crate) fn site_at(&self, depth: Depth) -> String {
+        match depth {
+            Depth::Whole => self.site(),
+            Depth::Inner => format!("{} {}", self.function, self.stack().site(depth)),
+        }
     }
 
     /// Reports whether only its key tells it from other calls: it's an AWS call without a stack.

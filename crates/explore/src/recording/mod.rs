@@ -14,7 +14,8 @@ use strongroom_model::function::Stage;
 use self::call::Outline;
 pub(crate) use self::call::{RecordedCall, Timing, is_failure};
 pub(crate) use self::holdings::Leak;
-use crate::{Plan, Stack, functions};
+use crate::stack::Depth;
+use crate::{Plan, Stack, digest, functions};
 
 /// The longest recording from which plans are made, in bytes.
 pub const MAX_RECORDING: u64 = 128 << 20;
@@ -106,8 +107,13 @@ impl Recording {
 
     /// Gives each call the stack that its line names.
     pub fn attach_stacks(&mut self, mut find: impl FnMut(&str) -> Option<Arc<Stack>>) {
+        let mut digests = HashMap::new();
         for call in &mut self.calls {
             call.frames = call.stack_name.as_deref().and_then(&mut find);
+            if let Some(stack) = &call.frames {
+                let known = digests.entry(call.stack_name.clone());
+                call.site_digest.clone_from(known.or_insert_with(|| digest(&stack.site(Depth::Whole))));
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Plans, judgements and findings, for runs that are written down.
 
+mod callers;
 mod causes;
 mod common;
 mod findings;

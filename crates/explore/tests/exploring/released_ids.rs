@@ -4,7 +4,8 @@ use strongroom_explore::FailureKind::{
     Error, Logout, LostReply, NoSessionKeys, Outage, Reinitialize, Removed, Restart,
 };
 use strongroom_explore::{
-    Baseline, Crash, Exit, Expect, FailureKind, Limit, Observation, ServerRun, State, judge,
+    Baseline, Crash, Exit, Expect, FailureKind, Judged, Known, Limit, Observation, ServerRun, State,
+    findings, judge,
 };
 
 use crate::causes::{found, ignoring, of_server, serving, stuck};
@@ -46,23 +47,27 @@ fn mistakes_of_commands_keep_their_ids() {
         (LostReply, leftover),
     ];
 
-    let ids = runs.map(|tried| found(&run(0, CALLS), &[tried], &[]).remove(0).id);
-    assert_eq!(
-        ids,
-        [
-            "06109c553b54",
-            "bcdad79a5cf8",
-            "b7e928d420c6",
-            "2f174b02d877",
-            "e11ace156734",
-            "de9e2f446795",
-            "e5539d7dd314",
-            "75f211e1bbba",
-            "a5a819969d8c",
-            "a5a819969d8c",
-            "012bbf63037d"
-        ]
-    );
+    let ids = [
+        "06109c553b54",
+        "bcdad79a5cf8",
+        "b7e928d420c6",
+        "2f174b02d877",
+        "e11ace156734",
+        "de9e2f446795",
+        "e5539d7dd314",
+        "75f211e1bbba",
+        "a5a819969d8c",
+        "a5a819969d8c",
+        "012bbf63037d",
+    ];
+
+    // Each ID accepts its own mistake, and none of the others.
+    for (tried, own) in runs.into_iter().zip(ids) {
+        let tried = [tried];
+        for id in ids {
+            assert_eq!(found(&run(0, CALLS), &tried, &[id])[0].is_new(), id != own, "{id} for {own}");
+        }
+    }
 }
 
 #[test]
@@ -117,21 +122,26 @@ fn overlooked_losses_keep_their_ids() {
 #[test]
 fn clean_errors_under_expect_success_keep_their_ids() {
     let baseline = Baseline::new(&run(0, CALLS));
-    let id = |failure: FailureKind| {
-        judge(&baseline, &plan("C_Sign", failure), &run(1, FAILED), Expect::Success).cause.unwrap().id
+    let accepts = |id: &str, failure: FailureKind| {
+        let plan = plan("C_Sign", failure);
+        let failed = run(1, FAILED);
+        let judged = Judged::new(&plan, &failed, &judge(&baseline, &plan, &failed, Expect::Success), true);
+        let known = Known::parse(format!("[[known]]\nid = '{id}'\nreason = 'a ticket'").as_bytes()).unwrap();
+        !findings(&[judged], &known, "./app").1[0].is_new()
     };
 
-    let failures = [Error, FailureKind::Stale, Logout, Restart, Removed, Reinitialize, NoSessionKeys];
-    assert_eq!(
-        failures.map(id),
-        [
-            "26b4b1943d34",
-            "26b4b1943d34",
-            "61548f30de4e",
-            "ccde91f69644",
-            "ccde91f69644",
-            "71a1a2128cb5",
-            "c66d75c276bd"
-        ]
-    );
+    let ids = [
+        (Error, "26b4b1943d34"),
+        (FailureKind::Stale, "26b4b1943d34"),
+        (Logout, "61548f30de4e"),
+        (Restart, "ccde91f69644"),
+        (Removed, "ccde91f69644"),
+        (Reinitialize, "71a1a2128cb5"),
+        (NoSessionKeys, "c66d75c276bd"),
+    ];
+    for (failure, own) in ids {
+        for (_, id) in ids {
+            assert_eq!(accepts(id, failure), id == own, "{id} after {failure}");
+        }
+    }
 }

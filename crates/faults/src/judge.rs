@@ -265,9 +265,14 @@ impl Judge {
         if let Some(process) = numbers.process.filter(|_| !is_of_module(call.function))
             && let Some(&at) = forgotten.get(&process)
         {
-            let outcome =
-                outcome.get_or_insert_with(|| states[at].outcome(at, &self.plan.faults[at], call, numbers));
-            if outcome.verdict == Verdict::Forget(Forgotten::Sessions) {
+            // A delay that hits every call must not keep the restart from the process.
+            if outcome.as_ref().is_none_or(|outcome| outcome.verdict == Verdict::GoOn) {
+                let restart = states[at].outcome(at, &self.plan.faults[at], call, numbers);
+                let delay = outcome.map_or(restart.delay, |slow| slow.delay.max(restart.delay));
+                outcome = Some(Outcome { delay, ..restart });
+            }
+            if outcome.as_ref().is_some_and(|outcome| outcome.verdict == Verdict::Forget(Forgotten::Sessions))
+            {
                 forgotten.remove(&process);
             }
         }

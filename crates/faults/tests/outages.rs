@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use strongroom_faults::{Event, InterceptedCall, Judge, Nodes, Numbers, Plan, Verdict, can_fail, duration};
+use strongroom_faults::{
+    Event, Forgotten, InterceptedCall, Judge, Nodes, Numbers, Plan, Verdict, can_fail, duration,
+};
 use strongroom_model::NodeId;
 
 const ERROR: &str = "return = 'CKR_DEVICE_ERROR'";
@@ -144,6 +146,18 @@ fn burst_hits_the_next_calls_of_any_function() {
 fn each_earlier_process_notices_a_restart_once() {
     assert_eq!(lines("[[fault]]\nfunction = 'C_Login'\nforget = 'sessions'"), [0, 0, 0, 0, 0, 1, 0, 1]);
     assert_eq!(lines("[[fault]]\nnth = 1\nforget = 'sessions'"), [0, 1, 0, 0, 0, 0, 0, 0]);
+}
+
+#[test]
+fn delay_keeps_no_process_from_noticing_a_restart() {
+    let judge = judge(
+        "[[fault]]\nfunction = 'C_Login'\nforget = 'sessions'\n[[fault]]\nfunction = 'C_Sign'\ndelay = '1ms'",
+    );
+
+    let [.., other_process] = calls().map(|call| judge.decide(&call, Duration::ZERO));
+
+    assert_eq!(other_process.verdict, Verdict::Forget(Forgotten::Sessions));
+    assert_eq!(other_process.delay, Duration::from_millis(1));
 }
 
 #[test]

@@ -58,6 +58,29 @@ class Reports(Case):
         alone = subprocess.run(line, env=self.box.environment, capture_output=True, text=True, timeout=60, check=False)
         self.assertIn("can't get random bytes: error 0x30", alone.stderr)
 
+    def test_log_has_the_finding_and_the_hint_beside_the_json(self):
+        options = ["--calls", "C_GetSlotList,C_GenerateRandom", "--failures", "error,other-slot"]
+        report = self.explore(*options, *shell(api_token("mistaken")), code=2)
+        for shown in report["findings"][0]["id"], "api_token.c:", "hint-other-slot":
+            self.assertIn(shown, self.box.stderr)
+
+    def test_hint_fails_the_job_on_request_unless_it_is_known(self):
+        arguments = ["--fail-on-hints", "--failures", "other-slot", *shell(api_token("correct"))]
+        self.explore(*arguments, code=2)
+        self.assertEqual(len(ElementTree.parse(self.box.out / "junit.xml").findall(".//failure")), 1)
+
+        (self.box.work / "explore-known.toml").write_text('[[known]]\nid = "hint-other-slot"\nreason = "one slot"\n')
+        (hint,) = self.explore(*arguments)["hint_details"]
+        self.assertEqual(hint["known"], "one slot")
+
+    def test_process_without_the_recording_is_reported_as_not_tried(self):
+        program = api_token("correct")
+        self.assertEqual(self.explore(*ONE_PLAN, *shell(program))["unreached_calls"], 0)
+
+        report = self.explore(*ONE_PLAN, *shell(f"{program}; env -u STRONGROOM_TRACE {program}"))
+        self.assertGreater(report["unreached_calls"], 0)
+        self.assertIn("Not tried", self.box.stderr)
+
     def test_markup_that_the_command_prints_stays_text(self):
         script = f"echo {shlex.quote(MARKUP)}; printf '\\033[31m\\001\\377' >&2; {api_token('mistaken')}"
         html, junit = self.box.root / "page.html", self.box.root / "tests.xml"

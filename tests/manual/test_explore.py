@@ -27,6 +27,7 @@ class Explore(Reader):
         self.type("test $? = 2")
         self.through("--under gdb", "SIGTRAP", r"sign\.c:73", answers=[(r"\(gdb", "with confirm off -- quit")])
         self.through("--failed", r"^([1-9]\d*) of \1 runs .*: no findings, \1 clean errors")
+        self.through("--fail-on-unfired", "can't sign")
         self.placeholders["-- ./one-task"] = "--setup ./setup -- ./sign contract.txt"
         self.through("--require-complete")
         self.type("cat explore.out/junit.xml", "<testcase")

@@ -1,7 +1,7 @@
 //! Says what to change if a command can't be explored, or only in part.
 
 use strongroom_explore::report::{count, duration};
-use strongroom_explore::{Ended, Exit, Limit, ServerRun};
+use strongroom_explore::{Ended, Exit, Limit, Recording, ServerRun};
 
 use crate::Context;
 use crate::error::RunnerError;
@@ -43,10 +43,24 @@ pub(crate) fn add_notes(context: &Context, subject: &Subject) {
             "No call reached KMS, Private CA or the CloudHSM API, so none is tried. {ENDPOINT}."
         ));
     }
-    if run.recording.foreign_calls() > 0 {
+    if subject.test.is_none() {
+        note_unreached(context, &run.recording);
+    }
+}
+
+/// Says which calls of the whole command's baseline no plan can reach.
+pub(crate) fn note_unreached(context: &Context, recording: &Recording) {
+    if recording.foreign_calls() > 0 {
         context.note(&format!(
             "No fault is tried on {}, because the command loads or clears a fault plan itself, or uses another daemon.",
-            count(run.recording.foreign_calls(), "call")
+            count(recording.foreign_calls(), "call")
+        ));
+    }
+    if recording.unrecorded_calls > 0 {
+        context.note(&format!(
+            "No fault is tried on {} that the recording lacks. Let all processes keep the variable STRONGROOM_TRACE, \
+             which sudo, env -i and some servers remove.",
+            count(recording.unrecorded_calls, "call")
         ));
     }
 }
@@ -83,9 +97,10 @@ pub(crate) fn problem(context: &Context, observed: &Observed, name: &str) -> Opt
         return Some(server_problem(server, &run.ended));
     }
     if !run.ended.is_success() {
-        let twin = run.recording.last_twin_refusal().map(|line| format!(", which the twin refuses: {line}"));
-        let call = run.recording.last_failure().map(|(function, code)| {
-            format!(". The last call that failed is {function} ({code}){}", twin.unwrap_or_default())
+        let twin =
+            run.recording.last_twin_refusal().map(|line| format!(". This is what the twin refuses: {line}"));
+        let call = run.recording.first_failure().map(|(function, code)| {
+            format!(". The first call that failed is {function} ({code}){}", twin.unwrap_or_default())
         });
         let aws = if context.options.aws && run.recording.is_empty() {
             format!(". {ENDPOINT}")

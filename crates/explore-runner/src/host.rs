@@ -42,7 +42,7 @@ pub trait Host: Sync {
     /// Returns a warning if the cluster has options that SoftHSM tokens don't get.
     fn token_warning(&self, cluster: &ClusterStatus) -> Option<&'static str>;
 
-    /// Returns advice about the calls in a recording, as sentences.
+    /// Returns sentences about the calls in a recording that AWS CloudHSM would refuse.
     fn advice(&self, recording: &[u8]) -> Vec<String>;
 }
 

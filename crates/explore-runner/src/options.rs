@@ -24,6 +24,7 @@ pub struct Options {
     pub shard: Option<(usize, usize)>,
     pub budget: Duration,
     pub quick: bool,
+    pub fail_on_hints: bool,
     pub no_stacks: bool,
     pub jobs: Option<u16>,
     pub timeout: Option<Duration>,

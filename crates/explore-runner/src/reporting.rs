@@ -49,11 +49,16 @@ pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
         ..Counts::default()
     };
     runs.iter().for_each(|run| *counts.results.entry(run.result).or_default() += 1);
+    diagnosis::note_unreached(context, &this.whole().run.recording);
     // Later baselines can show more that varies.
     this.subjects.iter().for_each(|subject| diagnosis::add_notes(context, subject));
     let out = &context.out.path;
     let named_out =
         if out == Path::new("explore.out") { String::new() } else { format!(" --out {}", quoted(out)) };
+    let broken_rules = this.subjects.iter().flat_map(|subject| subject.baseline.read().broken_rules.clone());
+    let hints = hints(&judged, broken_rules.collect(), &context.options.known, context.options.fail_on_hints);
+    let recording = &this.whole().run.recording;
+
     let report = Report {
         complete: left.is_empty() && is_settled && agenda.tests_left() == 0,
         server: context.options.server.clone(),
@@ -63,19 +68,18 @@ pub(crate) fn report(this: &Exploration<'_>) -> Result<Report, RunnerError> {
         known_file: context.options.known_file.display().to_string(),
         seconds: context.begun.elapsed().as_secs_f64(),
         baseline: baseline(this),
-        hints: hints(
-            &judged,
-            this.subjects.iter().flat_map(|subject| subject.baseline.read().broken_rules.clone()).collect(),
-        ),
+        hints: hints.iter().map(|hint| hint.text.clone()).collect(),
+        hint_details: hints,
         notes: context.notes.lock().clone(),
         advice: context.host.advice(&this.whole().calls),
-        coverage: coverage(&this.whole().run.recording, &runs),
+        coverage: coverage(recording, &runs),
         counts,
         findings,
         runs,
         left,
         tests_left: agenda.tests_left(),
         untried_calls: calls.saturating_sub(tried.len()),
+        unreached_calls: recording.foreign_calls() + recording.unrecorded_calls,
     };
     context.out.save_report(&report)?;
     Ok(report)
@@ -102,6 +106,10 @@ pub(crate) fn outcome(context: &Context, report: Report) -> Result<Outcome, Runn
         if report.runs.is_empty() {
             context.stop.check()?;
         }
+        if let Some(run) = faults.iter().find(|run| !run.reason.is_empty()) {
+            return Err(RunnerError::refused(format!("no run can be judged: {}", run.reason)));
+        }
+
         let message = format!(
             "no fault fired in {}, because the command didn't repeat the calls of its baseline: give it fixed input",
             count(faults.len(), "run")

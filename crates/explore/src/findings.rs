@@ -11,9 +11,8 @@ use strongroom_model::AwsService;
 use crate::former_ids::run_id;
 use crate::ids::Ids;
 use crate::remedy::remedy;
-use crate::report::{Detail, Finding, Run, count};
-use crate::rules::add_broken;
-use crate::{BrokenRule, Cause, Exit, Known, Mistake, Observation, Plan, RunResult, Span, Verdict, detail};
+use crate::report::{Detail, Finding, Run};
+use crate::{BrokenRule, Cause, Exit, Known, Mistake, Observation, Plan, Suspicion, Verdict, detail};
 
 /// The length of an id, in bytes.
 const ID_LENGTH: usize = 6;
@@ -33,11 +32,12 @@ pub struct Judged {
     /// See [`Verdict::severity`].
     severity: usize,
     pub(crate) reconnects: bool,
-    hint: Option<String>,
+    #[serde(default, rename = "suspicion")]
+    pub(crate) hint: Option<Suspicion>,
     #[serde(default)]
     note: Option<String>,
     #[serde(default)]
-    broken_rules: Vec<BrokenRule>,
+    pub(crate) broken_rules: Vec<BrokenRule>,
     detail: Detail,
 }
 
@@ -184,45 +184,6 @@ fn condition<'a>(plans: impl Iterator<Item = &'a Plan>) -> Option<String> {
         habits.push(plan.failure.spec().hidden_by?);
     }
     Some(format!("it matters unless your HSM's client {}", distinct(habits.into_iter()).join(", and ")))
-}
-
-/// Returns sentences about what is suspicious, but no finding. The baselines have broken some rules.
-pub fn hints(judged: &[Judged], of_baselines: Vec<BrokenRule>) -> Vec<String> {
-    let mut broken = Vec::new();
-    add_broken(
-        &mut broken,
-        of_baselines.into_iter().chain(judged.iter().flat_map(|one| one.broken_rules.clone())),
-    );
-
-    let hint = |text: &dyn Fn(&Judged) -> Option<String>| {
-        let mut runs = judged.iter().filter_map(|one| Some((&one.run.plan.name, text(one)?)));
-        let (name, text) = runs.next()?;
-        let others = match runs.count() {
-            0 => String::new(),
-            others => format!(", and {}", count(others, "other")),
-        };
-        Some(format!("{text} ({name}{others})."))
-    };
-    let hints = [
-        hint(&|one| {
-            (one.run.result == RunResult::Leak && one.cause.is_none())
-                .then(|| format!("The command leaks sessions: {}", one.run.reason))
-        }),
-        hint(&|one| {
-            let failed = one
-                .run
-                .failed_tests
-                .filter(|failed| *failed > 1 && one.run.plan.failure.spec().span != Span::Run)?;
-            Some(format!(
-                "One fault fails {failed} tests, so they may share a session or a key that nothing restores"
-            ))
-        }),
-        hint(&|one| one.once.as_ref().map(|once| format!("This happened once, but not again: {once}"))),
-    ];
-    let own = distinct(judged.iter().filter_map(|one| one.hint.as_ref())).into_iter();
-    let own = own.map(|text| hint(&|one| one.hint.clone().filter(|other| other == text)));
-
-    broken.iter().map(ToString::to_string).chain(own.chain(hints).flatten()).collect()
 }
 
 /// Returns a run's plan with comments, so that it can go into a bug report as it is.

@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use strongroom_model::wildcard::matches_function;
 
+use crate::hints::ID_PREFIX;
 use crate::report::Run;
 use crate::{FailureKind, RunResult, function_pattern};
 
@@ -100,8 +101,15 @@ impl Known {
         Some(&entry.reason)
     }
 
+    /// Returns why the hint with this ID is known.
+    pub(crate) fn reason_for_hint(&self, id: &str) -> Option<&str> {
+        let entry = self.0.iter().find(|entry| entry.ids.iter().any(|known| known == id))?;
+        Some(&entry.reason)
+    }
+
+    /// Returns the IDs of the known findings.
     pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().flat_map(|entry| &entry.ids).map(String::as_str)
+        self.0.iter().flat_map(|entry| &entry.ids).map(String::as_str).filter(|id| !id.starts_with(ID_PREFIX))
     }
 }
 

@@ -13,6 +13,7 @@ mod detail;
 mod findings;
 mod former_ids;
 mod functions;
+mod hints;
 mod ids;
 mod judge;
 mod known;
@@ -32,12 +33,13 @@ pub use baseline::Baseline;
 pub use catalogue::{Effect, FailureKind, FailureSpec, Load, Span, Tried};
 pub use coverage::coverage;
 pub use detail::printed;
-pub use findings::{Judged, digest, findings, hints};
+pub use findings::{Judged, digest, findings};
+pub use hints::{Suspicion, hints};
 pub use judge::{Cause, Expect, Mistake, Verdict, has_missed_caller, judge};
 pub use known::{Known, KnownError};
 pub use observation::{
-    Crash, Ended, Exit, FailedRequest, FileState, Limit, Object, Observation, Recovery, SecondRun, ServerRun,
-    State,
+    Crash, Ended, Exit, FailedRequest, FileState, Limit, Object, Observation, REQUEST_HEADING, Recovery,
+    SecondRun, ServerRun, State,
 };
 pub use plan::Plan;
 pub use planner::{History, Planned, Planner, Plans, Test};

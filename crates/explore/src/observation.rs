@@ -23,6 +23,9 @@ const FATAL_SIGNALS: [(i32, &str); 7] = [
 /// A shell adds this to the number of the signal that ended a command.
 const BY_SIGNAL: i32 = 128;
 
+/// The line between a server's output and that of its last request.
+pub const REQUEST_HEADING: &str = "[the last request]\n";
+
 /// A run of the command, and what followed it.
 #[derive(Clone, Debug)]
 pub struct Observation {

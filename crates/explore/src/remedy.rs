@@ -101,6 +101,15 @@ pub(crate) fn remedy(mistake: Mistake, plan: &Plan) -> (&'static str, String) {
     (text, format!("{PAGE}#{anchor}"))
 }
 
+/// Returns what a program can do if the retry of an AWS call creates a second resource, without a period.
+pub(crate) fn duplicate_advice(function: &str) -> &'static str {
+    match function {
+        "acm-pca:CreateCertificateAuthority" | "acm-pca:IssueCertificate" => "Pass an idempotency token",
+        "kms:CreateGrant" => "Give the grant a name",
+        _ => "Tag what you create, and delete duplicates, or turn off the SDK's retries for the call",
+    }
+}
+
 /// Returns the Markdown of the section that a link names, for reports that are read without the manual.
 pub(crate) fn section(link: &str) -> Option<&'static str> {
     let (_, anchor) = link.split_once('#')?;

@@ -104,6 +104,14 @@ impl Rule {
 }
 
 impl BrokenRule {
+    /// Names the rule and the way in which it's broken, for the ID of a hint.
+    pub(crate) fn kind(&self) -> String {
+        match &self.code {
+            Some(code) => code.trim_start_matches("CKR_").replace('_', "-").to_ascii_lowercase(),
+            None => self.rule.code().to_owned(),
+        }
+    }
+
     /// Reports whether another call has broken the same rule in the same way.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         (self.rule, &self.code) == (other.rule, &other.code)

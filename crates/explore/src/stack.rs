@@ -70,7 +70,7 @@ pub struct Stack(pub Vec<Frame>);
 pub(crate) enum Depth {
     /// All callers, however many wrappers lie between them and the call.
     Whole,
-    /// The innermost frames only. Earlier versions made their IDs from these, and users' files have those IDs.
+    /// The innermost frames only. Users' files have IDs that earlier versions made from these.
     Inner,
 }
 

@@ -69,12 +69,12 @@ fn junit_has_one_failure_for_each_new_finding() {
     let xml = junit(&realistic());
     assert!(
         xml.contains(
-            r#"<testsuites name="strongroom explore" tests="55" failures="3" errors="0" skipped="5""#
+            r#"<testsuites name="strongroom explore" tests="56" failures="3" errors="0" skipped="6""#
         )
     );
     let elements = elements(&xml);
     let number = |name| elements.iter().filter(|element| **element == name).count();
-    assert_eq!(["testsuite", "testcase", "failure", "skipped"].map(number), [8, 55, 3, 5]);
+    assert_eq!(["testsuite", "testcase", "failure", "skipped"].map(number), [9, 56, 3, 6]);
     let case = |name: &str| between(&xml, &format!("name=\"{name}\""), "</testcase>");
     assert_has(case("C_GetTokenInfo #1: outage"), &["<skipped", "another trigger of F2"]);
     let failed = case("C_GetTokenInfo #1: error");
@@ -154,11 +154,15 @@ fn the_verdict_is_green_only_if_all_plans_ran_and_found_nothing_new() {
     };
     let mut missed = good();
     missed.runs.iter_mut().for_each(|run| run.result = RunResult::NotReached);
+    let mut all_reached = with_findings(4, 5);
+    all_reached.runs.iter_mut().for_each(|run| run.result = run.result.min(RunResult::Survived));
     let verdicts = [
         (realistic(), "bad", "3 new findings: the command mishandles an HSM failure in 5 of 55 runs."),
         (good(), "good", "No findings: the command succeeds or fails cleanly in 55 runs"),
         (with_findings(3, 4), "warn", "1 possible finding"),
-        (with_findings(4, 5), "good", "besides 1 known one"),
+        (all_reached, "good", "besides 1 known one"),
+        (with_findings(4, 5), "warn", "Not tried: 1 plan"),
+        (Report { unreached_calls: 4, ..good() }, "warn", "Not tried: 4 calls"),
         (incomplete(), "warn", "No findings in 49 runs so far"),
         (missed, "warn", "No fault has fired"),
         (empty(), "warn", "No fault has fired"),

@@ -29,6 +29,9 @@ use crate::{Context, TRACE_VARIABLE, control, file_failure, own_clusters, stacks
 
 /// The recording, in a job's folder.
 const RECORDING: &str = "calls.jsonl";
+/// The plan of a baseline. It never fires, but makes the daemon count the calls of all processes, including
+/// those that don't record them.
+const COUNTING_PLAN: &str = "[[fault]]\nfunction = \"C_*\"\nnth = 1000000000\ndelay = \"1ms\"\n";
 
 /// The command line, the fault plan and the limits of one run.
 #[derive(Clone, Copy)]
@@ -185,8 +188,16 @@ impl<'a> Run<'a> {
         ended: Ended,
         server: Option<ServerRun>,
     ) -> Result<(Observation, Vec<u8>), RunnerError> {
+        // The count comes first, so that a server's later calls can't look unrecorded.
+        let counted = if self.trial.plan.is_none() { self.counted_calls()? } else { 0 };
         let calls = self.calls()?;
         let mut recording = Recording::of_run(&calls);
+        recording.note_counted_calls(counted);
+        if server.is_some() {
+            recording.running_processes =
+                recording.processes().into_iter().filter(|id| server::is_running(*id)).collect();
+        }
+
         let run = Observation {
             ended,
             crashes: stacks::read(self.context, self.job, &mut recording),
@@ -249,6 +260,17 @@ impl<'a> Run<'a> {
         Ok(faults.any(|fault| fault.line == self.fault_line && fault.happened > 0))
     }
 
+    /// Returns how many calls have matched [`COUNTING_PLAN`], or 0 if the command has replaced that.
+    fn counted_calls(&self) -> Result<usize, RunnerError> {
+        let status = control::fault_plan(&self.job.home, self.cluster(), FaultPlanCommand::Status)?;
+        if status.source != Some(plan_source(0)) {
+            return Ok(0);
+        }
+
+        let fault = status.faults.iter().find(|fault| fault.line == self.fault_line);
+        Ok(fault.map_or(0, |fault| fault.matched as usize))
+    }
+
     fn cluster(&self) -> &str {
         &self.context.options.cluster
     }
@@ -268,7 +290,8 @@ impl<'a> Run<'a> {
     fn load_plan(&self) -> Result<usize, RunnerError> {
         let (own, nested) = match self.trial.plan {
             Some(plan) if plan.cluster == 0 => (plan.text.as_str(), None),
-            plan => ("", plan.map(|plan| (plan.cluster, plan.text.as_str()))),
+            Some(plan) => ("", Some((plan.cluster, plan.text.as_str()))),
+            None => (COUNTING_PLAN, None),
         };
         own_clusters::prepare(&self.job.folder.join("clusters"), &self.context.options.faults, nested)?;
         self.load(own)?;

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use strongroom_explore::{Ended, Exit, Recording, ServerRun};
+use strongroom_explore::{Ended, Exit, REQUEST_HEADING, Recording, ServerRun};
 
 use super::requests::{Requests, Response, Step, Times, together};
 use super::{Observed, RECORDING, Run, objects};
@@ -76,7 +76,7 @@ impl Run<'_> {
         let stopped = self.stop_server(is_cut_short)?;
         let ended = &mut run.ended;
         for (own, of_request) in [(stopped.stdout, &mut ended.stdout), (stopped.stderr, &mut ended.stderr)] {
-            let heading = if own.is_empty() || of_request.is_empty() { "" } else { "[the last request]\n" };
+            let heading = if of_request.is_empty() { "" } else { REQUEST_HEADING };
             *of_request = format!("{own}{heading}{of_request}");
         }
         ended.seconds = stopped.seconds;
@@ -156,6 +156,12 @@ impl Run<'_> {
         }
         Ok(stopped)
     }
+}
+
+/// Reports whether a process exists and isn't a zombie (proc_pid_stat(5)).
+pub(super) fn is_running(process: u64) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
+    status.rsplit_once(") ").is_some_and(|(_, fields)| !fields.starts_with('Z'))
 }
 
 /// Reports whether a socket listens on a port (proc_net(5)).

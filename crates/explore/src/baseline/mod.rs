@@ -36,6 +36,12 @@ pub struct Baseline {
     pub refuses_second_run: bool,
     /// The fewest successful calls of each function.
     pub(crate) successes: BTreeMap<String, usize>,
+    /// The results that the runs obtain different numbers of times.
+    pub(crate) varying_results: BTreeSet<&'static str>,
+    /// The tests in which a call fails in the first run.
+    pub(crate) tests_with_errors: BTreeSet<String>,
+    /// Whether the command is a test runner, whose output isn't the application's result.
+    pub(crate) is_suite: bool,
     /// The most failed calls of each function.
     pub(crate) failures: BTreeMap<String, usize>,
     /// The functions that don't succeed in the first run, with their codes.
@@ -105,6 +111,11 @@ impl Baseline {
                 .map(|second| ExpectedState::new(&second.state)),
             refuses_second_run: second.is_some_and(|second| !second.ended.is_success()),
             successes: run.recording.tally(|call| call.is_ok()),
+            varying_results: BTreeSet::new(),
+            tests_with_errors: tests_with_errors(&run.recording),
+            is_suite: !run.recording.tests.is_empty()
+                || run.failed_tests.is_some()
+                || output::has_test_summary(&run.ended),
             failures: run.recording.tally(|call| call.has_failed()),
             usual_errors: failed.map(|call| (call.function.clone(), call.result.clone())).collect(),
             empty_searches: run.recording.empty_searches().map(RecordedCall::site).collect(),
@@ -128,7 +139,16 @@ impl Baseline {
         self.outline.take_if(|known| *known != outline(run));
         self.output.add(&run.ended);
         self.state.add(&run.state);
-        keep_common(&mut self.successes, &run.recording.tally(|call| call.is_ok()));
+
+        let successes = run.recording.tally(|call| call.is_ok());
+        let functions = successes.keys().chain(self.successes.keys());
+        let varying = functions.filter(|function| successes.get(*function) != self.successes.get(*function));
+        // The requests of a server are compared one by one, and their number may differ.
+        if self.server.is_none() {
+            self.varying_results.extend(varying.filter_map(|function| functions::result_of(function)));
+        }
+        keep_common(&mut self.successes, &successes);
+
         for (function, count) in run.recording.tally(|call| call.has_failed()) {
             let most = self.failures.entry(function).or_default();
             *most = count.max(*most);
@@ -157,9 +177,20 @@ impl Baseline {
              faults may not happen. Fixed input and one thread make runs the same.",
         );
         // The output of a server is never compared.
-        let output = self.output.note().filter(|_| self.server.is_none());
+        let output = match &self.server {
+            Some(_) => None,
+            None if self.is_suite => Some(
+                "The command runs tests, so its output isn't compared. A command that does one real task finds more.",
+            ),
+            None => self.output.note(),
+        };
         calls.into_iter().chain(output).map(str::to_owned).chain(self.call_notes.clone()).collect()
     }
+}
+
+fn tests_with_errors(recording: &Recording) -> BTreeSet<String> {
+    let failed = recording.calls.iter().enumerate().filter(|(_, call)| call.has_failed());
+    failed.filter_map(|(at, _)| recording.test_of(at)).map(str::to_owned).collect()
 }
 
 fn loops(recording: &Recording) -> BTreeMap<&'static str, BTreeSet<String>> {

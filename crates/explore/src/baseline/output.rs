@@ -27,6 +27,14 @@ static RANDOM: LazyLock<Regex> =
 /// Several of them in a row, whose number can vary.
 static SERIES: LazyLock<Regex> = LazyLock::new(|| pattern(r"#([\s:,.]*#)+"));
 
+/// The summaries of pytest, unittest, Go, Cargo, Maven, JUnit and RSpec.
+static TEST_SUMMARY: LazyLock<Regex> = LazyLock::new(|| {
+    pattern(concat!(
+        r"(?m)^=* ?\d+ passed(, \d+ \w+)* in \d|^Ran \d+ tests? in \d|^ok +\t\S+\t|^--- PASS: |^test result: ok\.",
+        r"|Tests run: \d+, Failures: |^OK \(\d+ tests?\)|\d+ tests successful|^\d+ examples?, 0 failures",
+    ))
+});
+
 /// How exactly a run must repeat the baseline's texts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Strictness {
@@ -171,6 +179,11 @@ impl ExpectedOutput {
             .filter(|line| !(self.varies && line.text.contains(char::REPLACEMENT_CHARACTER)));
         texts.filter(|line| take(&mut left, form(line))).collect()
     }
+}
+
+/// Reports whether a program has printed the summary of a test runner.
+pub(super) fn has_test_summary(ended: &Ended) -> bool {
+    TEST_SUMMARY.is_match(&ended.stdout) || TEST_SUMMARY.is_match(&ended.stderr)
 }
 
 /// Returns the words of a text that are data, such as keys and signatures.

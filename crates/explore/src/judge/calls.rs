@@ -6,7 +6,7 @@ use super::Case;
 use crate::baseline::Difference;
 use crate::recording::RecordedCall;
 use crate::report::count;
-use crate::{Effect, Exit, Limit, RunResult, Span, functions};
+use crate::{Effect, Exit, Limit, RunResult, Span, Suspicion, functions};
 
 /// From how many failed calls on a failure lasts.
 const LASTING: usize = 3;
@@ -34,14 +34,18 @@ impl Case<'_> {
     }
 
     /// Returns a hint if an SDK's own retry may have kept the fault from the program.
-    pub(super) fn unidentified_retry(&self) -> Option<String> {
+    pub(super) fn unidentified_retry(&self) -> Option<Suspicion> {
         let [fault, next, ..] = self.since_fault() else { return None };
         let is_anonymous = fault.service().is_some() && fault.stack_name.is_none();
-        (is_anonymous && fault.has_failed() && next.is_ok() && next.function == fault.function).then(|| {
+        if !is_anonymous || !fault.has_failed() || !next.is_ok() || next.function != fault.function {
+            return None;
+        }
+
+        Some(Suspicion::new(
+            "unidentified-retry",
             "A request without an invocation ID was retried. If the SDK did that, the program's error handling \
-             wasn't tried: use the SDK's default number of retries"
-                .to_owned()
-        })
+             wasn't tried: use the SDK's default number of retries",
+        ))
     }
 
     fn is_fault(&self, call: &RecordedCall) -> bool {
@@ -144,7 +148,13 @@ impl Case<'_> {
     pub(super) fn results_never_obtained(&self) -> Vec<Difference> {
         // A command whose calls vary can leave one out by itself.
         let calls_vary = self.baseline.outline.is_none();
-        if calls_vary && self.run.recording.last_failure().is_none() {
+        if calls_vary && self.run.recording.first_failure().is_none() {
+            return Vec::new();
+        }
+
+        // A test that expects an error also passes with ours, and skips the rest of its calls.
+        let test = self.fault().and_then(|at| self.run.recording.test_of(at));
+        if test.is_some_and(|test| self.baseline.tests_with_errors.contains(test)) {
             return Vec::new();
         }
 
@@ -154,34 +164,48 @@ impl Case<'_> {
         lacking.map(|difference| difference.uncertain_if(calls_vary)).collect()
     }
 
-    /// Finds out whether the calls of a command or a request lack a result that it needs so many times: a
-    /// call failed, and no later call did the same.
+    /// Finds out whether the calls of a command or a request lack a result that it needs so many times. A
+    /// retry makes up for a failed call, so it restores the count. A later call for another purpose doesn't.
     pub(super) fn lacking<'c>(
         &self,
         result: &str,
         needed: usize,
         calls: impl IntoIterator<Item = &'c RecordedCall>,
     ) -> Option<Difference> {
-        let calls: Vec<_> = calls
-            .into_iter()
-            .filter(|call| call.nth.is_some() && functions::result_of(&call.function) == Some(result))
-            .collect();
-        let obtained = calls.iter().filter(|call| self.has_worked(call)).count();
+        let calls: Vec<_> = calls.into_iter().filter(|call| call.nth.is_some()).collect();
+        let gives_result = |call: &RecordedCall| functions::result_of(&call.function) == Some(result);
+        let obtained = calls.iter().filter(|call| gives_result(call) && self.has_worked(call)).count();
+        if obtained >= needed {
+            return None;
+        }
 
-        // Without a failed call, the program may have computed the result itself.
-        let is_lacking = calls
-            .last()
-            .map_or(functions::needs_hsm(result), |last| !self.has_worked(last) && !is_answer(last));
-        if obtained >= needed || !is_lacking {
+        // The program may compute other results itself, if none of their calls has failed.
+        let needs_hsm = functions::needs_hsm(result);
+        let is_lacking = match calls.iter().rfind(|call| gives_result(call)) {
+            None => needs_hsm,
+            Some(last) if !self.has_worked(last) && !is_answer(last) => true,
+            // A count that varies by itself proves nothing.
+            Some(_) if self.baseline.varying_results.contains(result) => false,
+            Some(_) => calls.iter().any(|call| (needs_hsm || gives_result(call)) && self.is_setback(call)),
+        };
+        if !is_lacking {
             return None;
         }
 
         let text = if obtained == 0 {
             format!("{result} never succeeded")
         } else {
-            format!("{result} failed, and no later one succeeded")
+            format!("{result} succeeded only {obtained} of {needed} times")
         };
         Some(Difference::new(text, format!("no {result}")))
+    }
+
+    /// Reports whether the fault has kept a call from doing its work.
+    fn is_setback(&self, call: &RecordedCall) -> bool {
+        call.has_failed()
+            && !self.has_worked(call)
+            && !functions::closes(&call.function)
+            && (self.is_fault(call) || !self.baseline.has_result_of(call))
     }
 
     /// Returns the calls after a fault that show whether the command recovers. If it reports its failure,

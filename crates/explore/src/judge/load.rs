@@ -156,7 +156,24 @@ impl Case<'_> {
         };
         let crash = if load == Load::Repeated { self.crash_location() } else { None };
         let location = crash.unwrap_or_else(|| Location::named("under load"));
-        Diagnosis { mistake, title: title.to_owned(), location, call: self.race() }
+        Diagnosis {
+            mistake,
+            title: title.to_owned(),
+            location,
+            call: self.race().map(|loser| self.race_cause(loser)),
+        }
+    }
+
+    /// Returns the call of another thread that has ended the login, if that is why a call lost a race.
+    fn race_cause<'a>(&'a self, loser: &'a RecordedCall) -> &'a RecordedCall {
+        // Without a login, private keys are invisible.
+        if loser.result != "CKR_USER_NOT_LOGGED_IN" && !loser.is_ok() && !loser.names_missing_object() {
+            return loser;
+        }
+
+        let earlier = self.run.recording.during(&(0..loser.offset)).iter();
+        let mut logouts = earlier.filter(|call| call.function == "C_Logout" && call.is_ok());
+        logouts.rfind(|call| call.process == loser.process && call.thread != loser.thread).unwrap_or(loser)
     }
 }
 

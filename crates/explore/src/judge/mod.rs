@@ -4,9 +4,11 @@
 
 mod calls;
 mod cause;
+mod exception;
 mod load;
 mod location;
 mod place;
+mod reach;
 mod server;
 mod stall;
 mod state;
@@ -17,10 +19,11 @@ pub use self::cause::{Cause, Mistake};
 use crate::baseline::{Difference, Strictness};
 use crate::catalogue::CleanError;
 use crate::recording::RecordedCall;
+use crate::remedy::duplicate_advice;
 use crate::report::{Finding, duration};
 use crate::{
     Baseline, BrokenRule, Crash, Effect, Ended, Exit, FailureSpec, Frame, Limit, Observation, Plan,
-    Recording, RunResult, Stack,
+    Recording, RunResult, Stack, Suspicion,
 };
 
 /// The rule for a command that hangs without making calls.
@@ -71,8 +74,8 @@ pub struct Verdict {
     pub is_uncertain: bool,
     /// The differences from the baseline that the reason doesn't name.
     pub differences: Vec<String>,
-    /// A sentence about something that is suspicious, but no finding. It has no period.
-    pub hint: Option<String>,
+    /// What is suspicious, but no finding.
+    pub hint: Option<Suspicion>,
     /// Why the run couldn't be judged, as sentences.
     pub(crate) note: Option<String>,
     /// The rules for callers that a run without a failed call breaks.
@@ -110,7 +113,14 @@ pub fn judge(baseline: &Baseline, plan: &Plan, run: &Observation, expect: Expect
             RunResult::Crash | RunResult::Survived | RunResult::Leak | RunResult::NotReached
         )
     {
-        return Verdict { hint: Some(hint.to_owned()), ..Verdict::harmless(verdict.result, verdict.reason) };
+        let hint = Some(Suspicion::new(plan.failure.name(), hint));
+        return Verdict { hint, ..Verdict::harmless(verdict.result, verdict.reason) };
+    }
+
+    if verdict.rule.is_none()
+        && let Some(unobserved) = case.unobserved()
+    {
+        return unobserved;
     }
 
     let hint = verdict.hint.clone().or_else(|| case.unidentified_retry());
@@ -129,7 +139,7 @@ pub fn has_missed_caller(plan: &Plan, run: &Observation, baseline: &Recording) -
 }
 
 fn judge_command(case: &Case<'_>, expect: Expect) -> Verdict {
-    let rules: [fn(&Case<'_>) -> Option<Verdict>; 10] = [
+    let rules: [fn(&Case<'_>) -> Option<Verdict>; 11] = [
         // A script waits in vain for a server that has crashed.
         |case| case.hang().filter(|_| case.crashed_process().is_none()),
         |case| case.crash(),
@@ -141,6 +151,8 @@ fn judge_command(case: &Case<'_>, expect: Expect) -> Verdict {
         |case| case.leftover(),
         |case| Verdict::finding(RunResult::Lasting, "", Vec::from_iter(case.never_works_again())),
         |case| case.damage(),
+        // It comes last, because the other rules say what harm the exception has done.
+        |case| case.programming_error(),
     ];
     rules.iter().find_map(|rule| rule(case)).unwrap_or_else(|| case.ordinary(expect))
 }
@@ -280,6 +292,10 @@ impl Case<'_> {
     }
 
     fn output(&self) -> Option<Verdict> {
+        if self.baseline.is_suite || self.plan.test.is_some() {
+            return None;
+        }
+
         // A program that finds the key after a lost reply rightly says that it exists.
         if !self.run.ended.is_success() || self.failure.effect == Effect::LostReply {
             return None;
@@ -305,10 +321,8 @@ impl Case<'_> {
                 );
             }
             let hint = self.baseline.state.extra_objects(&self.run.state, |_| true).map(|extra| {
-                format!(
-                    "A retry creates {} too many. Pass an idempotency token or a name if the call has one",
-                    extra.text
-                )
+                let advice = duplicate_advice(&self.plan.function);
+                Suspicion::new("duplicate", format!("A retry creates {} too many. {advice}", extra.text))
             });
             return Verdict { hint, ..Verdict::harmless(RunResult::Survived, String::new()) };
         }
@@ -324,7 +338,7 @@ impl Case<'_> {
                 return verdict;
             }
             (CleanError::Suspicious(hint), Expect::Clean) => {
-                return Verdict { hint: Some(hint.to_owned()), ..verdict };
+                return Verdict { hint: Some(Suspicion::new(self.plan.failure.name(), hint)), ..verdict };
             }
             (CleanError::Finding, _) => ", although no call has failed",
             (_, Expect::Success) if self.run.server.is_some() => ", despite --expect success",

@@ -1,12 +1,14 @@
 //! The rules for a server. Its requests show whether it works, and each successful one is judged like a
 //! command.
 
+use strongroom_model::AwsService;
+
 use super::calls::STORM;
 use super::{Case, Expect, STAYS_DOWN, Verdict, failed_check};
 use crate::baseline::Difference;
 use crate::recording::RecordedCall;
 use crate::report::{count, duration};
-use crate::{Effect, Exit, Limit, Recovery, RunResult, ServerRun, functions};
+use crate::{Effect, Exit, Limit, Recovery, RunResult, ServerRun, Suspicion, functions};
 
 impl Case<'_> {
     pub(super) fn judge_server(&self, server: &ServerRun, expect: Expect) -> Verdict {
@@ -14,12 +16,12 @@ impl Case<'_> {
             .crash()
             .or_else(|| self.stays_down(server))
             .or_else(|| self.serves_wrongly())
-            .or_else(|| self.floods(server));
+            .or_else(|| self.floods(server))
+            .or_else(|| self.programming_error());
         if let Some(finding) = finding {
             return finding;
         }
 
-        let leak = self.leaks_sessions(server).then(|| "The server leaks sessions after a fault".to_owned());
         let reason = match (server.exit, server.recovery) {
             (Some(exit), _) if server.ready_after.is_none() => {
                 format!("the server ended with {exit} before it was ready")
@@ -36,14 +38,24 @@ impl Case<'_> {
                 return Verdict::harmless(RunResult::NotReached, "no request followed the fault".to_owned());
             }
             (None, _) => {
-                return Verdict { hint: leak, ..Verdict::harmless(RunResult::Survived, String::new()) };
+                let hint = self.server_hint(server);
+                return Verdict { hint, ..Verdict::harmless(RunResult::Survived, String::new()) };
             }
         };
-        let has_exited = server.exit.is_some() && server.ready_after.is_some();
-        let hint = has_exited
-            .then(|| "The server exits after a fault, so it needs a supervisor that restarts it".to_owned());
+
         let verdict = self.clean_error(reason, expect);
-        Verdict { hint: verdict.hint.clone().or(hint).or(leak), ..verdict }
+        Verdict { hint: verdict.hint.clone().or_else(|| self.server_hint(server)), ..verdict }
+    }
+
+    fn server_hint(&self, server: &ServerRun) -> Option<Suspicion> {
+        if server.exit.is_some() && server.ready_after.is_some() {
+            let text = "The server exits after a fault, so it needs a supervisor that restarts it";
+            return Some(Suspicion::new("server-exit", text));
+        }
+        if self.leaks_sessions(server) {
+            return Some(Suspicion::new("server-leak", "The server leaks sessions after a fault"));
+        }
+        None
     }
 
     fn stays_down(&self, server: &ServerRun) -> Option<Verdict> {
@@ -59,7 +71,8 @@ impl Case<'_> {
         };
         let text = format!("{text} for {}", duration(seconds));
         let difference = Difference::new(text, STAYS_DOWN).uncertain_if(failed < requests);
-        Verdict::finding(result, "the HSM works again, but ", vec![difference])
+        let service = if AwsService::of(&self.plan.function).is_some() { "AWS" } else { "the HSM" };
+        Verdict::finding(result, &format!("{service} works again, but "), vec![difference])
     }
 
     fn serves_wrongly(&self) -> Option<Verdict> {

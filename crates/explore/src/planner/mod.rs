@@ -132,10 +132,9 @@ impl<'a> Planner<'a> {
         let mut places = HashMap::new();
         let mut tests = Vec::new();
         for (at, _, group) in self.selected(recording) {
-            let begun = recording.tests.partition_point(|(first, _)| *first <= at);
-            let Some((_, name)) = recording.tests[..begun].last() else { continue };
+            let Some(name) = recording.test_of(at) else { continue };
             let place = *places.entry(name).or_insert_with(|| {
-                tests.push(Test { name: name.clone(), calls: 0, is_required: self.selection.thorough });
+                tests.push(Test { name: name.to_owned(), calls: 0, is_required: self.selection.thorough });
                 tests.len() - 1
             });
             tests[place].calls += 1;

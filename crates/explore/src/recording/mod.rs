@@ -19,6 +19,8 @@ use crate::{Plan, Stack, digest, functions};
 
 /// The longest recording from which plans are made, in bytes.
 pub const MAX_RECORDING: u64 = 128 << 20;
+/// A call is counted when it begins and recorded when it ends, so a recording may lack this many.
+const MAX_UNFINISHED_CALLS: usize = 2;
 /// The `source` of the plan in the run's own cluster.
 const SOURCE: &str = "explore";
 
@@ -32,6 +34,10 @@ pub struct Recording {
     pub(crate) tests: Vec<(usize, String)>,
     /// The processes that are known to have ended with an exit code other than 0.
     pub failed_processes: HashSet<u64>,
+    /// The processes of a server that still ran after its last request.
+    pub running_processes: HashSet<u64>,
+    /// The number of calls that the run's cluster got in a baseline, and that the recording lacks.
+    pub unrecorded_calls: usize,
     /// The length of the recording when a server had answered its first request, in bytes.
     pub ready_at: u64,
 }
@@ -128,7 +134,7 @@ impl Recording {
     }
 
     /// Returns the processes, in the order of their first calls.
-    pub(crate) fn processes(&self) -> Vec<u64> {
+    pub fn processes(&self) -> Vec<u64> {
         crate::findings::distinct(self.calls.iter().map(|call| call.process))
     }
 
@@ -176,19 +182,32 @@ impl Recording {
         self.calls.iter().filter(|call| call.cluster.is_some())
     }
 
+    /// Compares the recording with the number of PKCS#11 calls that the run's cluster has counted.
+    pub fn note_counted_calls(&mut self, counted: usize) {
+        let recorded = self.calls.iter().filter(|call| call.cluster == Some(0) && call.service().is_none());
+        let missing = counted.saturating_sub(recorded.count());
+        self.unrecorded_calls = if missing > MAX_UNFINISHED_CALLS { missing } else { 0 };
+    }
+
     /// Returns the number of calls that went to a cluster with another plan than ours, or with none.
     pub fn foreign_calls(&self) -> usize {
         self.calls.iter().filter(|call| call.nth.is_some() && call.cluster.is_none()).count()
     }
 
-    /// Returns the function and the return code of the last call that failed.
-    pub fn last_failure(&self) -> Option<(&str, &str)> {
-        self.calls.iter().rfind(|call| call.has_failed()).map(|call| (&*call.function, &*call.result))
+    /// Returns the function and the return code of the first call that failed.
+    pub fn first_failure(&self) -> Option<(&str, &str)> {
+        self.calls.iter().find(|call| call.has_failed()).map(|call| (&*call.function, &*call.result))
     }
 
-    /// Returns the line of a twin's file that refuses the last call that failed.
+    /// Returns the name of the test that made the call with this index.
+    pub(crate) fn test_of(&self, call: usize) -> Option<&str> {
+        let begun = self.tests.partition_point(|(first, _)| *first <= call);
+        self.tests[..begun].last().map(|(_, name)| name.as_str())
+    }
+
+    /// Returns the line of a twin's file that was the last to refuse a call.
     pub fn last_twin_refusal(&self) -> Option<&str> {
-        self.calls.iter().rfind(|call| call.has_failed())?.twin.first().map(String::as_str)
+        self.calls.iter().rev().find_map(|call| call.twin.first()).map(String::as_str)
     }
 
     /// Reports whether a plan's fault has hit a call. `line` is the fault's line in the text that was loaded.

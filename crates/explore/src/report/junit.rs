@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use strongroom_text::visible;
 
-use super::Report;
 use super::standing::{Judged, Standing, judge};
 use super::words::{UNCONFIRMED, fault_clause, reason_or_meaning};
+use super::{Hint, Report};
 
 /// A plan as a test case.
 struct Case<'a> {
@@ -44,8 +44,16 @@ pub fn junit(report: &Report) -> String {
         seconds: 0.0,
         outcome: Outcome::Skipped { message },
     });
+    let unreached = report.unreached().map(|message| Case {
+        suite: "exploration",
+        name: "all calls reached",
+        seconds: 0.0,
+        outcome: Outcome::Skipped { message },
+    });
+    let hints = report.hint_details.iter().map(hint_case);
+
     let mut suites = BTreeMap::<&str, Vec<Case>>::new();
-    for case in ran.chain(left).chain(rest) {
+    for case in ran.chain(left).chain(rest).chain(unreached).chain(hints) {
         suites.entry(case.suite).or_default().push(case);
     }
 
@@ -59,6 +67,16 @@ pub fn junit(report: &Report) -> String {
         xml += "  </testsuite>\n";
     }
     xml + "</testsuites>\n"
+}
+
+fn hint_case(hint: &Hint) -> Case<'_> {
+    let message = hint.line();
+    let outcome = if hint.fails {
+        Outcome::Failed { kind: "hint", lines: vec![message.clone()], message }
+    } else {
+        Outcome::Skipped { message }
+    };
+    Case { suite: "hints", name: &hint.id, seconds: 0.0, outcome }
 }
 
 fn outcome(report: &Report, judged: &Judged) -> Outcome {

@@ -44,9 +44,12 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Sentences about what is suspicious, but no finding.
     pub hints: Vec<String>,
+    /// The same hints with their IDs.
+    #[serde(default)]
+    pub hint_details: Vec<Hint>,
     /// Sentences about what couldn't be compared or tried, and what to change.
     pub notes: Vec<String>,
-    /// What `strongroom trace summary` advises for the baseline.
+    /// Sentences about the baseline's calls that AWS CloudHSM would refuse.
     pub advice: Vec<String>,
     /// What the command used.
     pub coverage: Coverage,
@@ -60,6 +63,22 @@ pub struct Report {
     /// The number of calls that no run has failed, of those that the options choose.
     #[serde(default)]
     pub untried_calls: usize,
+    /// The number of the baseline's calls that no plan can reach. The notes say why.
+    #[serde(default)]
+    pub unreached_calls: usize,
+}
+
+/// Something that is suspicious, but no finding.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Hint {
+    /// The name of its kind, such as `hint-other-slot`.
+    pub id: String,
+    /// What is suspicious, as sentences.
+    pub text: String,
+    /// The reason in the file of known findings, if it's there.
+    pub known: Option<String>,
+    /// Whether it makes the exploration fail, with `--fail-on-hints`.
+    pub fails: bool,
 }
 
 /// The command without faults.

@@ -1,4 +1,4 @@
-//! The report for a terminal.
+//! The report for a terminal or a log.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,9 +9,6 @@ use super::standing::{Standing, judge, tally};
 use super::words::{UNCONFIRMED, names, reason_or_meaning};
 use super::{Coverage, Finding, Report, count, duration};
 use crate::RunResult;
-
-/// The most hints. The page has all.
-const MAX_HINTS: usize = 6;
 
 /// Puts a text beside its heading. It may divide the text, and ends each line with a line feed.
 pub type Layout = fn(heading: &str, text: &str) -> String;
@@ -90,9 +87,8 @@ fn remarks(report: &Report) -> Vec<Line> {
     for failure in examples.map(|run| run.plan.failure).collect::<BTreeSet<_>>() {
         add(failure.name(), &format!("means: {}", failure.meaning()));
     }
-    report.hints.iter().take(MAX_HINTS).for_each(|hint| add("hint", hint));
-    if report.hints.len() > MAX_HINTS {
-        add("", &format!("The report has {}.", count(report.hints.len() - MAX_HINTS, "more hint")));
+    for hint in &report.hint_details {
+        add("hint", &hint.line());
     }
     report.notes.iter().for_each(|note| add("note", note));
     report.recovery().inspect(|clause| add("recovery", clause));
@@ -121,7 +117,8 @@ fn remarks(report: &Report) -> Vec<Line> {
 fn ending(report: &Report) -> Vec<Line> {
     let sentence = |text| Line::Beside(String::new(), text);
     let mut lines = vec![sentence(summary(report))];
-    lines.extend(report.unfinished().map(sentence));
+    lines.extend(report.unfinished().into_iter().chain(report.unreached()).map(sentence));
+    lines.extend(what_fails(report).map(sentence));
     let new = report.findings.iter().find(|finding| finding.is_new());
     if let Some(finding) = new.or(report.findings.first()) {
         lines.push(Line::Whole(format!("See one again: {}", report.replay_of(finding))));
@@ -136,6 +133,19 @@ fn ending(report: &Report) -> Vec<Line> {
     }
     lines.push(Line::Whole(format!("Report: {}", Path::new(&report.out).join("report.html").display())));
     lines
+}
+
+/// Says what makes the exploration fail, unless that is simply every finding.
+fn what_fails(report: &Report) -> Option<String> {
+    let new: Vec<_> = report.findings.iter().filter(|finding| finding.is_new()).collect();
+    let hints: Vec<_> = report.hint_details.iter().filter(|hint| hint.fails).collect();
+    if hints.is_empty() && (new.is_empty() || new.len() == report.findings.len()) {
+        return None;
+    }
+
+    let findings = new.iter().map(|finding| format!("{} (id {})", finding.name, finding.id));
+    let all: Vec<_> = findings.chain(hints.iter().map(|hint| hint.id.clone())).collect();
+    Some(format!("New, and not in {}: {}", report.known_file, all.join(", ")))
 }
 
 fn summary(report: &Report) -> String {

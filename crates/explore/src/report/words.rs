@@ -2,7 +2,7 @@
 
 use strongroom_model::AwsService;
 
-use super::{Finding, Report, Used};
+use super::{Finding, Hint, Report, Used};
 use crate::findings::distinct;
 use crate::{Effect, Plan, RunResult};
 
@@ -93,6 +93,26 @@ impl Report {
         (calls > 0).then(|| format!("no run has failed {} of the baseline", count(calls, "other call")))
     }
 
+    /// Returns a sentence about the calls that no plan can reach, if there are any.
+    pub(super) fn unreached(&self) -> Option<String> {
+        if self.unreached_calls == 0 {
+            return None;
+        }
+        Some(format!(
+            "Not tried: {} that no plan can reach. A note says why.",
+            count(self.unreached_calls, "call")
+        ))
+    }
+
+    /// Names what the plans make fail: `HSM`, `AWS` or both.
+    pub(super) fn service(&self) -> &'static str {
+        match self.runs.iter().filter(|run| AwsService::of(&run.plan.function).is_some()).count() {
+            0 => "HSM",
+            aws if aws == self.runs.len() => "AWS",
+            _ => "HSM or AWS",
+        }
+    }
+
     /// Returns a clause about how soon a server worked again, if it ever did.
     pub(super) fn recovery(&self) -> Option<String> {
         let runs: Vec<_> =
@@ -119,6 +139,10 @@ impl Finding {
                 .filter_map(|outer| outer.function.as_ref());
             match named.next().filter(|_| frame.function.is_none()) {
                 Some(outer) => format!("called in {frame}, from {outer}"),
+                // No call shows where a file is truncated.
+                None if self.result == RunResult::Damage => {
+                    format!("the failed call is in {frame}; other code may have destroyed the result before")
+                }
                 None => format!("called in {frame}"),
             }
         });
@@ -140,6 +164,14 @@ impl Finding {
             format!("id = \"{}\"", self.id),
             "reason = \"why it's acceptable\"".to_owned(),
         ]
+    }
+}
+
+impl Hint {
+    /// Returns its text with its ID, and why it's known.
+    pub(super) fn line(&self) -> String {
+        let known = self.known.as_ref().map(|reason| format!("; known: {reason}")).unwrap_or_default();
+        format!("{} (id {}{known})", self.text, self.id)
     }
 }
 

@@ -297,3 +297,46 @@ fn hang_with_growing_pauses_names_the_timeout() {
     let verdict = judge(&baseline(&[run(0, "C_Sign")]), &plan("C_Sign", Outage), &waiting, Expect::Clean);
     assert!(verdict.reason.contains("--timeout"), "{verdict:?}");
 }
+
+#[test]
+fn later_call_of_the_same_function_is_no_retry() {
+    for (usual, calls, expected) in [
+        (
+            "C_GenerateRandom C_GenerateRandom",
+            "!C_GenerateRandom=DEVICE_ERROR C_GenerateRandom",
+            RunResult::Silent,
+        ),
+        ("C_Sign C_Sign", "!C_SignInit=DEVICE_ERROR C_Sign", RunResult::Silent),
+        ("C_Sign C_Sign", "!C_Sign=DEVICE_ERROR C_Sign C_Sign", RunResult::Survived),
+    ] {
+        assert_eq!(of_calls(usual, Error, 0, calls), expected, "{calls}");
+    }
+
+    let varying = baseline(&[run(0, &"C_Sign ".repeat(3)), run(0, &"C_Sign ".repeat(5))]);
+    assert_eq!(result(&varying, Error, &run(0, "!C_Sign=DEVICE_ERROR C_Sign")), RunResult::Survived);
+}
+
+#[test]
+fn programming_error_is_a_crash_unless_the_baseline_prints_it() {
+    let printing =
+        |code, calls| Observation { ended: ended(code, "TypeError: no session"), ..run(code, calls) };
+    let failed = printing(1, "!C_Sign=DEVICE_ERROR");
+
+    assert_eq!(result(&baseline(&[run(0, "C_Sign")]), Error, &failed), RunResult::Crash);
+    assert_eq!(result(&baseline(&[printing(0, "C_Sign")]), Error, &failed), RunResult::Error);
+}
+
+#[test]
+fn output_of_a_test_runner_is_not_compared() {
+    let after_warning =
+        of_output(["3 passed in 0.1s"; 2], "!C_FindObjects=DEVICE_ERROR", "3 passed, 1 warning in 0.1s");
+
+    assert_eq!(after_warning, RunResult::Survived);
+}
+
+#[test]
+fn fault_in_a_process_without_a_recording_is_not_survived() {
+    let unrecorded = Observation { has_happened: true, ..run(0, "C_Sign") };
+
+    assert_eq!(result(&baseline(&[run(0, "C_Sign")]), Error, &unrecorded), RunResult::NotReached);
+}

@@ -111,7 +111,28 @@ fn session_that_a_fault_leaves_open_is_a_hint() {
         |second| verdict(&serving(&["C_Sign"; 3]), Error, &["C_Sign", second, "C_Sign", "C_Sign"]).hint;
 
     assert!(
-        hint("!C_Sign=DEVICE_ERROR C_OpenSession C_Sign").is_some_and(|hint| hint.contains("leaks sessions"))
+        hint("!C_Sign=DEVICE_ERROR C_OpenSession C_Sign")
+            .is_some_and(|hint| hint.text.contains("leaks sessions"))
     );
     assert_eq!(hint("!C_Sign=DEVICE_ERROR C_CloseSession C_OpenSession C_Sign"), None);
+}
+
+#[test]
+fn worker_that_gets_no_later_request_has_not_recovered() {
+    let result = |running: u64, later: &str| {
+        let mut run = serving(&["C_Sign", "x!C_Sign=DEVICE_ERROR", later, "C_Sign,process:8"]);
+        run.recording.running_processes.insert(running);
+        judge(&Baseline::new(&serving(&["C_Sign"; 3])), &plan("C_Sign", Error), &run, Expect::Clean).result
+    };
+
+    assert_eq!(result(7, "C_Sign,process:8"), RunResult::NotReached);
+    assert_eq!([result(7, "C_Sign"), result(8, "C_Sign,process:8")], [RunResult::Error; 2]);
+}
+
+#[test]
+fn race_after_a_logout_names_the_logout() {
+    let race = "xC_Logout,thread:8,stack:release C_Sign=USER_NOT_LOGGED_IN,stack:sign";
+    let verdict = verdict(&serving(&["C_Sign"; 3]), Parallel, &["C_Sign", race]);
+
+    assert_eq!(verdict.stack.caller().unwrap().function.as_deref(), Some("release"));
 }

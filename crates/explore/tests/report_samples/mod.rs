@@ -45,6 +45,7 @@ pub(crate) fn empty() -> Report {
         counts: Counts::default(),
         findings: Vec::new(),
         hints: Vec::new(),
+        hint_details: Vec::new(),
         notes: Vec::new(),
         advice: Vec::new(),
         coverage: Coverage::default(),
@@ -52,6 +53,7 @@ pub(crate) fn empty() -> Report {
         left: Vec::new(),
         tests_left: 0,
         untried_calls: 0,
+        unreached_calls: 0,
     }
 }
 
@@ -111,6 +113,9 @@ pub(crate) fn realistic() -> Report {
         report.runs.iter_mut().find(|run| run.plan.name == name).unwrap().result = result;
     }
     report.hints = vec!["A session stays open after C_CloseSession #1: error.".into()];
+    let text = report.hints[0].clone();
+    report.hint_details =
+        vec![strongroom_explore::report::Hint { id: "hint-leak".into(), text, known: None, fails: false }];
     report.notes = vec!["The command creates its own keys. Create them in --setup.".into()];
     report.advice = vec!["The command searches for the same key 3 times. Keep its handle.".into()];
     report.coverage.mechanisms.push(Used { name: "CKM_SHA256".into(), calls: 1, runs: 0 });

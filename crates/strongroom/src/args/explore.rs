@@ -13,11 +13,11 @@ use super::run::setting;
 
 pub(super) const HELP: &str = "\
 Examples:
-  strongroom explore -- ./run-tests
+  strongroom explore -- ./one-task
   strongroom explore --setup ./create-keys --check ./verify-signature -- ./sign contract.pdf
   strongroom explore --server './server --port $STRONGROOM_PORT' -- ./one-request
   strongroom explore --aws -- ./encrypt-with-kms
-  strongroom explore --list -- ./run-tests      the plans and the expected time
+  strongroom explore --list -- ./one-task       the plans and the expected time
   strongroom explore --replay F2                one finding again, with the output of the command
   strongroom explore --replay F2 --under gdb    the same in a debugger
   strongroom explore --test 'pytest {}' --budget 2m -- pytest
@@ -81,6 +81,9 @@ pub(crate) struct Explore {
     /// Exit with 3 if the budget ends before all plans have run
     #[arg(long)]
     pub(crate) require_complete: bool,
+    /// Exit with 2 also if there is a hint that isn't known
+    #[arg(long)]
+    pub(crate) fail_on_hints: bool,
     /// Don't collect stacks, and don't watch processes for crashes
     #[arg(long)]
     pub(crate) no_stacks: bool,

@@ -9,8 +9,8 @@ mod table;
 mod verdict;
 
 use self::markup::{Text, code, each, list};
-use super::Report;
 use super::standing::judge;
+use super::{Hint, Report};
 
 /// The page's fixed elements. Their policy forbids everything but its own styles, in case a text ever became markup.
 const HEAD: &str = include_str!("head.html");
@@ -55,8 +55,9 @@ pub fn html(report: &Report) -> String {
 }
 
 fn remarks(report: &Report) -> String {
+    let hints: Vec<_> = report.hint_details.iter().map(Hint::line).collect();
     let kinds = [
-        ("Hints", "These are suspicious, but aren't findings.", &report.hints),
+        ("Hints", "These are suspicious, but aren't findings.", &hints),
         ("Notes", "These are about the exploration itself.", &report.notes),
         ("Advice", "This is about the calls that the command makes without a fault.", &report.advice),
     ];

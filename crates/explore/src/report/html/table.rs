@@ -47,7 +47,7 @@ pub(super) fn table(report: &Report, runs: &[Judged]) -> String {
     };
     format!(
         "<p class=\"quiet\">Each row is a call, in the order in which the command makes them; #2 is the second call of its function. \
-         Each column is a way in which the HSM fails. \
+         Each column is a way in which a call fails. \
          A cell shows what the command did then, and opens the details of that run. \
          The <a href=\"#legend\">legend</a> explains the words.</p>\n\
          {filter}<div class=\"grid\"><table>\n<thead><tr><th scope=\"col\">Call</th>{head}</tr></thead>\n\
@@ -77,7 +77,7 @@ pub(super) fn legend(report: &Report, runs: &[Judged]) -> String {
         results += "<dt><span class=\"chip left\">not run</span></dt><dd>The exploration ended before this plan.</dd>";
     }
     format!(
-        "<div class=\"pair\"><div class=\"card\"><h3>How the HSM fails</h3><dl class=\"legend\">{failures}</dl></div>\n\
+        "<div class=\"pair\"><div class=\"card\"><h3>How a call fails</h3><dl class=\"legend\">{failures}</dl></div>\n\
          <div class=\"card\"><h3>What the command does</h3><dl class=\"legend\">{results}\
          <dt class=\"quiet\">empty cell</dt><dd>No plan has this failure for this call.</dd></dl></div></div>\n\
          <p class=\"quiet\">The marks − and + in an output show every line that differs, \

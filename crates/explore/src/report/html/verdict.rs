@@ -11,7 +11,7 @@ pub(super) fn verdict(report: &Report, runs: &[Judged]) -> String {
         each(report.unfinished(), |rest| format!("<p class=\"notice\"><b>Incomplete.</b> {rest}</p>"));
     let baseline = &report.baseline;
     let varies = if baseline.same_calls { "" } else { ", but not the same ones each time" };
-    let remarks = [(report.hints.len(), "hint"), (report.notes.len(), "note")];
+    let remarks = [(report.hint_details.len(), "hint"), (report.notes.len(), "note")];
     let remarks: Vec<_> =
         remarks.iter().filter(|(number, _)| *number > 0).map(|&(number, noun)| count(number, noun)).collect();
     let notes = match remarks.join(" and ") {
@@ -22,7 +22,7 @@ pub(super) fn verdict(report: &Report, runs: &[Judged]) -> String {
         "<section class=\"card verdict {colour}\" aria-label=\"Verdict\">\n<p class=\"command\">{command}</p>\n\
          <p class=\"sentence\">{sentence}</p>\n\
          <p class=\"quiet\">Without a fault, the command takes {time} and makes {calls}{varies}. \
-         Strongroom ran it {times} more in {total}, each time with a plan that makes the HSM fail at one of these calls.{more}{notes}</p>\n\
+         Strongroom ran it {times} more in {total}, each time with a plan that makes one of these calls fail.{more}{notes}</p>\n\
          {unfinished}{bar}</section>\n",
         command = each(&report.server, |server| format!("{} with the request ", code(server)))
             + &code(&report.command),
@@ -48,13 +48,20 @@ fn judgement(report: &Report, runs: &[Judged]) -> (&'static str, String) {
     let with = |standing| runs.iter().filter(|judged| judged.standing == standing).count();
     let reached = runs.len() - with(Standing::NotReached);
     let faulty = count(reached, "run");
+    let service = report.service();
     if new > 0 {
         let (new, all) =
             (count(new, if known > 0 { "new finding" } else { "finding" }), count(runs.len(), "run"));
         return (
             "bad",
-            format!("{new}: the command mishandles an HSM failure in {} of {all}.", with(Standing::New)),
+            format!(
+                "{new}: the command mishandles an {service} failure in {} of {all}.",
+                with(Standing::New)
+            ),
         );
+    }
+    if let hints @ 1.. = report.hint_details.iter().filter(|hint| hint.fails).count() {
+        return ("bad", format!("{}, which --fail-on-hints doesn't allow.", count(hints, "new hint")));
     }
     if reached == 0 {
         return ("warn", "No fault has fired, so this report says nothing about the command.".to_owned());
@@ -67,13 +74,20 @@ fn judgement(report: &Report, runs: &[Judged]) -> (&'static str, String) {
     if !report.complete {
         return ("warn", format!("{none} in {faulty} so far, but the exploration is incomplete."));
     }
+    if let Some(unreached) = report.unreached() {
+        return ("warn", format!("{none} in {faulty}. {unreached}"));
+    }
+    if reached < runs.len() {
+        return ("warn", format!("{none} in {faulty}. Not tried: {}.", count(runs.len() - reached, "plan")));
+    }
+
     let sentence = match known {
-        0 if with(Standing::Dismissed) > 0 => format!("{none} in {faulty} with an HSM failure."),
+        0 if with(Standing::Dismissed) > 0 => format!("{none} in {faulty} with an {service} failure."),
         0 if with(Standing::CleanError) == 0 => {
-            format!("{none}: the command survives every HSM failure in {faulty}.")
+            format!("{none}: the command survives every {service} failure in {faulty}.")
         }
-        0 => format!("{none}: the command succeeds or fails cleanly in {faulty} with an HSM failure."),
-        _ => format!("{none} in {faulty} with an HSM failure, besides {}.", count(known, "known one")),
+        0 => format!("{none}: the command succeeds or fails cleanly in {faulty} with an {service} failure."),
+        _ => format!("{none} in {faulty} with an {service} failure, besides {}.", count(known, "known one")),
     };
     ("good", sentence)
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{env, io};
 
 use strongroom_explore::{Expect, Known, Selection};
-use strongroom_explore_runner::{Debugger, Earlier, Options};
+use strongroom_explore_runner::{Debugger, Earlier, Options, Outcome};
 use strongroom_os::process::BY_SIGNAL;
 
 use self::host::Clusters;
@@ -31,10 +31,16 @@ const DEFAULT_KNOWN: &str = "explore-known.toml";
 /// Explores a command, and prints the report.
 pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
     let require_complete = arguments.require_complete;
+    let mut log = None;
     let (outcome, signal) = match prepare(arguments) {
         Ok((options, clusters)) => {
             let (outcome, signal) = strongroom_explore_runner::run(options, Box::new(clusters));
             super::softhsm::homes::remove_abandoned();
+            if let Ok(Outcome::Explored(report)) = &outcome
+                && !printer.is_text()
+            {
+                log = Some(text::for_log(report));
+            }
             (outcome.map(|outcome| text::of(outcome, require_complete)).map_err(CliError::from), signal)
         }
         Err(failure) => (Err(failure), None),
@@ -51,6 +57,11 @@ pub(crate) fn run(arguments: Explore, printer: Printer) -> Output {
         }
         outcome => printer.print(outcome.map(|(output, _)| output)),
     };
+
+    // People read the log of a CI job from its end, so the text follows the JSON.
+    if let Some(log) = log {
+        let _ = io::stderr().write_all(log.as_bytes());
+    }
     Output::Exit(if is_printed { code } else { code.max(1) })
 }
 
@@ -100,6 +111,7 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
         shard: arguments.shard,
         budget: arguments.budget.unwrap_or(DEFAULT_BUDGET),
         quick: arguments.quick,
+        fail_on_hints: arguments.fail_on_hints,
         no_stacks: arguments.no_stacks,
         // Copies of a cluster that listens have the same addresses.
         jobs: if new.listen { Some(1) } else { arguments.jobs },

@@ -9,7 +9,7 @@ use strongroom_explore_runner::{Listing, Outcome, Replay, stack_lines};
 use crate::commands::trace::plans::table;
 use crate::output::{Output, beside, say, visible};
 
-/// The exit code if there are new findings.
+/// The exit code if there are new findings, or hints that count as such.
 const FOUND: u8 = 2;
 /// The exit code if `--require-complete` isn't met.
 const INCOMPLETE: u8 = 3;
@@ -20,7 +20,7 @@ const LAYOUT: Layout = |heading, text| beside(&io::stdout(), heading, text);
 /// Returns what to print, and the exit code.
 pub(super) fn of(outcome: Outcome, require_complete: bool) -> (Output, u8) {
     match outcome {
-        Outcome::Explored(report) => explored(*report, require_complete),
+        Outcome::Explored(report) => explored(&report, require_complete),
         Outcome::Listed(listing) => (listed(&listing), 0),
         Outcome::Replayed(replay) => replayed(&replay),
         Outcome::Debugged => {
@@ -37,16 +37,25 @@ pub(super) fn progress(heading: &str, text: &str) -> String {
     beside(&io::stderr(), &format!("{heading:12}"), text)
 }
 
-fn explored(mut report: Report, require_complete: bool) -> (Output, u8) {
-    let data = json!(report);
-    // The progress has shown them.
-    report.notes.clear();
-    let code = match report.counts.findings {
-        0 if require_complete && !report.complete => INCOMPLETE,
-        0 => 0,
-        _ => FOUND,
+/// Returns the report for standard error, where people read it while a program gets the JSON.
+pub(super) fn for_log(report: &Report) -> String {
+    after_progress(report, |heading, text| beside(&io::stderr(), heading, text))
+}
+
+fn explored(report: &Report, require_complete: bool) -> (Output, u8) {
+    let code = if report.counts.findings > 0 || report.hint_details.iter().any(|hint| hint.fails) {
+        FOUND
+    } else if require_complete && !report.complete {
+        INCOMPLETE
+    } else {
+        0
     };
-    (Output::Both(data, format!("\n{}", report::text(&report, LAYOUT))), code)
+    (Output::Both(json!(report), after_progress(report, LAYOUT)), code)
+}
+
+/// Returns the text of a report without its notes, which the progress has shown.
+fn after_progress(report: &Report, layout: Layout) -> String {
+    format!("\n{}", report::text(&Report { notes: Vec::new(), ..report.clone() }, layout))
 }
 
 fn listed(listing: &Listing) -> Output {

@@ -111,22 +111,18 @@ fn habits(summary: &Summary) -> Vec<Advice> {
     all
 }
 
-/// Returns the advice that suits a command under `explore`, as sentences for its report.
+/// Returns a sentence for the report of `explore` if AWS CloudHSM would refuse some calls.
 pub(super) fn for_explore(summary: &Summary) -> Vec<String> {
     let refused: u64 = summary.refused.values().map(|(_, calls)| calls).sum();
-    let refused = (refused > 0).then(|| {
-        format!(
-            "AWS CloudHSM would refuse {}. `strongroom trace summary` lists them for baseline/calls.jsonl, \
-             and `--profile cloudhsm` shows whether the command has a fallback.",
-            count(refused as usize, "call")
-        )
-    });
-    // A command that does one thing has no habits.
-    let is_apt = |advice: &Advice| summary.operations() > 1 || !advice.code.ends_with("per-operation");
-    let habits = habits(summary)
-        .into_iter()
-        .filter(|advice| !advice.code.starts_with("refused-by-") && is_apt(advice));
-    habits.map(|advice| format!("{} {}", advice.finding, advice.instead)).chain(refused).collect()
+    if refused == 0 {
+        return Vec::new();
+    }
+
+    vec![format!(
+        "AWS CloudHSM would refuse {}. `strongroom trace summary` lists them for baseline/calls.jsonl, \
+         and `--profile cloudhsm` shows whether the command has a fallback.",
+        count(refused as usize, "call")
+    )]
 }
 
 #[cfg(test)]
@@ -158,6 +154,7 @@ mod tests {
         let bad = [("C_Login", 10), ("C_FindObjectsInit", 10), ("C_OpenSession", 10), ("C_Sign", 10)];
         assert_eq!(codes(&bad), ["login-per-operation", "search-per-operation", "session-per-operation"]);
         assert_eq!(codes(&[("C_FindObjectsInit", 3), ("C_Encrypt", 1), ("C_EncryptMessage", 49)]), [""; 0]);
+        assert_eq!(for_explore(&summary(&bad)), [""; 0]);
         assert_eq!(codes(&[("C_Sign", 100)]), ["one-thread"]);
         assert_eq!(codes(&[("C_FindObjects", 10), ("C_Sign", 10)]), ["search-per-operation"]);
         assert_eq!(codes(&[("C_FindObjectsInit", 1), ("C_FindObjects", 10), ("C_Sign", 10)]), [""; 0]);

@@ -24,7 +24,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use strongroom_model::{NodeId, wipe};
@@ -32,6 +32,7 @@ use strongroom_os::waker::{GroupWaker, WaiterSet};
 use strongroom_wire::{Reply, append, renumber};
 
 use crate::resend::SendError;
+use crate::sync::lock;
 use crate::wait::count_down;
 
 /// The number of queues. Cores whose numbers are that far apart share one.
@@ -368,10 +369,6 @@ impl Drop for BatchedRequest {
     fn drop(&mut self) {
         wipe(&mut self.frame);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

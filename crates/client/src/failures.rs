@@ -5,8 +5,8 @@
 
 use std::cell::Cell;
 use std::collections::VecDeque;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, Role, UserName};
@@ -15,6 +15,7 @@ use strongroom_wire::{FailureReport, Request};
 use crate::choice::Route;
 use crate::client::Client;
 use crate::send::{Patience, SendOptions};
+use crate::sync::lock;
 
 /// The most reports that wait for a node. Further ones are dropped, because the first failures of an outage
 /// say the most.
@@ -243,8 +244,4 @@ impl Client {
         let mut pools = state.node_pools.iter().filter(|pool| node.is_none() || pool.node() == node);
         pools.any(|pool| !pool.is_silent(|| self.now_ms()))
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -40,6 +40,7 @@ mod resend;
 mod search;
 mod send;
 mod state;
+mod sync;
 mod token_daemon;
 pub mod trace_file;
 mod view;

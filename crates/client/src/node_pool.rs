@@ -3,8 +3,8 @@
 //! A caller takes the connection that was last used on its core. The node's thread for that connection then
 //! slept on the same core, so neither thread has to wake another one.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use strongroom_model::NodeId;
 
@@ -12,6 +12,7 @@ use crate::batching::RequestBatcher;
 use crate::config::Endpoint;
 use crate::conn::{Conn, HELLO_TIMEOUT};
 use crate::dial::Address;
+use crate::sync::lock;
 
 /// How long the client avoids a node after its first failure, in milliseconds. Each further failure doubles
 /// it.
@@ -187,10 +188,6 @@ impl NodePool {
     pub(crate) fn backoff_until(&self) -> u64 {
         self.backoff_until.load(Ordering::Relaxed)
     }
-}
-
-fn lock(pool: &Mutex<Vec<Conn>>) -> MutexGuard<'_, Vec<Conn>> {
-    pool.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

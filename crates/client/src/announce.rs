@@ -139,15 +139,6 @@ impl Client {
         matches!(request, Request::Announce(_) | Request::Ping) || self.only_records(request, extras)
     }
 
-    /// Returns whether a call's result doesn't depend on a request.
-    #[inline]
-    pub(crate) fn is_beside_call(request: &Request, extras: Option<&Extras>) -> bool {
-        matches!(
-            request,
-            Request::Ping | Request::Record(_) | Request::ReportFailure(_) | Request::LastRemoval
-        ) || extras.is_some_and(|extras| extras.is_rehearsal)
-    }
-
     /// Reports whether the client sends a request only for a recording, a report or a check for removals.
     pub(crate) fn only_records(&self, request: &Request, extras: Option<&Extras>) -> bool {
         match request {

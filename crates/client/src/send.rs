@@ -111,7 +111,7 @@ impl Client {
         };
 
         match &result {
-            _ if Self::is_beside_call(request, options.extras) => {}
+            _ if request.is_beside_call(options.extras) => {}
             Ok(_) => self.send_queued_reports(),
             Err(error) => self.note_failure(request, node, error),
         }

@@ -4,7 +4,7 @@
 
 use strongroom_model::{Algorithm, AttributeType, Attributes, Mechanism, MechanismType, Params, ReturnCode};
 
-use crate::{Operation, Request};
+use crate::{Extras, Operation, Request};
 
 /// The most bytes that a request in a batch may send or receive.
 const MAX_BATCHED_LEN: usize = 4 * 1024;
@@ -213,6 +213,13 @@ impl Request {
             Batching::IfSmall(bytes) => bytes <= MAX_BATCHED_LEN,
             Batching::IfQuick(operation, bytes) => bytes <= MAX_BATCHED_LEN && operation.is_quick(),
         }
+    }
+
+    /// Returns whether the request is sent beside an application's call, whose result doesn't depend on it.
+    #[inline]
+    pub fn is_beside_call(&self, extras: Option<&Extras>) -> bool {
+        matches!(self, Self::Ping | Self::Record(_) | Self::ReportFailure(_) | Self::LastRemoval)
+            || extras.is_some_and(|extras| extras.is_rehearsal)
     }
 }
 

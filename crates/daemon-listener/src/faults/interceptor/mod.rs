@@ -88,14 +88,8 @@ pub(crate) struct Announced {
 /// client's caches, or asks what AWS CloudHSM would answer. Such requests meet no faults and aren't counted,
 /// so that applications and figures are the same with and without an observer.
 pub(crate) fn is_observers(envelope: &Envelope) -> bool {
-    matches!(
-        envelope.request,
-        Request::Announce(_)
-            | Request::Record(_)
-            | Request::Ping
-            | Request::ReportFailure(_)
-            | Request::LastRemoval
-    ) || envelope.extras.as_ref().is_some_and(|extras| extras.is_rehearsal)
+    matches!(envelope.request, Request::Announce(_))
+        || envelope.request.is_beside_call(envelope.extras.as_deref())
 }
 
 impl Interceptor {

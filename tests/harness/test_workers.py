@@ -82,13 +82,13 @@ ROWS = [
 class Server:
     """`forking_server.py`. It counts the calls that have failed for its workers."""
 
-    def __init__(self, case, config):
+    def __init__(self, case, config, **variables):
         self.case = case
         self.failed = Counter()
         self.processes = {}
         self.earlier_processes = {call["process"] for call in case.failed_calls()}
         line = [sys.executable, Path(__file__).parent / "forking_server.py", BIN / "libstrongroom_pkcs11.so", PIN]
-        env = case.cluster.plain | {"STRONGROOM_CONFIG": str(config)}
+        env = case.cluster.plain | {"STRONGROOM_CONFIG": str(config)} | variables
         self.process = subprocess.Popen(line, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def __enter__(self):
@@ -220,6 +220,18 @@ class FailedCalls(Case):
 
             for call in server.listed():
                 self.assertIn("it was idle", call["reason"])
+
+
+class Recordings(Case):
+    def test_summary_names_a_worker_that_collects_session_keys(self):
+        recording = self.cluster.file()
+        with Server(self, self.config, STRONGROOM_TRACE=str(recording)) as server:
+            server.run(IDLE, *["start"] * 5)
+            server.run(BUSY, *["start"] * 100)
+
+        advice = self.cluster.strongroom("trace", "summary", recording)["advice"]
+        findings = {piece["code"]: piece["finding"] for piece in advice}
+        self.assertIn("holds 100 session objects", findings["many-session-objects"])
 
 
 class Removals(Case):

@@ -43,7 +43,7 @@ pub use observation::{
 };
 pub use plan::Plan;
 pub use planner::{History, Planned, Planner, Plans, Test};
-pub use recording::{MAX_RECORDING, Recording, plan_source};
+pub use recording::{MAX_RECORDING, ObjectCounter, ObjectPeak, RecordedCall, Recording, plan_source};
 pub use result::RunResult;
 pub use rules::{BrokenRule, Rule, RuleChecker};
 pub use selection::{Selection, function_pattern};

@@ -135,20 +135,13 @@ impl RuleChecker {
         checker.broken
     }
 
-    /// Checks a line of a recording, unless it's no call.
-    pub fn add_line(&mut self, number: usize, text: &str) {
-        if let Ok(mut call) = serde_json::from_str::<RecordedCall>(text) {
-            call.line = number;
-            self.add(&call);
-        }
-    }
-
     /// Returns the rules that are broken so far.
     pub fn broken(&self) -> &[BrokenRule] {
         &self.broken
     }
 
-    fn add(&mut self, call: &RecordedCall) {
+    /// Checks the next call of a recording.
+    pub fn add(&mut self, call: &RecordedCall) {
         if call.service().is_some() {
             return;
         }

@@ -14,7 +14,7 @@ const DAY: f64 = 86_400.0;
 
 /// A line of a recording. `docs/reference/fault-plans.md` describes the members.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct RecordedCall {
+pub struct RecordedCall {
     time: String,
     duration_us: u64,
     pub(crate) process: u64,
@@ -134,6 +134,11 @@ fn template_unless_handle<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
 pub(crate) type Outline<'a> = (&'a str, Option<&'a str>, &'a str);
 
 impl RecordedCall {
+    /// Parses the line of a recording that has this number. Returns `None` if the line is no call.
+    pub fn parse(line: usize, text: &str) -> Option<Self> {
+        Some(Self { line, ..serde_json::from_str(text).ok()? })
+    }
+
     pub(super) fn add_attempt(&mut self, retry: Self) {
         self.duration_us += (self.seconds_until(&retry) * 1e6) as u64 + retry.duration_us;
         (self.attempt, self.result, self.created) = (retry.attempt, retry.result, retry.created);

@@ -26,14 +26,32 @@ pub(crate) struct Leak<'a> {
     pub(crate) call: Option<&'a RecordedCall>,
 }
 
-/// What one process holds.
+/// The moment at which a process holds the most session objects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ObjectPeak {
+    /// The session objects of the process.
+    pub objects: usize,
+    /// Its open sessions.
+    pub sessions: usize,
+    /// The line of the recording, from 1.
+    pub line: usize,
+}
+
+/// Counts the session objects of each process, and keeps no calls.
 #[derive(Debug, Default)]
-struct Held<'a> {
-    opened: Vec<&'a RecordedCall>,
+pub struct ObjectCounter {
+    processes: HashMap<u64, Held<()>>,
+    peak: ObjectPeak,
+}
+
+/// What one process holds. `Source` is what is kept of the call that acquired each thing.
+#[derive(Debug)]
+struct Held<Source> {
+    opened: Vec<Source>,
     /// The handles of the sessions that it has given up.
     closed: BTreeSet<u64>,
     /// The session objects, with the calls that created them.
-    objects: HashMap<u64, &'a RecordedCall>,
+    objects: HashMap<u64, Source>,
     objects_of_session: HashMap<u64, Vec<u64>>,
 }
 
@@ -80,20 +98,49 @@ impl Recording {
     }
 
     /// Returns what each process holds when the recording has this length.
-    fn held(&self, length: u64) -> BTreeMap<u64, Held<'_>> {
-        let mut processes = BTreeMap::<_, Held<'_>>::new();
+    fn held(&self, length: u64) -> BTreeMap<u64, Held<&RecordedCall>> {
+        let mut processes = BTreeMap::<_, Held<_>>::new();
         for call in self.calls.iter().take_while(|call| call.offset < length) {
-            processes.entry(call.process).or_default().add(call);
+            processes.entry(call.process).or_default().add(call, call);
         }
         processes
     }
 }
 
-impl<'a> Held<'a> {
-    fn add(&mut self, call: &'a RecordedCall) {
+impl ObjectCounter {
+    /// Counts the next call of a recording.
+    pub fn add(&mut self, call: &RecordedCall) {
+        let held = self.processes.entry(call.process).or_default();
+        held.add(call, ());
+
+        let objects = held.count(Resource::SessionObject);
+        if objects > self.peak.objects {
+            self.peak = ObjectPeak { objects, sessions: held.count(Resource::Session), line: call.line };
+        }
+    }
+
+    /// Returns the most session objects that one process has held so far.
+    pub const fn peak(&self) -> ObjectPeak {
+        self.peak
+    }
+}
+
+impl<Source> Default for Held<Source> {
+    fn default() -> Self {
+        Self {
+            opened: Vec::new(),
+            closed: BTreeSet::new(),
+            objects: HashMap::new(),
+            objects_of_session: HashMap::new(),
+        }
+    }
+}
+
+impl<Source: Copy> Held<Source> {
+    fn add(&mut self, call: &RecordedCall, source: Source) {
         let session = call.arguments.session;
         match (call.function.as_str(), call.result.as_str()) {
-            ("C_OpenSession", "CKR_OK") => self.opened.push(call),
+            ("C_OpenSession", "CKR_OK") => self.opened.push(source),
             ("C_Initialize", "CKR_OK") | ("C_CloseAllSessions", _) | (_, "CKR_DEVICE_REMOVED") => {
                 *self = Self::default();
             }
@@ -110,7 +157,7 @@ impl<'a> Held<'a> {
             ("C_Logout", _) => self.objects.clear(),
             ("C_DestroyObject", _) => _ = self.objects.remove(&call.arguments.object.unwrap_or(0)),
             (function, "CKR_OK") if functions::creates(function) && !call.may_create_token_object() => {
-                self.objects.extend(call.handles.iter().map(|handle| (*handle, call)));
+                self.objects.extend(call.handles.iter().map(|handle| (*handle, source)));
                 self.objects_of_session.entry(session.unwrap_or(0)).or_default().extend(&call.handles);
             }
             _ => {}
@@ -123,7 +170,9 @@ impl<'a> Held<'a> {
             Resource::SessionObject => self.objects.len(),
         }
     }
+}
 
+impl<'a> Held<&'a RecordedCall> {
     /// Returns a call from the place that has acquired most of what is held.
     fn main_source(&self, resource: Resource) -> Option<&'a RecordedCall> {
         let is_open = |call: &&RecordedCall| call.handles.iter().any(|handle| !self.closed.contains(handle));

@@ -12,8 +12,10 @@ use strongroom_model::AwsService;
 use strongroom_model::function::Stage;
 
 use self::call::Outline;
-pub(crate) use self::call::{RecordedCall, Timing, is_failure};
+pub use self::call::RecordedCall;
+pub(crate) use self::call::{Timing, is_failure};
 pub(crate) use self::holdings::Leak;
+pub use self::holdings::{ObjectCounter, ObjectPeak};
 use crate::stack::Depth;
 use crate::{Plan, Stack, digest, functions};
 

@@ -1,5 +1,6 @@
 //! What an application should do differently, by the calls that it makes.
 
+use strongroom_explore::ObjectPeak;
 use strongroom_explore::report::count;
 
 use super::summary::{Refused, Summary};
@@ -10,6 +11,10 @@ const FEW: u64 = 3;
 const MANY_FOR_ONE_THREAD: u64 = 100;
 /// From how many uses on it matters that a session key isn't kept.
 const MANY_SESSION_KEY_USES: u64 = 100;
+/// The number of a process's session objects from which they may be a leak.
+const MANY_SESSION_OBJECTS: usize = 100;
+/// The same for each of its sessions. A large pool of sessions has many objects without a leak.
+const MANY_OBJECTS_PER_SESSION: usize = 10;
 
 /// A piece of advice.
 #[derive(Debug, PartialEq, Eq)]
@@ -86,6 +91,14 @@ fn habits(summary: &Summary) -> Vec<Advice> {
             "Create keys for long-lived work with CKA_TOKEN = true: a session key is on one HSM only, and lost with it.",
         );
     }
+    let ObjectPeak { objects, sessions, line } = summary.session_objects.peak();
+    if objects >= MANY_SESSION_OBJECTS && objects >= MANY_OBJECTS_PER_SESSION * sessions {
+        add(
+            "many-session-objects",
+            format!("One process holds {objects} session objects in line {line}, so it may leak them."),
+            "Call C_DestroyObject after an object's last use. Otherwise it takes up the HSM's memory until its session is closed.",
+        );
+    }
     for (Refused { function, code, mechanism }, (line, count)) in &summary.refused {
         let mechanism = mechanism.as_ref().map(|name| format!(", by {name}")).unwrap_or_default();
         add(
@@ -158,6 +171,30 @@ mod tests {
         assert_eq!(codes(&[("C_Sign", 100)]), ["one-thread"]);
         assert_eq!(codes(&[("C_FindObjects", 10), ("C_Sign", 10)]), ["search-per-operation"]);
         assert_eq!(codes(&[("C_FindObjectsInit", 1), ("C_FindObjects", 10), ("C_Sign", 10)]), [""; 0]);
+    }
+
+    #[test]
+    fn only_many_session_objects_in_few_sessions_get_advice() {
+        let findings = |sessions: u64, objects: u64, cleanup: &str| {
+            let mut summary = summary(&[("C_OpenSession", sessions)]);
+            for handle in 1..=objects {
+                for function in ["C_UnwrapKey", cleanup] {
+                    let line = serde_json::json!({
+                        "time": "t", "process": 1, "thread": handle, "function": function, "result": "CKR_OK",
+                        "duration_us": 1, "arguments": {"session": 1, "object": handle}, "handles": [handle],
+                    });
+                    summary.add(handle, line.to_string().as_bytes()).unwrap();
+                }
+            }
+            advice(&summary).into_iter().map(|advice| advice.finding).collect::<Vec<_>>()
+        };
+
+        let leak = "One process holds 100 session objects in line 100, so it may leak them.";
+        assert_eq!(findings(10, 100, "C_GetSessionInfo"), [leak]);
+        assert_eq!(findings(1, 99, "C_GetSessionInfo"), [""; 0]);
+        assert_eq!(findings(11, 100, "C_GetSessionInfo"), [""; 0]);
+        assert_eq!(findings(1, 100, "C_DestroyObject"), [""; 0]);
+        assert_eq!(findings(1, 100, "C_CloseSession"), [""; 0]);
     }
 
     #[test]

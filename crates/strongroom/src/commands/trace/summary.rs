@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
-use strongroom_explore::RuleChecker;
 use strongroom_explore::report::count;
+use strongroom_explore::{ObjectCounter, RecordedCall, RuleChecker};
 use strongroom_model::ck::CKF_END_OF_MESSAGE;
 use strongroom_model::function::Stage;
 use strongroom_model::{AWS_OK, Function, Handle, ObjectLocation};
@@ -93,6 +93,7 @@ pub(super) struct Summary {
     pub(super) twin_refusals: BTreeMap<String, usize>,
     /// How often session keys were used, by their handles.
     pub(super) session_keys: BTreeMap<u64, u64>,
+    pub(super) session_objects: ObjectCounter,
     pub(super) rules: RuleChecker,
     /// True if the last line is incomplete. Its call doesn't count.
     pub(super) unfinished: bool,
@@ -114,7 +115,10 @@ impl Summary {
         let line: Line = serde_json::from_str(&text)
             .map_err(|error| format!("isn't from `strongroom trace record`: {error}"))?;
 
-        self.rules.add_line(number as usize, &text);
+        if let Some(call) = RecordedCall::parse(number as usize, &text) {
+            self.rules.add(&call);
+            self.session_objects.add(&call);
+        }
         for refusal in &line.twin {
             *self.twin_refusals.entry(refusal.clone()).or_default() += 1;
         }

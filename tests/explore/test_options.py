@@ -57,6 +57,13 @@ class Plans(Case):
             {f"C_Sign #{nth}: error" for nth in (1, 2, 3)}, set(names(self.listed("--thorough", *options)))
         )
 
+    def test_hidden_fault_in_the_users_plan_gets_a_warning(self):
+        plan = self.box.root / "own.toml"
+        plan.write_text('[[fault]]\ndelay = "1ms"\n[[fault]]\nfunction = "C_Sign"\nreturn = "CKR_DEVICE_ERROR"\n')
+
+        self.listed("--faults", plan)
+        self.assertRegex(" ".join(self.box.stderr.split()), "warning .*own.toml, .*line 3.* never fires.*line 1")
+
     def test_the_shards_together_are_all_plans(self):
         shards = [names(self.listed("--shard", f"{number}/2")) for number in (1, 2)]
         self.assertCountEqual(shards[0] + shards[1], names(self.listed()))

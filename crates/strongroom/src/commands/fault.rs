@@ -12,7 +12,7 @@ use strongroom_daemon_control::{
 };
 use strongroom_daemon_home::Home;
 use strongroom_explore::report::{count, duration};
-use strongroom_faults::{InvalidPlan, Inventory, MAX_PLAN, Plan};
+use strongroom_faults::{InvalidPlan, Inventory, Judge, MAX_PLAN, Plan};
 use strongroom_model::NodeId;
 
 use self::nodes::NodeFaults;
@@ -108,9 +108,18 @@ impl FaultPlanFile {
 
     /// Loads the plan for a cluster. Returns a warning for each of its problems.
     pub(super) fn load(self, home: &Home, cluster: &str) -> Result<Vec<String>, CliError> {
+        let load = FaultPlanCommand::Load { source: self.source.clone(), text: self.text.clone() };
+        Ok(self.warnings(&send(home, cluster, load)?.problems))
+    }
+
+    /// Returns a warning for each fault that an earlier one hides. It needs no daemon.
+    pub(super) fn hidden_fault_warnings(&self) -> Vec<String> {
+        self.warnings(&Judge::new(self.plan.clone()).problems())
+    }
+
+    fn warnings(&self, problems: &[String]) -> Vec<String> {
         let plan = named(&self.source);
-        let status = send(home, cluster, FaultPlanCommand::Load { source: self.source, text: self.text })?;
-        Ok(status.problems.iter().map(|problem| format!("In {plan}, {problem}")).collect())
+        problems.iter().map(|problem| format!("In {plan}, {problem}")).collect()
     }
 }
 

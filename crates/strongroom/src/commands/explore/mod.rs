@@ -90,6 +90,10 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
     }
     let Explore { mut new, client, openssl, jce, .. } = arguments;
     let faults = new.faults.take().map(|file| FaultPlanFile::read(&directory.join(file))).transpose()?;
+    for warning in faults.iter().flat_map(FaultPlanFile::hidden_fault_warnings) {
+        let _ = io::stderr().write_all(text::progress("warning", &visible(&warning)).as_bytes());
+    }
+
     if let Some(ProfileArg::Twin(file)) = &mut new.profile {
         *file = directory.join(&file);
     }

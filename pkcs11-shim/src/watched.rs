@@ -10,8 +10,8 @@ use std::time::Instant;
 use strongroom_client::{CallStart, Client, Route, Scope, SendOptions, trace_file};
 use strongroom_model::function::{self, Stage};
 use strongroom_model::{
-    Error, Function, Handle, IDLE_SESSION_ENDED, MechanismType, NEEDS_REINITIALIZATION, Result, ReturnCode,
-    UnusualAnswer,
+    Error, Function, HANDLES_CHANGED, Handle, IDLE_SESSION_ENDED, MechanismType, NEEDS_REINITIALIZATION,
+    Result, ReturnCode, UnusualAnswer,
 };
 use strongroom_wire::{AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord};
 
@@ -92,7 +92,7 @@ impl<'a> WatchedCall<'a> {
         };
 
         let error = result.as_ref().err();
-        self.end_lost_sessions(&module, error)?;
+        self.apply_losses(&module, error)?;
         if error.is_some_and(|error| error.code != ReturnCode::BUFFER_TOO_SMALL) {
             // There may be nothing to end.
             let _ = self.end_after_failure(&module);
@@ -100,8 +100,8 @@ impl<'a> WatchedCall<'a> {
         result
     }
 
-    /// Ends the sessions that a fault has taken away.
-    fn end_lost_sessions(&self, module: &Module, error: Option<&Error>) -> Result<()> {
+    /// Ends the sessions and invalidates the handles that a fault has taken away.
+    fn apply_losses(&self, module: &Module, error: Option<&Error>) -> Result<()> {
         let Some(slot) = &self.slot else { return Ok(()) };
         if self.has_restarted {
             lost_sessions::lose_all(module, slot, Loss::Restart);
@@ -116,7 +116,11 @@ impl<'a> WatchedCall<'a> {
                 // Another thread may have closed the session.
                 let _ = module.close_session(narrow(session.handle())?);
             }
-            (Some(error), _) if error.message == NEEDS_REINITIALIZATION => slot.rotation.renew(),
+            (Some(error), _)
+                if error.message == NEEDS_REINITIALIZATION || error.message == HANDLES_CHANGED =>
+            {
+                slot.rotation.renew();
+            }
             _ => {}
         }
         Ok(())

@@ -94,6 +94,9 @@ class Worker:
     def recover(self):
         self.open()
         self.log_in()
+        self.search()
+
+    def search(self):
         key = c_ulong()
         call("C_FindObjectsInit", self.session, *template({CLASS: PRIVATE_KEY}))
         output_of("C_FindObjects", self.session, byref(key), 1)

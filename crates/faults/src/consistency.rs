@@ -39,7 +39,7 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
     {
         return Err(("function", format!("this can't happen to {other}, only to {}", functions.join(", "))));
     }
-    let needs_key = *action == Some(Action::Forget(Forgotten::Key));
+    let needs_key = action.as_ref().is_some_and(Action::needs_key);
     let needed = [
         ("session", Part::Session, when.session.is_some()),
         ("idle", Part::Session, when.idle.is_some()),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use strongroom_model::{AwsService, Function};
 
 use crate::matching::Part;
-use crate::plan::{Action, Conditions, Fault, Forgotten, MAX_FAULTS, Plan};
+use crate::plan::{Action, Conditions, Fault, MAX_FAULTS, Plan};
 use crate::words::{failing, is_of_module};
 
 /// The most functions that a warning names.
@@ -167,13 +167,13 @@ impl Fault {
     }
 
     fn needs_key(&self) -> bool {
-        self.when.key.is_some() || self.action == Some(Action::Forget(Forgotten::Key))
+        self.when.key.is_some() || self.action.as_ref().is_some_and(Action::needs_key)
     }
 
     /// Reports whether the action can happen to each call that another fault can hit.
     fn concerns_all_calls_of(&self, other: &Self) -> bool {
         match &self.action {
-            Some(Action::Forget(Forgotten::Key)) => other.needs_key(),
+            Some(action) if action.needs_key() => other.needs_key(),
             Some(Action::Answer(answer)) if answer.is_signature() => {
                 let mechanisms = &other.when.mechanisms;
                 matches!(other.action, Some(Action::Answer(other)) if other.is_signature())

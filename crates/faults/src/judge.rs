@@ -9,7 +9,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
 use strongroom_model::{
-    Error, IDLE_SESSION_ENDED, MechanismType, NEEDS_REINITIALIZATION, NodeId, ReturnCode, UnusualAnswer,
+    Error, HANDLES_CHANGED, IDLE_SESSION_ENDED, MechanismType, NEEDS_REINITIALIZATION, NodeId, ReturnCode,
+    UnusualAnswer,
 };
 
 use crate::counting::{Counter, Numbers};
@@ -452,6 +453,9 @@ impl FaultState {
                 Some(service) => Verdict::Throw(AwsException { name: service.not_found, status: 400 }),
                 None => fail(call.no_key(), "the node doesn't have the key"),
             },
+            Some(Action::Forget(Forgotten::Handles)) => {
+                Verdict::Fail(Error::new(call.no_key(), HANDLES_CHANGED))
+            }
             Some(Action::Forget(Forgotten::Clients)) => {
                 Verdict::Fail(Error::new(ReturnCode::DEVICE_ERROR, NEEDS_REINITIALIZATION))
             }

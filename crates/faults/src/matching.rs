@@ -48,6 +48,11 @@ impl Action {
             _ => None,
         }
     }
+
+    /// Reports whether this can happen only to a call that uses a key.
+    pub(crate) const fn needs_key(&self) -> bool {
+        matches!(self, Self::Forget(Forgotten::Key | Forgotten::Handles))
+    }
 }
 
 impl Fault {
@@ -60,8 +65,7 @@ impl Fault {
         if let Action::Answer(answer) = action {
             return answer.suits_mechanism(call.mechanism);
         }
-        let needs_key = *action == Action::Forget(Forgotten::Key);
-        (!needs_key || call.key.is_some() || self.when.key.is_some())
+        (!action.needs_key() || call.key.is_some() || self.when.key.is_some())
             && action.functions().is_none_or(|applies| Function::named(call.function).is_some_and(applies))
     }
 

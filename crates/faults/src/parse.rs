@@ -299,6 +299,7 @@ fn action(
         "forget" => {
             let choices = [
                 ("key", Forgotten::Key),
+                ("handles", Forgotten::Handles),
                 ("user", Forgotten::User),
                 ("login", Forgotten::Login),
                 ("session-keys", Forgotten::SessionKeys),

@@ -149,6 +149,8 @@ pub enum Break {
 pub enum Forgotten {
     /// The key: its handle is invalid on this node.
     Key,
+    /// The handles that the process has for token objects. A new search finds the objects again.
+    Handles,
     /// The user: the login fails on this node.
     User,
     /// The login of the process.

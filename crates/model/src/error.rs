@@ -9,6 +9,10 @@ use crate::ck;
 /// The message of a call whose session a fault plan has ended for being idle. The module then closes that
 /// session.
 pub const IDLE_SESSION_ENDED: &str = "the HSM has ended the session, because it was idle (fault plan)";
+/// The message of a call that meets a fault plan's `forget = "handles"`. The module then changes the handles
+/// of all token objects.
+pub const HANDLES_CHANGED: &str =
+    "the HSM has changed the handles of this process: search for the object again (fault plan)";
 /// The message of all calls after a fault plan's `forget = "clients"`. The module learns of the restart by
 /// it.
 pub const NEEDS_REINITIALIZATION: &str =

@@ -35,7 +35,7 @@ pub use backup::{BackupInfo, BackupOrigin, BackupParts, BackupReason, BackupStat
 pub use blob::{Blob, wipe};
 pub use bounded::at_most;
 pub use cluster_names::{CA_CLUSTER, KMS_CLUSTER, is_managed_cluster, is_service_cluster, split_serial};
-pub use error::{Error, IDLE_SESSION_ENDED, NEEDS_REINITIALIZATION, Result, ReturnCode};
+pub use error::{Error, HANDLES_CHANGED, IDLE_SESSION_ENDED, NEEDS_REINITIALIZATION, Result, ReturnCode};
 pub use function::Function;
 pub use handle::{Handle, NodeId, ObjectLocation};
 pub use hex::{hex, parse_hex, unhex};

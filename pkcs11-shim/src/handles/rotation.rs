@@ -1,6 +1,6 @@
 //! Handles of token objects that differ in each process, as with AWS's library. An application that stores a
-//! handle, or takes a key reference for one, then fails here as it would there. They also differ after a
-//! fault plan's restart.
+//! handle, or takes a key reference for one, then fails here as it would there. A fault plan can change
+//! them, too.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -15,43 +15,43 @@ const COUNT: u64 = ROTATED.end - ROTATED.start;
 /// zero.
 const PLAUSIBLE: u64 = 1 << 24;
 
-/// The offset of each slot since its last restart, or zero. It outlasts `C_Finalize`. Slots beyond these
-/// share an entry.
-static AFTER_RESTART: [AtomicU64; 64] = [const { AtomicU64::new(0) }; 64];
+/// The offset of each slot since a fault plan last changed its handles, or zero. It outlasts `C_Finalize`.
+/// Slots beyond these share an entry.
+static AFTER_FAULT: [AtomicU64; 64] = [const { AtomicU64::new(0) }; 64];
 
 /// Translates the handles of a slot.
 pub(crate) struct Rotation {
     /// Zero if the handles are those of the cluster.
     offset: AtomicU64,
-    after_restart: &'static AtomicU64,
+    after_fault: &'static AtomicU64,
 }
 
 impl Rotation {
     /// Creates the rotation of the slot with this index.
     pub(crate) fn of_slot(index: usize) -> Self {
-        let after_restart = &AFTER_RESTART[index % AFTER_RESTART.len()];
-        Self { offset: AtomicU64::new(after_restart.load(Ordering::Relaxed)), after_restart }
+        let after_fault = &AFTER_FAULT[index % AFTER_FAULT.len()];
+        Self { offset: AtomicU64::new(after_fault.load(Ordering::Relaxed)), after_fault }
     }
 
     /// Says whether the handles differ in each process.
     pub(crate) fn set(&self, is_per_process: bool) {
-        let offset = match self.after_restart.load(Ordering::Relaxed) {
+        let offset = match self.after_fault.load(Ordering::Relaxed) {
             0 if is_per_process => offset_of_process(),
             offset => offset,
         };
         self.offset.store(offset, Ordering::Relaxed);
     }
 
-    /// Changes all handles, because a fault plan has restarted the HSM.
+    /// Changes all handles, because a fault plan has invalidated them.
     pub(crate) fn renew(&self) {
         let offset = random_offset();
-        self.after_restart.store(offset, Ordering::Relaxed);
+        self.after_fault.store(offset, Ordering::Relaxed);
         self.offset.store(offset, Ordering::Relaxed);
     }
 
     /// Returns the same offset for a forked child, which inherits the handles.
     pub(crate) fn in_child(&self) -> Self {
-        Self { offset: AtomicU64::new(self.offset()), after_restart: self.after_restart }
+        Self { offset: AtomicU64::new(self.offset()), after_fault: self.after_fault }
     }
 
     /// Returns the application's number for a handle of the cluster.
@@ -67,13 +67,22 @@ impl Rotation {
 
     /// Reports whether this process can't have got the number for this handle from the module.
     pub(crate) fn is_foreign(&self, handle: Handle) -> bool {
-        let is_per_process = self.offset() != 0 && self.after_restart.load(Ordering::Relaxed) == 0;
-        is_per_process && (PLAUSIBLE..ROTATED.end).contains(&handle.0)
+        let is_per_process = self.offset() != 0 && self.after_fault.load(Ordering::Relaxed) == 0;
+        is_per_process && is_implausible(handle)
+    }
+
+    /// Reports whether a fault plan has changed the handles, and this handle is none of the new ones.
+    pub(crate) fn is_outdated(&self, handle: Handle) -> bool {
+        self.after_fault.load(Ordering::Relaxed) != 0 && is_implausible(handle)
     }
 
     fn offset(&self) -> u64 {
         self.offset.load(Ordering::Relaxed)
     }
+}
+
+fn is_implausible(handle: Handle) -> bool {
+    (PLAUSIBLE..ROTATED.end).contains(&handle.0)
 }
 
 fn rotate(number: u64, offset: u64) -> u64 {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use strongroom_client::{Client, Failure};
-use strongroom_model::{Error, Function};
+use strongroom_model::{Error, Function, HANDLES_CHANGED, ReturnCode};
 
 use super::WatchedCall;
 use crate::abi::widen;
@@ -37,9 +37,22 @@ impl WatchedCall<'_> {
             ..request
         };
 
+        let explained = self.explain_outdated_handle(error);
         for client in clients {
-            client.report_failure(failure, error);
+            client.report_failure(failure, explained.as_ref().unwrap_or(error));
         }
+    }
+
+    /// Returns the cause of an invalid handle that a fault plan has changed. A node knows only that no object
+    /// has the handle.
+    fn explain_outdated_handle(&self, error: &Error) -> Option<Error> {
+        if !matches!(error.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID) {
+            return None;
+        }
+
+        let slot = self.session.as_ref()?.slot();
+        let object = slot.object(self.call.object()?);
+        slot.rotation.is_outdated(object).then(|| Error::new(error.code, HANDLES_CHANGED))
     }
 
     /// Returns the clients of the call's slot. A call without a slot concerns the cluster whose fault hit the

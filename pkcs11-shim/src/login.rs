@@ -3,7 +3,7 @@
 
 use cryptoki_sys::{CK_SLOT_ID, CK_USER_TYPE, CKU_CONTEXT_SPECIFIC, CKU_SO, CKU_USER};
 use strongroom_client::pin::{exact, split_pin, without_mark};
-use strongroom_client::{Route, SendOptions};
+use strongroom_client::{Route, SendOptions, process_log};
 use strongroom_model::{Blob, Error, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Login, Request};
 
@@ -19,28 +19,50 @@ use crate::token_directory::{self, token};
 pub(crate) const MAX_PIN: usize = UserName::MAX_LEN + 1 + limits::MAX_PASSWORD;
 /// The name of the officer that `C_InitToken` creates.
 const OFFICER: &str = "admin";
+/// The variable that has what the user enters on a twin's PIN pad. `strongroom run` sets it.
+const PIN_PAD_VARIABLE: &str = "STRONGROOM_PIN";
 
 /// `C_Login`.
 pub(crate) fn login(session: &Session, user: CK_USER_TYPE, pin: In<'_>) -> Result<()> {
-    log_in(session, user, || {
-        Pin::read(&pin, ReturnCode::PIN_INCORRECT)?.into_parts(ReturnCode::PIN_INCORRECT)
-    })
+    log_in(session, user, || Pin(&entered_pin(session, &pin)?).into_parts(ReturnCode::PIN_INCORRECT))
 }
 
 /// `C_LoginUser`. With a name, the PIN is the password alone. Without one, it has the same format as in `C_Login`.
 pub(crate) fn login_user(session: &Session, user: CK_USER_TYPE, pin: In<'_>, name: In<'_>) -> Result<()> {
     log_in(session, user, || {
-        let pin = Pin::read(&pin, ReturnCode::PIN_INCORRECT)?;
+        let entered = entered_pin(session, &pin)?;
         let name = name.bytes()?;
         if name.is_empty() {
-            return pin.into_parts(ReturnCode::PIN_INCORRECT);
+            return Pin(&entered).into_parts(ReturnCode::PIN_INCORRECT);
         }
+
         let name = std::str::from_utf8(name)
             .ok()
             .and_then(|name| name.parse().ok())
             .ok_or_else(|| Error::new(ReturnCode::PIN_INCORRECT, "the user's name is invalid"))?;
-        Ok((Some(name), Blob::from(pin.0)))
+
+        // The variable of the PIN pad usually has the user's name before the password.
+        let password = if pin.is_null() { Pin(&entered).of(Some(&name)) } else { entered };
+        Ok((Some(name), password))
     })
+}
+
+/// Returns the PIN of a login. If the application passes NULL, a twin with a PIN pad takes the PIN from there.
+///
+/// # Errors
+///
+/// `FUNCTION_CANCELED` if the PIN pad has no entry, and those of [`Pin::read`].
+fn entered_pin(session: &Session, pin: &In<'_>) -> Result<Blob> {
+    if !pin.is_null() || !session.device().has_pin_pad() {
+        return Ok(Blob::from(Pin::read(pin, ReturnCode::PIN_INCORRECT)?.0));
+    }
+
+    let Some(entry) = process_log::variable(PIN_PAD_VARIABLE) else {
+        let message = format!("nothing was entered on the twin's PIN pad: set {PIN_PAD_VARIABLE} to the PIN");
+        return Err(Error::new(ReturnCode::FUNCTION_CANCELED, message));
+    };
+    let entry = Blob::from(entry.into_encoded_bytes());
+    Ok(Blob::from(Pin::within_limit(&entry, ReturnCode::PIN_INCORRECT)?.0))
 }
 
 /// Logs in with a name and a password. Without a name, logs in the role's default user.
@@ -228,15 +250,18 @@ impl<'a> Pin<'a> {
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for a null pointer, since the token has no keypad; `too_long` for more than [`MAX_PIN`] bytes.
+    /// `ARGUMENTS_BAD` for a null pointer; `too_long` for more than [`MAX_PIN`] bytes.
     fn read(pin: &In<'a>, too_long: ReturnCode) -> Result<Self> {
         if pin.is_null() {
             return Err(Error::new(
                 ReturnCode::ARGUMENTS_BAD,
-                "pPin must not be NULL, since the token has no keypad",
+                "pPin must not be NULL, since the token has no keypad for this call",
             ));
         }
-        let pin = pin.bytes()?;
+        Self::within_limit(pin.bytes()?, too_long)
+    }
+
+    fn within_limit(pin: &'a [u8], too_long: ReturnCode) -> Result<Self> {
         if pin.len() > MAX_PIN {
             return Err(Error::new(too_long, format!("a PIN has at most {MAX_PIN} bytes")));
         }
@@ -270,7 +295,7 @@ impl<'a> Pin<'a> {
         }
     }
 
-    /// Returns a new password without `name` and the colon before it.
+    /// Returns the password without `name` and the colon before it.
     fn of(self, name: Option<&UserName>) -> Blob {
         if token_directory::is_on() {
             return exact(self.0);

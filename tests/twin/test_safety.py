@@ -330,6 +330,7 @@ class Logins(Case):
     def test_pin_pad_gets_a_null_pin(self):
         self.probe(pin=None, flags=p11.CKF_PROTECTED_AUTHENTICATION_PATH, pad=PIN)
         self.assertEqual((self.count("pin"), self.count("pad") > 0), (0, True))
+        self.assertEqual(self.answers()["token", "pin-pad"], "true")
 
     def test_pin_pad_with_a_pin_in_the_environment_is_refused(self):
         self.refused("STRONGROOM_PROBE_PIN", flags=p11.CKF_PROTECTED_AUTHENTICATION_PATH, pad=PIN)

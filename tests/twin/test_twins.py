@@ -24,6 +24,7 @@ true = ["EXTRACTABLE"]
 ignored = ["SENSITIVE=true", "PRIVATE=true", "EXTRACTABLE=false"]
 """
 CARD = '[token]\n"number 6" = ["max-sessions"]\n"number 3" = ["max-rw-sessions"]\ntrue = ["removable"]\n'
+PIN_PAD = '[token]\ntrue = ["pin-pad"]\n'
 
 # An application. Its arguments are expressions, and it prints their values or return codes.
 CLIENT = """
@@ -72,6 +73,23 @@ def opened(attempts, flags=0):
     codes = list(ThreadPoolExecutor(8).map(attempt, range(attempts)))
     assert set(codes) <= {CKR_OK, CKR_SESSION_COUNT}, codes
     return codes.count(CKR_OK)
+
+def log_in_on_pad():
+    session.logout()
+    assert library.getTokenInfo(slot).flags & CKF_PROTECTED_AUTHENTICATION_PATH
+    session.login(None)
+    aes()
+
+def log_in_on_pad_as(name):
+    session.logout()
+    handle, user, length = map(ctypes.c_ulong, (session.session.value(), CKU_USER, len(name)))
+    return raw.C_LoginUser(handle, user, None, ctypes.c_ulong(0), name, length)
+
+def ecdh(kdf):
+    public = template(EC_PARAMS=bytes.fromhex("06082a8648ce3d030107"))
+    public, private = session.generateKeyPair(public, template(DERIVE=True), MechanismECGENERATEKEYPAIR)
+    mechanism = ECDH1_DERIVE_Mechanism(bytes(read(public, CKA_EC_POINT)[0]), kdf)
+    session.deriveKey(private, template(CLASS=CKO_SECRET_KEY, KEY_TYPE=CKK_AES, VALUE_LEN=16), mechanism)
 
 def read(key, *types):
     return session.getAttributeValue(key, types)
@@ -171,6 +189,12 @@ class Files(Case):
         found = self.call("mechanisms()", "gcm()", ALLOWED)
         self.assertEqual(found, [["CKM_AES_GCM", "CKM_AES_KEY_GEN"], "ok", "CKR_MECHANISM_INVALID"])
 
+    def test_ecdh_is_refused_only_with_a_key_derivation_function(self):
+        self.twin('["derive ECDH1_DERIVE"]\nMECHANISM_PARAM_INVALID = ["hash=SHA_1", "hash=SHA256"]\n')
+        calls = ["ecdh(CKD_NULL)", "ecdh(CKD_SHA1_KDF)", "ecdh(CKD_SHA256_KDF)"]
+        self.assertEqual(self.call(*calls), ["ok", *["CKR_MECHANISM_PARAM_INVALID"] * 2])
+        self.assertEqual(self.call(*calls, PKCS11_TOKEN_LABEL="default"), ["ok"] * 3)
+
     def test_same_label_is_refused_only_for_the_second_key(self):
         self.twin('["generate aes"]\nATTRIBUTE_VALUE_INVALID = ["same LABEL"]\n')
         self.assertEqual(self.call(*(f"aes(LABEL='{label}')" for label in "aab")), ["ok", INVALID, "ok"])
@@ -235,6 +259,17 @@ class Slots(Case):
         self.twin(CARD)
         self.assertEqual(self.call("opened(9)", STRONGROOM_TWIN="report", STRONGROOM_LOG="warn"), [9])
         self.assertIn("device.toml:2: token: max-sessions", self.stderr)
+
+    def test_pin_pad_takes_the_pin_from_the_environment(self):
+        self.twin(PIN_PAD)
+        for entry, result in (PIN, "ok"), (f"{PIN}x", "CKR_PIN_INCORRECT"), ("", "CKR_FUNCTION_CANCELED"):
+            self.assertEqual(self.call("log_in_on_pad()", STRONGROOM_PIN=entry), [result])
+        self.assertEqual(self.call("log_in_on_pad_as(b'web')", STRONGROOM_PIN=PIN), [0])
+
+    def test_twin_without_a_pin_pad_refuses_a_null_pin(self):
+        self.twin(CARD)
+        found = self.call("session.logout()", "session.login(None)", STRONGROOM_PIN=PIN)
+        self.assertEqual(found, ["ok", "CKR_ARGUMENTS_BAD"])
 
     def test_probe_of_a_twin_finds_its_limits_and_its_removable_slot(self):
         self.twin(CARD)

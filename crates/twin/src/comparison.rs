@@ -47,8 +47,8 @@ pub fn compare(first: &Answers, second: &Answers) -> Comparison {
     for (subject, question) in questions {
         let answers = [first, second].map(|file| {
             let answer = |file: &Answers| match subject {
-                // The probe writes this fact only if it's true.
-                Subject::Token if question == Word::Removable.into() => {
+                // The probe writes these facts only if they're true.
+                Subject::Token if matches!(question, Question::Word(Word::Removable | Word::PinPad)) => {
                     Some(file.get(subject, question).cloned().unwrap_or(Answer::Bool(false)))
                 }
                 Subject::Token | Subject::Mechanisms => file.effective(subject, question).cloned(),

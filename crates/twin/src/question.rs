@@ -45,7 +45,7 @@ named! {
         Plain = "plain", All = "all", Others = "others",
         Cryptoki = "cryptoki", Manufacturer = "manufacturer", Model = "model", Firmware = "firmware",
         MaxSessions = "max-sessions", MaxRwSessions = "max-rw-sessions", Hardware = "hardware",
-        Removable = "removable", Rng = "rng", DualOperations = "dual-operations",
+        Removable = "removable", PinPad = "pin-pad", Rng = "rng", DualOperations = "dual-operations",
         LoggedOut = "logged-out", ReadOnly = "read-only", Callback = "callback", DuringSearch = "during-search",
         DuringDigest = "during-digest", NotSerial = "not-serial", Idle = "idle", Twice = "twice", NoObject = "no-object",
         Prohibited = "prohibited", RawPoint = "raw-point", HmacType = "hmac-type",
@@ -105,7 +105,7 @@ impl Question {
     pub(crate) fn format(self) -> u32 {
         match self {
             Self::Word(Word::HmacType) => 2,
-            Self::Word(Word::MaxRwSessions | Word::Removable) => 3,
+            Self::Word(Word::MaxRwSessions | Word::Removable | Word::PinPad) => 3,
             _ => 1,
         }
     }

@@ -83,6 +83,11 @@ pub(crate) trait Device: Send + Sync {
         false
     }
 
+    /// Reports whether a login without a PIN asks a PIN pad for it.
+    fn has_pin_pad(&self) -> bool {
+        false
+    }
+
     /// Reports whether it overwrites the application's IV for `CKM_AES_GCM`.
     fn generates_iv(&self, _operation: Operation) -> bool {
         false

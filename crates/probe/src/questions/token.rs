@@ -1,8 +1,8 @@
 //! Questions about the token, its list of mechanisms, its sessions and its functions.
 
 use cryptoki_sys::{
-    CK_MECHANISM_INFO, CK_TOKEN_INFO, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT, CKF_REMOVABLE_DEVICE, CKF_RNG,
-    CKF_RW_SESSION, CKF_SERIAL_SESSION,
+    CK_MECHANISM_INFO, CK_TOKEN_INFO, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT,
+    CKF_PROTECTED_AUTHENTICATION_PATH, CKF_REMOVABLE_DEVICE, CKF_RNG, CKF_RW_SESSION, CKF_SERIAL_SESSION,
 };
 use strongroom_crypto::random;
 use strongroom_model::{AttributeType as A, Attributes, Function, KeyType, ReturnCode};
@@ -89,9 +89,12 @@ pub(crate) fn token_facts(info: &CK_TOKEN_INFO) -> Vec<(Word, Answer)> {
     ];
     let mut facts: Vec<_> = identity(info).into_iter().chain(stated).collect();
 
-    // This fact needs format 3, which older modules can't read, so it's left out if it adds nothing.
+    // These facts need format 3, which older modules can't read, so they're left out if they add nothing.
     if info.ulMaxRwSessionCount != info.ulMaxSessionCount {
         facts.push((Word::MaxRwSessions, Answer::Number(widen_value(info.ulMaxRwSessionCount))));
+    }
+    if info.flags & CKF_PROTECTED_AUTHENTICATION_PATH != 0 {
+        facts.push((Word::PinPad, Answer::Bool(true)));
     }
     facts
 }

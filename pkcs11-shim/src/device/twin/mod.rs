@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 
 use cryptoki_sys::{
     CK_FLAGS, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS, CKF_HW_SLOT,
-    CKF_REMOVABLE_DEVICE, CKF_RNG,
+    CKF_PROTECTED_AUTHENTICATION_PATH, CKF_REMOVABLE_DEVICE, CKF_RNG,
 };
 use strongroom_client::{ClusterConfig, NodeResponse, SendOptions, process_log};
 use strongroom_model::{Error, Handle, MechanismType, Result, ReturnCode};
@@ -73,6 +73,7 @@ impl Device for TwinDevice {
         }
         info.flags = self.with_flag(info.flags, Word::Rng, CKF_RNG);
         info.flags = self.with_flag(info.flags, Word::DualOperations, CKF_DUAL_CRYPTO_OPERATIONS);
+        info.flags = self.with_flag(info.flags, Word::PinPad, CKF_PROTECTED_AUTHENTICATION_PATH);
     }
 
     fn mechanisms(&self, of_nodes: &[MechanismEntry]) -> Vec<MechanismEntry> {
@@ -90,6 +91,10 @@ impl Device for TwinDevice {
 
     fn send(&self, session: &Session, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
         self.send_adapted(session, request, options)
+    }
+
+    fn has_pin_pad(&self) -> bool {
+        self.fact(Word::PinPad) == Some(&Answer::Bool(true))
     }
 
     fn generates_iv(&self, operation: Operation) -> bool {

@@ -47,7 +47,7 @@ pub(crate) fn login_user(session: &Session, user: CK_USER_TYPE, pin: In<'_>, nam
     })
 }
 
-/// Returns the PIN of a login. If the application passes NULL, a twin with a PIN pad takes the PIN from there.
+/// Returns the PIN of a login: the application's, or for NULL the entry on a twin's PIN pad.
 ///
 /// # Errors
 ///

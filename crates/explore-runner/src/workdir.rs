@@ -82,8 +82,15 @@ impl Workdir {
             );
             return Err(RunnerError::refused(message));
         }
+
+        self.copy_listed(source, listing, stop)
+    }
+
+    /// Copies the listed entries of the user's directory, as far as they still exist.
+    fn copy_listed(&mut self, source: &Path, listing: Listing, stop: &Stop) -> Result<(), RunnerError> {
         let real = fs::canonicalize(source).map_err(file_failure("read", source))?;
         tree::create_as_private_as(&real, &self.path).map_err(file_failure("made", &self.path))?;
+
         for (path, stamp) in listing {
             stop.check()?;
             let (from, to) = (source.join(&path), self.path.join(&path));
@@ -91,11 +98,18 @@ impl Workdir {
                 Ok(target) => symlink(links::target_in_copy(&real, &path, target), &to),
                 _ => tree::copy(&from, &to, stamp),
             };
-            copied.map_err(|error| {
+
+            // Editors and daemons delete their temporary files at any time.
+            if let Err(error) = copied
+                && !is_deleted(&from)
+            {
                 let failure = file_failure("copied", &from)(error);
-                RunnerError::File(format!("{failure}. Start in another directory, or add --in-place"))
-            })?;
+                return Err(RunnerError::File(format!(
+                    "{failure}. Start in another directory, or add --in-place"
+                )));
+            }
         }
+
         self.clean = tree::list_all(&self.path);
         Ok(())
     }
@@ -215,6 +229,10 @@ impl Workdir {
     }
 }
 
+fn is_deleted(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+}
+
 /// Returns the content of a short file, or the target of a link.
 fn content(path: &Path) -> Option<Vec<u8>> {
     let stamp = Stamp::of(&fs::symlink_metadata(path).ok()?);
@@ -227,4 +245,25 @@ fn content(path: &Path) -> Option<Vec<u8>> {
 
 fn place(content: &[u8], part: &[u8]) -> Option<usize> {
     content.windows(part.len()).position(|window| window == part)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copy_skips_a_file_that_is_deleted_after_the_listing() {
+        let source = tempfile::tempdir().unwrap();
+        for name in ["a.swp", "b.py"] {
+            fs::write(source.path().join(name), name).unwrap();
+        }
+        let listing = tree::list_all(source.path());
+        fs::remove_file(source.path().join("a.swp")).unwrap();
+
+        let job = tempfile::tempdir().unwrap();
+        let mut workdir = Workdir::new(job.path());
+        workdir.copy_listed(source.path(), listing, &Stop::default()).unwrap();
+
+        assert_eq!(Vec::from_iter(workdir.clean.keys()), [Path::new("b.py")]);
+    }
 }

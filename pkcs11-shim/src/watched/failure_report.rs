@@ -52,7 +52,10 @@ impl WatchedCall<'_> {
 
         let slot = self.session.as_ref()?.slot();
         let object = slot.object(self.call.object()?);
-        slot.rotation.is_outdated(object).then(|| Error::new(error.code, HANDLES_CHANGED))
+        if !slot.rotation.is_outdated(object) {
+            return None;
+        }
+        Some(Error::new(error.code, HANDLES_CHANGED))
     }
 
     /// Returns the clients of the call's slot. A call without a slot concerns the cluster whose fault hit the

@@ -91,6 +91,7 @@ fn habits(summary: &Summary) -> Vec<Advice> {
             "Create keys for long-lived work with CKA_TOKEN = true: a session key is on one HSM only, and lost with it.",
         );
     }
+
     let ObjectPeak { objects, sessions, line } = summary.session_objects.peak();
     if objects >= MANY_SESSION_OBJECTS && objects >= MANY_OBJECTS_PER_SESSION * sessions {
         add(
@@ -99,6 +100,7 @@ fn habits(summary: &Summary) -> Vec<Advice> {
             "Call C_DestroyObject after an object's last use. Otherwise it takes up the HSM's memory until its session is closed.",
         );
     }
+
     for (Refused { function, code, mechanism }, (line, count)) in &summary.refused {
         let mechanism = mechanism.as_ref().map(|name| format!(", by {name}")).unwrap_or_default();
         add(

@@ -7,6 +7,8 @@
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::sync::lock;
+
 /// The least length of such data, in bytes. The buffers for shorter data fit into the caches.
 pub(crate) const BULK: usize = 128 * 1024;
 /// The longest wait for other requests. They may be at a node that hangs, or a fault plan may delay them.
@@ -33,7 +35,7 @@ impl Default for BulkRequests {
 impl BulkRequests {
     /// Waits until fewer requests than `cores` are in flight, but at most for [`MAX_QUEUE_WAIT`].
     pub(crate) fn begin(&self, cores: usize) -> BulkRequest<'_> {
-        let in_flight = self.in_flight.lock().unwrap_or_else(PoisonError::into_inner);
+        let in_flight = lock(&self.in_flight);
         let waited = self.fewer.wait_timeout_while(in_flight, self.patience, |in_flight| *in_flight >= cores);
         *waited.unwrap_or_else(PoisonError::into_inner).0 += 1;
         BulkRequest(self)
@@ -42,7 +44,7 @@ impl BulkRequests {
 
 impl Drop for BulkRequest<'_> {
     fn drop(&mut self) {
-        *self.0.in_flight.lock().unwrap_or_else(PoisonError::into_inner) -= 1;
+        *lock(&self.0.in_flight) -= 1;
         self.0.fewer.notify_one();
     }
 }

@@ -10,7 +10,7 @@ mod trust;
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Mutex, MutexGuard, RwLock};
 
 use strongroom_model::{Blob, Error, Handle, NodeId, Result, ReturnCode};
 use strongroom_wire::{Login, Request, Response, UnexpectedResponse};
@@ -18,6 +18,7 @@ use strongroom_wire::{Login, Request, Response, UnexpectedResponse};
 pub use self::calls::KeyQuery;
 use self::login_gate::LoginGate;
 pub use self::trust::KeyIdentifier;
+use crate::sync::lock;
 use crate::{Call, Client, Failure, SendOptions, begin_call};
 
 /// A [`Client`] that keeps a password, and logs in again whenever its login has ended.
@@ -271,7 +272,7 @@ impl CryptoUser {
     }
 
     fn credentials(&self) -> MutexGuard<'_, Option<Login>> {
-        self.credentials.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.credentials)
     }
 
     /// Runs `work` as [`Client::watched`] does, if this user announces calls.

@@ -18,6 +18,7 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
         let actions = ACTIONS.map(|name| format!("`{name}`")).join(", ");
         return Err(("", format!("the fault doesn't say what happens: add one of {actions}")));
     }
+
     if let (Some(from), Some(until)) = (when.from, when.until)
         && until <= from
     {
@@ -33,12 +34,14 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
             "`rate` counts the calls itself: leave out `nth`, `every`, `probability`, `times` and `delay`",
         );
     }
+
     if let Some(property) = action.as_ref().and_then(Action::functions)
         && let functions = crate::words::names(property).collect::<Vec<_>>()
         && let Some(other) = when.functions.iter().find(|function| !functions.contains(function))
     {
         return Err(("function", format!("this can't happen to {other}, only to {}", functions.join(", "))));
     }
+
     let needs_key = action.as_ref().is_some_and(Action::needs_key);
     let needed = [
         ("session", Part::Session, when.session.is_some()),
@@ -60,6 +63,7 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
             return Err((name, message));
         }
     }
+
     let is_event = fault.event().is_some();
     if table.contains_key(LASTS) && !is_event {
         return fail(LASTS, "only an event can last: for other faults, use `until`");
@@ -70,6 +74,7 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
     if is_event && when.is_timed() && when.until.is_some() {
         return fail("until", "an event without a condition fires once, at `from`: use `for` for its length");
     }
+
     if fault.burst.is_some() && (fault.onwards || !can_happen_to_all(fault)) {
         return fail(BURST, "`burst` needs `return`, `delay`, `hang` or `drop`, without `onwards`");
     }

@@ -43,18 +43,12 @@ pub fn compare(first: &Answers, second: &Answers) -> Comparison {
     let standard = Answers::of_profile(Profile::Standard);
     let questions: BTreeSet<_> =
         first.iter().chain(second.iter()).map(|(subject, question, _)| (subject, question)).collect();
+
     let mut comparison = Comparison::default();
     for (subject, question) in questions {
-        let answers = [first, second].map(|file| {
-            let answer = |file: &Answers| match subject {
-                // The probe writes these facts only if they're true.
-                Subject::Token if matches!(question, Question::Word(Word::Removable | Word::PinPad)) => {
-                    Some(file.get(subject, question).cloned().unwrap_or(Answer::Bool(false)))
-                }
-                Subject::Token | Subject::Mechanisms => file.effective(subject, question).cloned(),
-                _ => file.get(subject, question).cloned(),
-            };
-            answer(file).or_else(|| answer(&standard).filter(|_| !file.is_probed()))
+        let answers = [first, second].map(|file| match stated_answer(file, subject, question) {
+            None if !file.is_probed() => stated_answer(&standard, subject, question),
+            answer => answer,
         });
         let is_handwritten_refusal = |file: &Answers| !file.is_probed() && file.refuses(subject, question);
         let [one, other] = match answers {
@@ -63,6 +57,7 @@ pub fn compare(first: &Answers, second: &Answers) -> Comparison {
             [None, Some(other)] if is_handwritten_refusal(second) => [in_general(first, subject), other],
             _ => continue,
         };
+
         comparison.compared += 1;
         let kind = match (one.code(), other.code()) {
             (Some(_), None) => DifferenceKind::OnlyFirstRefuses,
@@ -73,8 +68,21 @@ pub fn compare(first: &Answers, second: &Answers) -> Comparison {
         };
         comparison.differences.push(Difference { kind, subject, question, answers: [one, other] });
     }
+
     comparison.differences.sort_by_key(|difference| difference.kind);
     comparison
+}
+
+/// Returns the answer that a file gives to a question, or `None` if the file is silent.
+fn stated_answer(file: &Answers, subject: Subject, question: Question) -> Option<Answer> {
+    match subject {
+        // The probe writes these facts only if they're true.
+        Subject::Token if matches!(question, Question::Word(Word::Removable | Word::PinPad)) => {
+            Some(file.get(subject, question).cloned().unwrap_or(Answer::Bool(false)))
+        }
+        Subject::Token | Subject::Mechanisms => file.effective(subject, question).cloned(),
+        _ => file.get(subject, question).cloned(),
+    }
 }
 
 /// Returns a device's answer to a subject's simplest call.

@@ -16,9 +16,9 @@ OWNER = 61234
 # A test keeps these lists of all commands and options complete.
 LISTS = Path(__file__).parents[1].glob("released/interface*.txt")
 INTERFACE = [line for path in LISTS for line in path.read_text().splitlines()]
-# These have a temporary home directory, never end, need Windows, or would change the machine's SoftHSM.
+# These have a temporary home directory, never end, need Windows, or would change the machine's libraries.
 LEFT_OUT = ("run", "explore", "trace record", "ksp register", "ksp unregister")
-LEFT_OUT += ("softhsm on", "softhsm off", "softhsm with")
+LEFT_OUT += ("softhsm on", "softhsm off", "softhsm with", "cloudhsm on", "cloudhsm off")
 VALUES = {
     "ROLE": "crypto-user",
     "SERVICE": "user",

@@ -5,6 +5,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "softhsm"))
 import project
+from pin_records import opened_keys
 
 ARCHIVE = Path(__file__).resolve().with_name("token-log-1") / "token.tar.gz"
 
@@ -29,6 +30,32 @@ class Token(project.Project):
         self.sh(f"tar --no-same-owner -xzf {ARCHIVE.parents[1]}/token-changes-1/token.tar.gz")
         self.assertEqual(self.keys(), ["03", "04", "05"])
         self.sh("sign a 03; sign a 04; sign a 05; ! public a --pin 9999 -O")
+
+    def test_first_login_erases_the_retired_pins_of_format_1(self):
+        self.sh(f"tar --no-same-owner -xzf {ARCHIVE.parents[1]}/token-changes-1/retired-pins.tar.gz")
+        tokens = list(self.tokens.iterdir())
+        self.assertTrue(all(opened_keys(token, "0000") for token in tokens))
+
+        self.check_changed_tokens()
+        self.assertFalse(any(opened_keys(token, "0000") for token in tokens))
+        self.check_changed_tokens()
+
+        # The records that are still valid have been sealed, too.
+        self.sh("LIB=$SOFTHSM user twice --change-pin --new-pin other")
+        self.assertFalse(any(opened_keys(token, "5678") for token in tokens))
+
+    def test_released_changes_of_format_2_apply(self):
+        self.sh(f"tar --no-same-owner -xzf {ARCHIVE.parents[1]}/token-changes-2/token.tar.gz")
+        self.check_changed_tokens()
+
+    def check_changed_tokens(self):
+        for token in ("twice", "outdated"):
+            tool = f"public {token} --pin 5678"
+            self.sh(f"{tool} --decrypt -m AES-ECB --id 03 -i {token}.bin -o now && cmp now message")
+            self.sh(f"{tool} --sign -m ECDSA --id 01 -i message -o now")
+            self.assertNotIn("key-02", self.sh(f"{tool} -O --type privkey"))
+        self.sh("public twice --session-rw --login --login-type so --so-pin 654321 -O")
+        self.stop_daemons()
 
     def test_copies_in_tokens_of_softhsm_get_the_protection_of_the_pin(self):
         self.sh(f"tar --no-same-owner -xzf {ARCHIVE.with_name('copies.tar.gz')}")

@@ -22,6 +22,8 @@ pub struct Config {
     pub is_removable: bool,
     /// `objectstore.umask`.
     pub umask: u32,
+    /// `library.reset_on_fork`.
+    pub resets_on_fork: bool,
 }
 
 /// The paths that are compiled into a build of SoftHSM.
@@ -75,16 +77,26 @@ impl Config {
             })
         };
         let text = |wanted| value(wanted).map(String::from_utf8_lossy);
+        let flag = |wanted| text(wanted).is_some_and(|flag| flag.eq_ignore_ascii_case("true"));
+
         Self {
             tokendir: value("directories.tokendir").and_then(path_from_bytes).map(Path::to_owned),
             mechanisms: text("slots.mechanisms")
                 .filter(|list| list != "ALL")
                 .map(|list| MechanismFilter::parse(&list)),
-            is_removable: text("slots.removable").is_some_and(|flag| flag.eq_ignore_ascii_case("true")),
+            is_removable: flag("slots.removable"),
             umask: text("objectstore.umask")
                 .and_then(|mask| u32::from_str_radix(&mask, 8).ok())
                 .unwrap_or(DEFAULT_UMASK),
+            resets_on_fork: flag("library.reset_on_fork"),
         }
+    }
+}
+
+impl ConfigError {
+    /// Returns whether this user isn't allowed to read the file.
+    pub fn is_permission_denied(&self) -> bool {
+        self.error.kind() == io::ErrorKind::PermissionDenied
     }
 }
 
@@ -152,11 +164,18 @@ mod tests {
     fn last_line_of_an_option_counts() {
         let config = Config::parse(
             b"directories.tokendir = /a\ndirectories.tokendir=/b # \xe4\r\n# directories.tokendir = /c\n\
-              objectstore.backend = file\nobjectstore.umask = 0007\nslots.removable = True\nslots.mechanisms = ALL",
+              objectstore.backend = file\nobjectstore.umask = 0007\nslots.removable = True\nslots.mechanisms = ALL\n\
+              library.reset_on_fork = true",
         );
         assert_eq!(
             config,
-            Config { tokendir: Some("/b".into()), mechanisms: None, is_removable: true, umask: 0o007 }
+            Config {
+                tokendir: Some("/b".into()),
+                mechanisms: None,
+                is_removable: true,
+                umask: 0o007,
+                resets_on_fork: true
+            }
         );
         assert_eq!(Config::parse(b"directories.tokendir =\nlog.level = INFO").tokendir, None);
     }

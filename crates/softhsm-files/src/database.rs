@@ -2,11 +2,13 @@
 //! of the token itself.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 
-use strongroom_model::{AttributeType, Attributes, Blob, Shape, Value};
+use strongroom_model::{AttributeType, Attributes, Blob, Value};
 
-use crate::encoding::{Input, add};
+use crate::encoding::{Input, typed};
 use crate::sqlite::{Column, Database};
 use crate::{TokenError, files};
 
@@ -23,53 +25,70 @@ const ULONG: u32 = 2;
 const BYTES: u32 = 3;
 const MECHANISMS: u32 = 5;
 
-/// Reads the attributes of all objects in a database, by number.
-pub fn read(path: &Path) -> Result<BTreeMap<i64, Attributes>, TokenError> {
-    // The files beside a database have changes that it lacks, or the content from before an unfinished change.
-    for end in ["-journal", "-wal"] {
-        let beside = path.with_file_name(format!("{FILE}{end}"));
-        if beside.metadata().is_ok_and(|metadata| metadata.len() > 0) {
-            return Err(TokenError::Unfinished(beside));
+/// The attributes of each object by its number, or the reason why they can't be read.
+pub type Objects = BTreeMap<i64, Result<Attributes, String>>;
+
+/// Reads all objects in a database.
+pub fn read(path: &Path) -> Result<Objects, TokenError> {
+    let file = files::retry_while_in_use(|| files::open(path))?;
+
+    // No transaction is running while the file is locked, so a journal is from a program that was killed.
+    for suffix in ["-journal", "-wal"] {
+        let journal = path.with_file_name(format!("{FILE}{suffix}"));
+        if has_header(&journal) {
+            return Err(TokenError::Unfinished(journal));
         }
     }
-    let content = files::read(path, MAX_SIZE)?;
+
+    let content = files::read_opened(&file, path, MAX_SIZE)?;
+    drop(file);
     objects(&content).map_err(TokenError::damaged(path))
 }
 
-fn objects(content: &[u8]) -> Result<BTreeMap<i64, Attributes>, String> {
+/// SQLite writes the first byte of a journal just before it changes the database. Until then, the database is
+/// consistent, and SQLite itself ignores the journal.
+fn has_header(journal: &Path) -> bool {
+    let mut first = [0];
+    journal.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > 0)
+        && (File::open(journal).and_then(|mut file| file.read_exact(&mut first)).is_err() || first != [0])
+}
+
+fn objects(content: &[u8]) -> Result<Objects, String> {
     let database = Database::open(content)?;
-    let rows = database.table("object")?;
-    let mut objects: BTreeMap<i64, Attributes> = rows.iter().map(|row| (row.id, Attributes::new())).collect();
+    let mut objects: Objects =
+        database.table("object")?.iter().map(|row| (row.id, Ok(Attributes::new()))).collect();
+
     for table in ["attribute_boolean", "attribute_integer", "attribute_binary", "attribute_array"] {
         for row in database.table(table)? {
-            let [value, Column::Integer(attribute), Column::Integer(object), ..] = &row.columns[..] else {
-                return Err(format!("row {} of {table} has no attribute", row.id));
+            // SoftHSM finds rows by these two columns, so it never reads a row without an object.
+            let [value, Column::Integer(attribute), Column::Integer(number), ..] = &row.columns[..] else {
+                continue;
             };
+            let Some(Ok(attributes)) = objects.get_mut(number) else { continue };
+
+            // Each use of an object adds a row for some attributes, such as CKA_DESTROYABLE.
             let attribute = AttributeType(attribute.cast_unsigned());
-            let value = decode(table, attribute, value)
-                .map_err(|problem| format!("{attribute} of object {object}: {problem}"))?;
-            let object = objects
-                .get_mut(object)
-                .ok_or_else(|| format!("row {} of {table} belongs to no object", row.id))?;
-            add(object, attribute, value)?;
+            if attributes.contains(attribute) {
+                continue;
+            }
+
+            match decode(table, value).and_then(|value| typed(attribute, value)) {
+                Ok(value) => _ = attributes.set(attribute, value),
+                Err(problem) => _ = objects.insert(*number, Err(problem)),
+            }
         }
     }
     Ok(objects)
 }
 
-fn decode(table: &str, attribute: AttributeType, value: &Column) -> Result<Value, String> {
-    let empty = Blob::new();
+fn decode(table: &str, value: &Column) -> Result<Value, String> {
     match (table, value) {
         ("attribute_boolean", Column::Integer(value)) => Ok(Value::Bool(*value != 0)),
         ("attribute_integer", Column::Integer(value)) => Ok(Value::Ulong(value.cast_unsigned())),
-        ("attribute_binary" | "attribute_array", Column::Bytes(_) | Column::Null) => {
-            let bytes = if let Column::Bytes(bytes) = value { bytes } else { &empty };
-            match attribute.shape() {
-                _ if table == "attribute_array" => template(Input::new(bytes)).map(Value::Template),
-                Some(Shape::Mechanisms) => mechanisms(bytes),
-                _ => Ok(Value::Bytes(bytes.clone())),
-            }
-        }
+        ("attribute_binary", Column::Bytes(bytes)) => Ok(Value::Bytes(bytes.clone())),
+        ("attribute_binary", Column::Null) => Ok(Value::Bytes(Blob::new())),
+        ("attribute_array", Column::Bytes(bytes)) => template(Input::new(bytes)).map(Value::Template),
+        ("attribute_array", Column::Null) => Ok(Value::Template(Attributes::new())),
         _ => Err(format!("a value of the wrong type is in {table}")),
     }
 }
@@ -82,25 +101,15 @@ fn template(mut input: Input<'_>) -> Result<Attributes, String> {
         let value = match input.array().map(u32::from_ne_bytes)? {
             BOOL => Value::Bool(input.array::<1>()? != [0]),
             ULONG => Value::Ulong(input.array().map(u64::from_ne_bytes)?),
-            kind @ (BYTES | MECHANISMS) => {
+            BYTES | MECHANISMS => {
                 let len = input.array().map(u64::from_ne_bytes)?;
-                let bytes = input.take(len)?;
-                if kind == BYTES { Value::from(bytes) } else { mechanisms(bytes)? }
+                Value::from(input.take(len)?)
             }
             kind => return Err(format!("{attribute} has a value of the unknown kind {kind}")),
         };
-        add(&mut attributes, attribute, value)?;
+        attributes.set(attribute, typed(attribute, value)?);
     }
     Ok(attributes)
-}
-
-fn mechanisms(bytes: &[u8]) -> Result<Value, String> {
-    match bytes.as_chunks::<8>() {
-        (mechanisms, []) => {
-            Ok(Value::Mechanisms(mechanisms.iter().map(|number| u64::from_ne_bytes(*number)).collect()))
-        }
-        _ => Err("a mechanism is incomplete".to_owned()),
-    }
 }
 
 #[cfg(test)]
@@ -139,6 +148,6 @@ mod tests {
             .with(A::ALLOWED_MECHANISMS, Value::Mechanisms(vec![1, 2]));
         assert_eq!(template(Input::new(&whole)), Ok(expected));
         assert!(template(Input::new(&whole[..whole.len() - 1])).is_err());
-        assert!(mechanisms(&[0; 9]).is_err());
+        assert!(typed(A::ALLOWED_MECHANISMS, Value::from(&[0; 9][..])).is_err());
     }
 }

@@ -18,6 +18,8 @@ pub const TOKEN_FILE: &str = "token.object";
 const HEADER_FILE: &str = "strongroom.token";
 /// The attribute in that file with the label and the serial number that SoftHSM's header had then.
 const REPLACED_HEADER: AttributeType = AttributeType::VALUE;
+/// The attribute in that file with the flags that SoftHSM's header had then.
+const REPLACED_FLAGS: AttributeType = AttributeType::VALUE_LEN;
 /// The largest header or key, in bytes.
 const MAX_SMALL_FILE: usize = 64 * 1024;
 
@@ -119,7 +121,11 @@ impl TokenDirectory {
 
     /// Returns whether SoftHSM itself has written the token.
     pub fn is_of_softhsm(&self) -> bool {
-        self.officer_key().is_some()
+        match self.own_attributes() {
+            Ok(attributes) => attributes.is_some_and(|attributes| attributes.contains(OFFICER_KEY)),
+            // The header is damaged, or SoftHSM is still writing it.
+            Err(_) => !self.has_own_store(),
+        }
     }
 
     /// Returns whether this process may change the token.
@@ -149,18 +155,42 @@ impl TokenDirectory {
         let changed = self.object(HEADER_FILE)?.filter(|changed| {
             changed.bytes(REPLACED_HEADER).is_none_or(|replaced| replaced == own.identity())
         });
-        Ok(Some(changed.as_ref().and_then(Header::of).unwrap_or(own)))
+        let Some((changed, header)) = changed.as_ref().zip(changed.as_ref().and_then(Header::of)) else {
+            return Ok(Some(own));
+        };
+
+        // The flags that SoftHSM has set or cleared since then have SoftHSM's values.
+        let newer = changed.ulong(REPLACED_FLAGS).map_or(0, |replaced| replaced ^ own.flags);
+        Ok(Some(Header { flags: (header.flags & !newer) | (own.flags & newer), ..header }))
     }
 
-    /// Writes the header.
+    /// Writes the header. [`TOKEN_FILE`] is written only if the token is known to be Strongroom's.
     pub fn write_header(&self, header: &Header) -> io::Result<()> {
-        let of_softhsm = self.own_header().ok().flatten().filter(|_| self.is_of_softhsm());
-        let path = self.file(if of_softhsm.is_some() { HEADER_FILE } else { TOKEN_FILE });
-        let content = match of_softhsm {
-            Some(own) if own == *header => return if path.exists() { fs::remove_file(path) } else { Ok(()) },
-            Some(own) => object_file::encode(&header.attributes().with(REPLACED_HEADER, own.identity())),
-            None => object_file::encode(&header.attributes()),
-        };
+        let own = self.own_attributes().map_err(io::Error::other)?.unwrap_or_default();
+        if let Some(replaced) = Header::of(&own).filter(|_| own.contains(OFFICER_KEY)) {
+            return self.replace_header(&replaced, header);
+        }
+
+        if self.has_token() && !self.has_own_store() {
+            return Err(io::Error::other("its header is incomplete, and may be SoftHSM's"));
+        }
+        self.write_object(TOKEN_FILE, &header.attributes())
+    }
+
+    /// Hides the header of a token that SoftHSM wrote behind another one.
+    fn replace_header(&self, replaced: &Header, header: &Header) -> io::Result<()> {
+        if replaced == header {
+            let path = self.file(HEADER_FILE);
+            return if path.exists() { fs::remove_file(path) } else { Ok(()) };
+        }
+
+        let attributes = header.attributes().with(REPLACED_HEADER, replaced.identity());
+        self.write_object(HEADER_FILE, &attributes.with(REPLACED_FLAGS, replaced.flags))
+    }
+
+    fn write_object(&self, name: &str, attributes: &Attributes) -> io::Result<()> {
+        let path = self.file(name);
+        let content = object_file::encode(attributes);
 
         // No header is shorter than the last. In place, the file keeps its owner and its mode.
         match File::options().write(true).open(&path) {
@@ -204,6 +234,11 @@ impl TokenDirectory {
         path
     }
 
+    /// Returns whether Strongroom has created the token. Commit a2c6157c also gave SoftHSM's tokens a store.
+    fn has_own_store(&self) -> bool {
+        self.store().exists() && !self.import_marker().exists()
+    }
+
     fn officer_key(&self) -> Option<Blob> {
         self.own_attributes().ok()??.bytes(OFFICER_KEY).map(Blob::from)
     }
@@ -217,17 +252,16 @@ impl TokenDirectory {
     fn own_attributes(&self) -> Result<Option<Attributes>, TokenError> {
         let database = self.file(database::FILE);
         match self.object(TOKEN_FILE)? {
-            None if database.exists() => Ok(database::read(&database)?.remove(&database::TOKEN)),
+            None if database.exists() => {
+                let own = database::read(&database)?.remove(&database::TOKEN);
+                own.transpose().map_err(TokenError::damaged(&database))
+            }
             attributes => Ok(attributes),
         }
     }
 
     fn object(&self, name: &str) -> Result<Option<Attributes>, TokenError> {
-        let path = self.file(name);
-        match files::read(&path, MAX_SMALL_FILE) {
-            Err(TokenError::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            content => object_file::decode(&content?).map(Some).map_err(TokenError::damaged(&path)),
-        }
+        files::read_object(&self.file(name), MAX_SMALL_FILE)
     }
 }
 
@@ -286,5 +320,38 @@ mod tests {
             [(whole, header)]
         );
         assert!(matches!(&errors[..], [TokenError::Damaged { path, .. }] if path == damaged.path()));
+    }
+
+    const HEADER: Header = Header { label: [b'a'; 32], serial: [b'1'; 16], flags: 0b001 };
+
+    fn header_of_softhsm(header: Header) -> Vec<u8> {
+        object_file::encode(&header.attributes().with(OFFICER_KEY, vec![7; 72]))
+    }
+
+    #[test]
+    fn incomplete_header_of_softhsm_is_not_overwritten() {
+        let folder = tempfile::tempdir().unwrap();
+        let token = TokenDirectory::new(folder.path());
+        let whole = header_of_softhsm(HEADER);
+
+        for len in 0..whole.len() {
+            let mut file = File::create(token.file(TOKEN_FILE)).unwrap();
+            file.write_all(&whole[..len]).unwrap();
+            file.set_modified(std::time::UNIX_EPOCH).unwrap();
+
+            assert!(token.write_header(&Header { flags: 0, ..HEADER }).is_err(), "{len} bytes");
+            assert_eq!(fs::read(token.file(TOKEN_FILE)).unwrap(), whole[..len]);
+        }
+    }
+
+    #[test]
+    fn changed_header_does_not_hide_later_flags_of_softhsm() {
+        let folder = tempfile::tempdir().unwrap();
+        let token = TokenDirectory::new(folder.path());
+        fs::write(token.file(TOKEN_FILE), header_of_softhsm(HEADER)).unwrap();
+
+        token.write_header(&Header { flags: 0b011, ..HEADER }).unwrap();
+        fs::write(token.file(TOKEN_FILE), header_of_softhsm(Header { flags: 0b100, ..HEADER })).unwrap();
+        assert_eq!(token.header().unwrap(), Some(Header { flags: 0b110, ..HEADER }));
     }
 }

@@ -1,6 +1,6 @@
 //! Reads numbers and bytes whose lengths stand before them. A length is checked before memory is taken.
 
-use strongroom_model::{AttributeType, Attributes, Shape, Value};
+use strongroom_model::{AttributeType, Shape, Value};
 
 /// The rest of some bytes.
 pub(crate) struct Input<'a>(&'a [u8]);
@@ -38,22 +38,30 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Adds an attribute to those of an object.
+/// Returns a value with the type that its attribute has in PKCS#11.
 ///
 /// # Errors
 ///
-/// The object has the attribute already, or the attribute has another type of value in PKCS#11.
-pub(crate) fn add(to: &mut Attributes, attribute: AttributeType, value: Value) -> Result<(), String> {
-    let fits = |shape| match (&value, shape) {
-        // It may be encrypted, which makes it longer.
-        (Value::Bytes(_), Shape::Date) => true,
-        _ => value.has_shape(shape),
+/// The value can't have that type.
+pub(crate) fn typed(attribute: AttributeType, value: Value) -> Result<Value, String> {
+    let Some(shape) = attribute.shape().filter(|shape| !value.has_shape(*shape)) else { return Ok(value) };
+
+    // SoftHSM stores the application's bytes for an attribute whose type it doesn't know, as in templates.
+    let converted = match (value, shape) {
+        // A date may be encrypted, which makes it longer.
+        (date @ Value::Bytes(_), Shape::Date) => Some(date),
+        (Value::Bytes(bytes), Shape::Bool) if bytes.len() == 1 => Some(Value::Bool(bytes[0] != 0)),
+        (Value::Bytes(bytes), Shape::Ulong) => {
+            bytes[..].try_into().ok().map(|number| Value::Ulong(u64::from_ne_bytes(number)))
+        }
+        (Value::Bytes(bytes), Shape::Mechanisms) => native_mechanisms(&bytes),
+        _ => None,
     };
-    if !attribute.shape().is_none_or(fits) {
-        return Err(format!("{attribute} has a value of the wrong type"));
-    }
-    match to.set(attribute, value) {
-        None => Ok(()),
-        Some(_) => Err(format!("it has {attribute} twice")),
-    }
+    converted.ok_or_else(|| format!("{attribute} has a value of the wrong type"))
+}
+
+/// Reads a list of mechanisms as the machine has it in memory.
+fn native_mechanisms(bytes: &[u8]) -> Option<Value> {
+    let (numbers, []) = bytes.as_chunks::<8>() else { return None };
+    Some(Value::Mechanisms(numbers.iter().map(|number| u64::from_ne_bytes(*number)).collect()))
 }

@@ -15,6 +15,11 @@ pub enum TokenError {
         /// The system's error.
         error: io::Error,
     },
+    /// This process can't read an object's file, which may be intact.
+    #[error(
+        "{0}; run the command as a user who can read it, or move that file away to do without its object"
+    )]
+    UnreadableObject(String),
     /// The directory has no token.
     #[error("{} has no tokens of SoftHSM: name the directory that softhsm2.conf has as directories.tokendir", .0.display())]
     NoToken(PathBuf),
@@ -32,6 +37,9 @@ pub enum TokenError {
         /// What is wrong with it.
         problem: String,
     },
+    /// The directory has a token in each of SoftHSM's two formats.
+    #[error("{} has both a database and object files: move away those that objectstore.backend doesn't select", .0.display())]
+    TwoFormats(PathBuf),
     /// Strongroom has created the token in SoftHSM's place.
     #[error("{} isn't a token of SoftHSM, but was created after `strongroom softhsm on`: name the others with --token", .0.display())]
     OfStrongroom(PathBuf),

@@ -3,7 +3,7 @@
 
 use strongroom_model::{AttributeType, Attributes, Value};
 
-use crate::encoding::{Input, add};
+use crate::encoding::{Input, typed};
 
 /// The kinds of values. Those in a template have the same numbers.
 const BOOL: u64 = 1;
@@ -28,8 +28,8 @@ pub fn decode(content: &[u8]) -> Result<Attributes, String> {
 
 fn attributes(mut input: Input<'_>, nested: bool) -> Result<Attributes, String> {
     let mut attributes = Attributes::new();
-    while !input.is_empty() {
-        let attribute = AttributeType(input.number()?);
+    // SoftHSM also ignores an incomplete number at the end.
+    while let Ok(attribute) = input.number().map(AttributeType) {
         let kind = input.number()?;
         let value = match kind {
             BOOL => Value::Bool(input.array::<1>()? != [0]),
@@ -49,7 +49,7 @@ fn attributes(mut input: Input<'_>, nested: bool) -> Result<Attributes, String> 
             }
             _ => return Err(format!("{attribute} has a value of the unknown kind {kind}")),
         };
-        add(&mut attributes, attribute, value)?;
+        attributes.set(attribute, typed(attribute, value)?);
     }
     Ok(attributes)
 }
@@ -102,15 +102,22 @@ mod tests {
         let whole = parts.concat();
         assert_eq!(decode(&whole), Ok(expected));
 
-        // A file that ends between two attributes can't be told from a whole one.
-        let mut ends = vec![0, 8];
+        // SoftHSM accepts a file that ends before the number of an attribute is complete.
+        let mut ends = vec![8];
         ends.extend(parts.iter().scan(0, |end, part| {
             *end += part.len();
             Some(*end)
         }));
-        for len in (0..whole.len()).filter(|len| !ends.contains(len)) {
-            assert!(decode(&whole[..len]).is_err(), "{len} of {} bytes", whole.len());
+        for len in 1..whole.len() {
+            let is_accepted = ends.iter().any(|end| (*end..end + 8).contains(&len));
+            assert_eq!(decode(&whole[..len]).is_ok(), is_accepted, "{len} of {} bytes", whole.len());
         }
+    }
+
+    #[test]
+    fn last_value_of_a_repeated_attribute_counts() {
+        let content = file(&[1, A::CLASS.0, ULONG, 3, A::CLASS.0, ULONG, 4], &[]);
+        assert_eq!(decode(&content), Ok(Attributes::new().with(A::CLASS, 4)));
     }
 
     #[test]
@@ -121,7 +128,7 @@ mod tests {
             (file(&[1, A::LABEL.0, BYTES, u64::MAX], b"hi"), "ends too early"),
             (file(&[1, A::ALLOWED_MECHANISMS.0, MECHANISMS, 1 << 61], b"hi"), "ends too early"),
             (file(&[1, A::LABEL.0, ULONG, 1], &[]), "CKA_LABEL has a value of the wrong type"),
-            (file(&[1, A::LABEL.0, BYTES, 0, A::LABEL.0, BYTES, 0], &[]), "CKA_LABEL twice"),
+            (file(&[1, A::SIGN.0, BYTES, 2], b"hi"), "CKA_SIGN has a value of the wrong type"),
             (file(&[1, A::UNWRAP_TEMPLATE.0, TEMPLATE, nested.len() as u64], &nested), "unknown kind 4"),
         ] {
             let refused = decode(&content).unwrap_err();

@@ -1,8 +1,8 @@
 //! Reads the tokens of SoftHSM 2 with all their objects, in both formats: a file for each object, or an SQLite database.
 //!
 //! SoftHSM's source defines the formats: `src/lib/object_store` and `src/lib/data_mgr` in
-//! <https://github.com/softhsm/SoftHSMv2>. This crate never changes SoftHSM's files. It refuses a token that
-//! it can't read completely, so that no key is lost unnoticed.
+//! <https://github.com/softhsm/SoftHSMv2>. This crate never changes SoftHSM's files. Like SoftHSM, it reads
+//! the other objects of a token if one is unreadable. It reports that object, so no key is lost unnoticed.
 
 #![forbid(unsafe_code)]
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_model::{AttributeType as A, Attributes, Blob, Role, Shape, Value};
 use strongroom_softhsm_files::header::{self, LABEL, OFFICER_KEY, SERIAL, USER_KEY};
-use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory, TokenError, database, files, object_file};
+use strongroom_softhsm_files::{TOKEN_FILE, TokenDirectory, TokenError, database, files};
 
 use crate::sealed::{SealedKey, TokenKey};
 
@@ -23,7 +23,12 @@ pub struct Token {
     officer_key: SealedKey,
     user_key: Option<SealedKey>,
     pub(crate) objects: BTreeMap<String, Attributes>,
+    /// The objects that are damaged or that this user may not read, by name.
+    unreadable: BTreeMap<String, TokenError>,
 }
+
+/// What reading each object has returned, by name.
+type ReadResults = BTreeMap<String, Result<Attributes, TokenError>>;
 
 /// An object of a token, decrypted.
 #[derive(Debug)]
@@ -32,12 +37,14 @@ pub struct Object {
     pub name: String,
     /// Its attributes. There are none if SoftHSM was interrupted while it created the object.
     pub attributes: Attributes,
+    /// Why the object can't be read. It has no attributes then.
+    pub damage: Option<String>,
 }
 
 /// The tokens in a directory.
 #[derive(Debug, Default)]
 pub struct Tokens {
-    /// The tokens that were read completely, in the order of their slots.
+    /// The tokens that were read, in the order of their slots.
     pub tokens: Vec<Token>,
     /// Why each of the others wasn't.
     pub unreadable: Vec<TokenError>,
@@ -100,15 +107,35 @@ impl Token {
         self.officer_key.open(pin).is_some()
     }
 
-    /// Returns all objects.
+    /// Returns all objects, including damaged ones.
     ///
     /// # Errors
     ///
-    /// [`TokenError::WrongPin`], [`TokenError::NoPin`], or [`TokenError::Damaged`] for an object that can't be decrypted.
+    /// [`TokenError::WrongPin`], [`TokenError::NoPin`], or [`TokenError::UnreadableObject`].
     pub fn open(&self, pin: &[u8]) -> Result<Vec<Object>, TokenError> {
         let sealed = self.user_key.as_ref().ok_or_else(|| TokenError::NoPin(self.label.clone()))?;
         let key = sealed.open(pin).ok_or_else(|| TokenError::WrongPin(self.label.clone()))?;
-        self.decrypt_all(&key)
+
+        let mut objects = Vec::new();
+        for (name, attributes) in &self.objects {
+            objects.push(match decrypt(&key, attributes) {
+                Ok(attributes) => Object { name: name.clone(), attributes, damage: None },
+                Err(attribute) => Object::damaged(name, format!("its {attribute} can't be decrypted")),
+            });
+        }
+
+        for (name, error) in &self.unreadable {
+            match error {
+                TokenError::Damaged { problem, .. } => objects.push(Object::damaged(name, problem.clone())),
+                error => return Err(TokenError::UnreadableObject(error.to_string())),
+            }
+        }
+        Ok(objects)
+    }
+
+    /// Returns the names of the objects that can't be read.
+    pub fn unreadable(&self) -> impl Iterator<Item = &str> {
+        self.unreadable.keys().map(String::as_str)
     }
 
     /// Returns the token's key as a role's PIN encrypts it.
@@ -116,74 +143,70 @@ impl Token {
         if role == Role::Admin { Some(&self.officer_key) } else { self.user_key.as_ref() }
     }
 
-    fn decrypt_all(&self, key: &TokenKey) -> Result<Vec<Object>, TokenError> {
-        let open = |(name, attributes): (&String, &Attributes)| {
-            let attributes = decrypt(key, attributes).map_err(|attribute| TokenError::Damaged {
-                path: self.path.join(name),
-                problem: format!("its {attribute} can't be decrypted"),
-            })?;
-            Ok(Object { name: name.clone(), attributes })
-        };
-        self.objects.iter().map(open).collect()
-    }
-
     /// Reads the token in a directory. Returns `None` if there is none.
     pub fn read(path: &Path) -> Result<Option<Self>, TokenError> {
-        let entries = files::entries(path)?;
-        let is_object = |path: &&PathBuf| path.extension().is_some_and(|extension| extension == "object");
-        let object_files: Vec<&PathBuf> = entries.iter().filter(is_object).collect();
-        let database = path.join(database::FILE);
-        match (entries.contains(&database), object_files.is_empty()) {
-            (false, true) => Ok(None),
-            (true, true) => Self::from_database(path, &database).map(Some),
-            (false, false) => Self::from_files(path, &object_files).map(Some),
-            (true, false) => {
-                Err(TokenError::damaged(path)("it has both a database and object files".to_owned()))
+        files::retry_while_in_use(|| {
+            // Databases and older versions of SoftHSM have no such file.
+            let generation = || match files::read(&path.join(GENERATION_FILE), 8) {
+                Err(error @ TokenError::InUse(_)) => Err(error),
+                read => Ok(read.ok()),
+            };
+            let before = generation()?;
+            let token = Self::read_once(path)?;
+
+            if generation()? != before {
+                return Err(TokenError::InUse(path.to_owned()));
             }
+            Ok(token)
+        })
+    }
+
+    fn read_once(path: &Path) -> Result<Option<Self>, TokenError> {
+        let mut entries = files::entries(path)?;
+        let database = path.join(database::FILE);
+        let has_database = entries.contains(&database);
+        entries.retain(|path| path.extension().is_some_and(|extension| extension == "object"));
+
+        match (has_database, entries.contains(&path.join(TOKEN_FILE))) {
+            (true, true) => Err(TokenError::TwoFormats(path.to_owned())),
+            (true, false) => Self::from_database(path, &database).map(Some),
+            (false, _) if entries.is_empty() => Ok(None),
+            (false, _) => Self::from_files(path, &entries).map(Some),
         }
     }
 
-    fn from_files(path: &Path, object_files: &[&PathBuf]) -> Result<Self, TokenError> {
-        let generation = || match files::read(&path.join(GENERATION_FILE), 8) {
-            // Older versions of SoftHSM have no such file.
-            Err(TokenError::Io { error, .. }) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            read => read.map(Some),
-        };
-        let before = generation()?;
-        let mut objects = BTreeMap::new();
+    fn from_files(path: &Path, object_files: &[PathBuf]) -> Result<Self, TokenError> {
+        let mut objects = ReadResults::new();
         for file in object_files {
-            // SoftHSM locks this file while it changes several attributes.
-            let _unchanged = files::open_if_there(&file.with_extension("lock"))?;
-            let content = files::read(file, MAX_OBJECT_FILE)?;
-            let attributes = object_file::decode(&content).map_err(TokenError::damaged(file))?;
             let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            objects.insert(name, attributes);
+            match read_object(file).transpose() {
+                Some(Err(error @ TokenError::InUse(_))) => return Err(error),
+                Some(result) => _ = objects.insert(name, result),
+                // SoftHSM has just deleted the object.
+                None => {}
+            }
         }
-        if generation()? != before {
-            return Err(TokenError::InUse(path.to_owned()));
-        }
+
         let own = objects
             .remove(TOKEN_FILE)
-            .ok_or_else(|| TokenError::damaged(path)(format!("it has no file {TOKEN_FILE}")))?;
+            .ok_or_else(|| TokenError::damaged(path)(format!("it has no file {TOKEN_FILE}")))??;
         Self::new(path, &path.join(TOKEN_FILE), &own, objects)
     }
 
     fn from_database(path: &Path, database: &Path) -> Result<Self, TokenError> {
-        let mut objects = database::read(database)?;
-        let own = objects.remove(&database::TOKEN).ok_or_else(|| {
+        let mut objects: ReadResults = database::read(database)?
+            .into_iter()
+            .map(|(number, object)| (number.to_string(), object.map_err(TokenError::damaged(database))))
+            .collect();
+
+        let own = objects.remove(&database::TOKEN.to_string()).ok_or_else(|| {
             TokenError::damaged(database)("the object with the token's attributes is missing".to_owned())
-        })?;
-        let objects = objects.into_iter().map(|(number, object)| (number.to_string(), object)).collect();
+        })??;
         Self::new(path, database, &own, objects)
     }
 
     /// Creates a token from its own attributes, which are in `file`.
-    fn new(
-        path: &Path,
-        file: &Path,
-        own: &Attributes,
-        objects: BTreeMap<String, Attributes>,
-    ) -> Result<Self, TokenError> {
+    fn new(path: &Path, file: &Path, own: &Attributes, results: ReadResults) -> Result<Self, TokenError> {
         let missing =
             |what: &str| TokenError::damaged(file)(format!("the token's {what} is missing or wrong"));
         let text =
@@ -196,6 +219,16 @@ impl Token {
             Some(sealed) => Some(SealedKey::new(sealed).ok_or_else(|| missing("key for the user"))?),
             None => None,
         };
+
+        let mut objects = BTreeMap::new();
+        let mut unreadable = BTreeMap::new();
+        for (name, result) in results {
+            match result {
+                Ok(attributes) => _ = objects.insert(name, attributes),
+                Err(error) => _ = unreadable.insert(name, error),
+            }
+        }
+
         Ok(Self {
             path: path.to_owned(),
             label: text(LABEL, "label")?,
@@ -203,7 +236,14 @@ impl Token {
             officer_key: officer_key.ok_or_else(|| missing("key for the officer"))?,
             user_key,
             objects,
+            unreadable,
         })
+    }
+}
+
+impl Object {
+    fn damaged(name: &str, problem: String) -> Self {
+        Self { name: name.to_owned(), attributes: Attributes::new(), damage: Some(problem) }
     }
 }
 
@@ -211,6 +251,16 @@ impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:?} with {} objects", self.label, self.objects.len())
     }
+}
+
+fn read_object(file: &Path) -> Result<Option<Attributes>, TokenError> {
+    // SoftHSM locks this file while it changes several attributes, but reads objects without it.
+    let lock = files::open_if_there(&file.with_extension("lock"));
+    if let Err(error @ TokenError::InUse(_)) = lock {
+        return Err(error);
+    }
+
+    files::read_object(file, MAX_OBJECT_FILE)
 }
 
 /// SoftHSM takes an object for private if it doesn't say otherwise.
@@ -241,7 +291,8 @@ fn is_encrypted(attribute: A, value: &Blob) -> bool {
 mod tests {
     use std::fs;
 
-    use super::object_file::encode;
+    use strongroom_softhsm_files::object_file::encode;
+
     use super::*;
     use crate::sealed::tests::{encrypt, seal};
 
@@ -258,6 +309,9 @@ mod tests {
         fs::write(folder.join(TOKEN_FILE), encode(&own)).unwrap();
         for (name, content) in objects {
             fs::write(folder.join(name), content).unwrap();
+            // A new file that is incomplete would be read again for a second.
+            let file = fs::File::options().write(true).open(folder.join(name)).unwrap();
+            file.set_modified(std::time::UNIX_EPOCH).unwrap();
         }
     }
 
@@ -296,11 +350,25 @@ mod tests {
     }
 
     #[test]
-    fn partly_unreadable_token_is_refused() {
-        let damaged = encode(&object(true).with(A::LABEL, vec![1; 40]));
-        let cut = &encode(&object(false).with(A::LABEL, &b"known"[..]))[..50];
+    fn damaged_objects_are_reported_beside_the_others() {
+        let folder = tempfile::tempdir().unwrap();
+        let whole = encode(&object(false).with(A::LABEL, &b"known"[..]));
+        let undecryptable = encode(&object(true).with(A::LABEL, vec![1; 40]));
+        let cut = whole[..whole.len() - 1].to_vec();
+        write(folder.path(), &[("a.object", undecryptable), ("b.object", whole), ("c.object", cut)]);
+
+        let token = read(folder.path()).unwrap().tokens.remove(0);
+        assert!(token.unreadable().eq(["c.object"]));
+        let objects = token.open(b"1234").unwrap();
+        let damage: Vec<_> = objects.iter().map(|object| object.damage.as_deref()).collect();
+        assert_eq!(damage, [Some("its CKA_LABEL can't be decrypted"), None, Some("it ends too early")]);
+    }
+
+    #[test]
+    fn token_without_a_usable_header_is_refused() {
+        let cut = encode(&object(false))[..20].to_vec();
         for (objects, problem) in [
-            (vec![("a.object", cut.to_vec())], "a.object is damaged: it ends too early"),
+            (vec![("token.object", cut)], "token.object is damaged: it ends too early"),
             (vec![("token.object", encode(&object(false)))], "the token's label is missing"),
             (vec![("sqlite3.db", Vec::new())], "both a database and object files"),
         ] {
@@ -316,11 +384,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         assert!(matches!(read(folder.path()), Err(TokenError::NoToken(_))));
         assert!(matches!(read(&folder.path().join("absent")), Err(TokenError::Io { .. })));
-        write(folder.path(), &[("a.object", damaged)]);
+        write(folder.path(), &[("a.object", encode(&object(false)))]);
         let token = read(folder.path()).unwrap().tokens.remove(0);
         assert!(matches!(token.open(b"4321"), Err(TokenError::WrongPin(_))));
-        let refused = token.open(b"1234").unwrap_err().to_string();
-        assert!(refused.contains("its CKA_LABEL can't be decrypted"), "{refused}");
         fs::remove_file(folder.path().join(TOKEN_FILE)).unwrap();
         assert!(matches!(read(folder.path()), Err(TokenError::Damaged { .. })));
     }

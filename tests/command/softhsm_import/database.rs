@@ -68,6 +68,10 @@ fn a_token_in_a_database_has_the_same_objects() {
         .args(["softhsm", "with", "files", "down"])
         .env("SOFTHSM2_CONF", softhsm.config()));
 
+    // SQLite ignores a journal whose header is still zero.
+    fs::write(folder.join("sqlite3.db-journal"), [0; 512]).expect("a file");
+    assert_eq!(read(&folder).expect("a token").tokens.len(), 1);
+
     fs::write(folder.join("sqlite3.db-journal"), "unfinished").expect("a file");
     let refusal = softhsm.refusal(&["--pin", PIN, "--cluster", "other"]);
     assert!(refusal.contains("sqlite3.db-journal has an unfinished change"), "{refusal}");

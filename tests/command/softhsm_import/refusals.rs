@@ -1,4 +1,4 @@
-//! What can't be imported completely is refused before a cluster is created.
+//! A token that can't be read is refused before a cluster is created.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -44,6 +44,20 @@ fn unreadable_token_creates_no_cluster() {
     refused(&["--pin", PIN, "--token", "one", "--cluster", "a/b"], "a cluster's name has");
 
     fs::remove_dir_all(softhsm.folder_of("two")).expect("a folder");
+    let header = softhsm.folder_of("one").join("token.object");
+    let whole = fs::read(&header).expect("a file");
+    fs::write(&header, &whole[..whole.len() - 1]).expect("a file");
+    refused(&["--pin", PIN], "is damaged: it ends too early");
+    refused(&["--pin", PIN, "--token", "one"], "is damaged: it ends too early");
+}
+
+#[test]
+fn token_with_a_file_that_stays_locked_is_refused() {
+    let cluster = Cluster::start();
+    let softhsm = SoftHsm::new(&cluster);
+    softhsm.create("one", PIN);
+    softhsm.tool("one", PIN, &["--keygen", "--key-type", "AES:32", "--label", "aes"]);
+
     for path in object_files(&softhsm) {
         for locked in [path.clone(), path.with_extension("lock")] {
             let file = File::options().read(true).write(true).open(&locked).expect("a file");
@@ -52,11 +66,6 @@ fn unreadable_token_creates_no_cluster() {
             let refusal = softhsm.refusal(&["--pin", PIN]);
             assert!(refusal.contains("end the programs that use SoftHSM"), "{refusal}");
         }
-        let whole = fs::read(&path).expect("a file");
-        fs::write(&path, &whole[..whole.len() - 1]).expect("a file");
-        refused(&["--pin", PIN], "is damaged: it ends too early");
-        refused(&["--pin", PIN, "--token", "one"], "is damaged: it ends too early");
-        fs::write(&path, whole).expect("a file");
     }
 }
 

@@ -27,6 +27,10 @@ const FIRST_NEW_HANDLE: u64 = 1 << 30;
 /// Stands for the name of an object in the overlay that another key has encrypted.
 const UNREADABLE_CHANGE: &str =
     "one in strongroom.changes: restore the earlier token.object, or move that file away";
+const UNPROTECTED_COPY: &str =
+    "strongroom.key there gives its keys without the PIN: log in once while it can be written";
+const DIVERGED: &str = "SoftHSM's files have changed or were restored, and the earlier changes in \
+                        strongroom.changes still apply: move that file away to get only SoftHSM's objects and PINs";
 
 /// A token that SoftHSM wrote.
 pub(crate) struct ImportedToken {
@@ -60,13 +64,13 @@ impl ImportedToken {
         let copy = UnprotectedCopy::read(directory, &mut overlay).map_err(TokenServiceError::in_addition)?;
 
         let state = State {
+            skipped: overlay.unreadable().map(str::to_owned).collect(),
             overlay,
             copy,
             stamps,
             keys: BTreeMap::new(),
             ids: HashMap::new(),
             loading: HashSet::new(),
-            skipped: Vec::new(),
         };
         Ok(Arc::new(Self {
             directory: directory.clone(),
@@ -116,6 +120,7 @@ impl ImportedToken {
             return Ok(());
         }
         let Some(keys) = state.open(&self.directory, role, pin) else { return Ok(()) };
+        state.overlay.remove_retired_pins();
 
         // Tickets are valid for each daemon that has got the PIN, and can't be forged without it.
         if state.keys.is_empty() {
@@ -151,20 +156,24 @@ impl ImportedToken {
     /// Returns what each program must tell its user.
     pub(crate) fn warning(&self) -> Option<String> {
         let state = self.state.lock();
+        let mut warnings = Vec::new();
+
         if let Some(first) = state.skipped.first() {
-            return Some(format!("{} of its objects can't be read, such as {first}", state.skipped.len()));
+            warnings.push(format!("{} of its objects can't be read, such as {first}", state.skipped.len()));
+        }
+        if let Some(error) = state.overlay.compaction_error() {
+            warnings.push(format!(
+                "an earlier PIN still decrypts strongroom.changes, because that file can't be rewritten ({error}): \
+                 log in once as its owner"
+            ));
         }
         if state.copy.is_some() && !state.keys.is_empty() {
-            let line =
-                "strongroom.key there gives its keys without the PIN: log in once while it can be written";
-            return Some(line.to_owned());
+            warnings.push(UNPROTECTED_COPY.to_owned());
+        } else if state.overlay.has_diverged() {
+            warnings.push(DIVERGED.to_owned());
         }
 
-        state.overlay.has_diverged().then(|| {
-            "SoftHSM's files have changed or were restored, and the earlier changes in strongroom.changes still \
-             apply: move that file away to get only SoftHSM's objects and PINs"
-                .to_owned()
-        })
+        (!warnings.is_empty()).then(|| warnings.join("; "))
     }
 
     fn load(&self, cluster: &Cluster, keys: Option<&Keys>) -> Result<()> {
@@ -267,7 +276,7 @@ impl State {
         let of_officer = || self.keys.get(&Role::Admin).filter(|keys| self.overlay.is_readable_with(keys));
         let keys = self.keys.get(&role).or_else(of_officer);
 
-        keys.and_then(|keys| Pin::seal(keys, &user.password, user.epoch)).ok_or_else(|| {
+        keys.and_then(|keys| self.overlay.seal_pin(role, keys, &user.password, user.epoch)).ok_or_else(|| {
             let message = "only the present user PIN decrypts strongroom.changes: change it with C_SetPIN";
             Error::new(ReturnCode::FUNCTION_FAILED, message)
         })

@@ -9,7 +9,7 @@ use strongroom_crypto::bare_point;
 use strongroom_crypto::password::{self, HashCost};
 use strongroom_model::{AttributeType as A, Attributes, Role, Value, hex, without_leading_zeros};
 use strongroom_node::state::{Record, RecordKey, User};
-use strongroom_softhsm::{Edit, Keys, ObjectId, Overlay, Pin};
+use strongroom_softhsm::{Edit, Keys, ObjectId, Overlay};
 use strongroom_softhsm_files::{TokenDirectory, files};
 
 use super::{TokenServiceError, open_in_memory, user_name};
@@ -107,7 +107,7 @@ impl UnprotectedCopy {
 
         let mut edits = Vec::new();
         for (&other, user) in &self.users {
-            let sealed = Pin::seal(&keys, &user.password, user.epoch)?;
+            let sealed = overlay.seal_pin(other, &keys, &user.password, user.epoch)?;
             if other != role {
                 edits.push(Edit::SetPin(other, Some(sealed.tentative())));
             } else if is_changed_pin {

@@ -15,6 +15,9 @@ const LOCK_PAUSE: Duration = Duration::from_millis(2);
 
 /// The key of the record with SoftHSM's fingerprint at the last change.
 pub(super) const BASE: &[u8] = b"b";
+/// The first byte of the key of the SO's PIN record, and of the user's.
+pub(super) const OFFICER_PIN: u8 = b's';
+pub(super) const USER_PIN: u8 = b'u';
 
 pub(super) struct OverlayFile {
     pub(super) directory: TokenDirectory,
@@ -22,13 +25,26 @@ pub(super) struct OverlayFile {
     pub(super) records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Records that the next commit writes.
     deferred: Vec<Write>,
+    /// Whether the log still has a PIN record that was replaced or deleted.
+    pub(super) has_retired_pins: bool,
+    /// Why the last commit couldn't remove those records from the log.
+    pub(super) compaction_error: Option<io::Error>,
 }
 
 impl OverlayFile {
     pub(super) fn open(directory: TokenDirectory) -> Result<Self, StoreError> {
-        let mut file = Self { directory, store: None, records: BTreeMap::new(), deferred: Vec::new() };
-        if file.directory.overlay().exists() {
-            let store = FileStore::open(&file.directory.overlay())?;
+        let path = directory.overlay();
+        let mut file = Self {
+            directory,
+            store: None,
+            records: BTreeMap::new(),
+            deferred: Vec::new(),
+            has_retired_pins: false,
+            compaction_error: None,
+        };
+
+        if path.exists() {
+            let store = FileStore::open_with_history(&path, |key| file.has_retired_pins |= is_pin_key(key))?;
             let snapshot = store.load()?;
             file.records.extend(snapshot.records);
             file.store = Some((store, snapshot.revision));
@@ -82,10 +98,17 @@ impl OverlayFile {
 
         self.deferred.clear();
         for Write { key, value } in writes {
-            match value {
+            let is_pin = is_pin_key(&key);
+            let old = match value {
                 Some(value) => self.records.insert(key, value),
                 None => self.records.remove(&key),
             };
+            self.has_retired_pins |= is_pin && old.is_some_and(|old| !old.is_empty());
+        }
+
+        if self.has_retired_pins {
+            self.compaction_error = self.store.as_ref().and_then(|(store, _)| store.compact().err());
+            self.has_retired_pins = self.compaction_error.is_some();
         }
         Ok(())
     }
@@ -100,4 +123,9 @@ impl OverlayFile {
         }
         Err(io::Error::other("another process has locked the token"))
     }
+}
+
+/// Returns whether a key is that of a PIN record.
+pub(super) fn is_pin_key(key: &[u8]) -> bool {
+    matches!(key, [OFFICER_PIN | USER_PIN, ..])
 }

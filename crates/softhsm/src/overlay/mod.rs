@@ -4,10 +4,11 @@
 //! new version appears, and no record is lost. `docs/internals/softhsm-mode.md` has the format.
 
 mod file;
+mod login;
 mod pins;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::Path;
 
 use strongroom_crypto::digest::digest;
 use strongroom_formats::{NEWEST, read, v2, write};
@@ -150,35 +151,9 @@ impl Overlay {
         objects.collect()
     }
 
-    /// Returns a number that changes with a role's PIN; `None` if it has no PIN.
-    pub fn epoch(&self, role: Role) -> Option<u64> {
-        match self.file.records.get(&self.pin_key(role)) {
-            Some(record) => Pin::decode(record).map(|pin| pin.epoch),
-            None => self.token.sealed_key(role).map(|key| ObjectId::of(&[&key.0]).0),
-        }
-    }
-
-    /// Returns what a PIN decrypts; `None` if it's wrong.
-    pub fn unlock(&mut self, role: Role, pin: &[u8]) -> Option<Keys> {
-        // The module puts a PIN with a line end between two zeros.
-        let raw = if let [0, raw @ .., 0] = pin { raw } else { pin };
-        let of_softhsm = || self.token.sealed_key(role)?.open(raw).map(|key| Keys::of_softhsm(&key));
-
-        let key = self.pin_key(role);
-        let Some(record) = self.file.records.get(&key) else { return of_softhsm() };
-        let mut own = Pin::decode(record)?;
-        if !own.is_tentative {
-            return own.open(pin);
-        }
-
-        own.is_tentative = false;
-        let (keys, value) = match of_softhsm().filter(|keys| self.is_readable_with(keys)) {
-            Some(keys) => (keys, None),
-            None => (own.open(pin)?, Some(own.encode())),
-        };
-        // On a read-only token, both PINs stay valid.
-        let _ = self.file.commit(vec![Write { key, value }]);
-        Some(keys)
+    /// Returns the names of SoftHSM's objects that can't be read.
+    pub fn unreadable(&self) -> impl Iterator<Item = &str> {
+        self.token.unreadable()
     }
 
     /// Returns whether keys decrypt all new and changed objects.
@@ -225,19 +200,26 @@ impl Overlay {
             return false;
         }
 
-        // A restored file has the same content, so only its time tells that a change was meant to be undone.
-        let changed = |path: PathBuf| files::stamp(&path).ok().map(|stamp| stamp.changed);
-        let last_change = changed(self.file.directory.overlay()).unwrap_or(i128::MAX);
-        let mut hidden: Vec<&str> = self.records().filter_map(|(id, _)| self.name(id)).collect();
-        if ROLES.into_iter().any(|role| self.has_own_pin(role)) {
-            hidden.push(TOKEN_FILE);
-        }
-        if !hidden.is_empty() {
-            hidden.push(database::FILE);
-        }
+        self.file.records.get(BASE).is_some_and(|base| *base != self.fingerprint) || self.was_restored()
+    }
 
-        self.file.records.get(BASE).is_some_and(|base| *base != self.fingerprint)
-            || hidden.into_iter().any(|name| changed(self.token.path().join(name)) > Some(last_change))
+    /// A restored file has the same content, so only its times tell that a change was meant to be undone.
+    fn was_restored(&self) -> bool {
+        let overlay = self.file.directory.overlay();
+        let changed = |path: &Path| files::stamp(path).ok().map(|stamp| stamp.changed);
+        let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
+
+        let last_change = changed(&overlay).unwrap_or(i128::MAX);
+        let is_newer = |name: &str| changed(&self.token.path().join(name)) > Some(last_change);
+        // SoftHSM rewrites these files when it merely logs in, but never sets their modification time back.
+        let is_older_copy =
+            |name: &str| is_newer(name) && modified(&self.token.path().join(name)) < modified(&overlay);
+
+        let hidden: Vec<&str> = self.records().filter_map(|(id, _)| self.name(id)).collect();
+        let hides_pin = ROLES.into_iter().any(|role| self.has_own_pin(role));
+        hidden.iter().any(|name| is_newer(name))
+            || (hides_pin && is_older_copy(TOKEN_FILE))
+            || ((hides_pin || !hidden.is_empty()) && is_older_copy(database::FILE))
     }
 
     fn encode(&self, edit: Edit) -> Write {
@@ -254,16 +236,8 @@ impl Overlay {
                 Write { key, value: Some(value) }
             }
             Edit::Delete(id) => Write { key: self.object_key(id), value: id.is_hash().then(Vec::new) },
-            Edit::SetPin(role, pin) => Write {
-                key: self.pin_key(role),
-                value: Some(pin.map(|pin| pin.encode()).unwrap_or_default()),
-            },
+            Edit::SetPin(role, pin) => self.pin_write(role, pin.as_ref()),
         }
-    }
-
-    fn has_own_pin(&self, role: Role) -> bool {
-        let record = self.file.records.get(&self.pin_key(role));
-        record.is_some_and(|record| Pin::decode(record).is_none_or(|pin| !pin.is_tentative))
     }
 
     fn record(&self, id: ObjectId) -> Option<&Vec<u8>> {
@@ -278,12 +252,6 @@ impl Overlay {
     /// With the serial number, another token that is copied over this one doesn't get its objects.
     fn object_key(&self, id: ObjectId) -> Vec<u8> {
         [b"o", self.token.serial().as_bytes(), &id.0.to_be_bytes()].concat()
-    }
-
-    fn pin_key(&self, role: Role) -> Vec<u8> {
-        let replaced = ObjectId::of(&[self.token.sealed_key(role).map_or(&[], |key| &key.0)]);
-        let kind = if role == Role::Admin { b"s" } else { b"u" };
-        [kind, self.token.serial().as_bytes(), &replaced.0.to_be_bytes()].concat()
     }
 }
 

@@ -33,23 +33,27 @@ pub(super) struct End {
 }
 
 impl Content {
-    pub(super) fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
+    /// Writes or deletes a record. Returns whether that supersedes a value with any bytes.
+    pub(super) fn apply(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
         let size = |value: &[u8]| 8 + key.len() + value.len();
         let old = match value {
             Some(value) => self.records.insert(key.to_owned(), value.to_owned()),
             None => self.records.remove(key),
         };
         self.size = self.size + value.map_or(0, size) - old.as_deref().map_or(0, size);
+        old.is_some_and(|old| !old.is_empty())
     }
 
-    fn apply_body(&mut self, mut body: &[u8]) -> Option<()> {
+    fn apply_body(&mut self, mut body: &[u8], on_replaced: &mut impl FnMut(&[u8])) -> Option<()> {
         self.revision = Revision::from_le_bytes(take(&mut body)?);
         while !body.is_empty() {
             let key_len = u32::from_le_bytes(take(&mut body)?);
             let value_len = u32::from_le_bytes(take(&mut body)?);
             let key = body.split_off(..key_len as usize)?;
             let value = if value_len == DELETED { None } else { Some(body.split_off(..value_len as usize)?) };
-            self.apply(key, value);
+            if self.apply(key, value) {
+                on_replaced(key);
+            }
         }
         Some(())
     }
@@ -92,8 +96,8 @@ pub(super) fn is_of_later_version(file: &[u8]) -> bool {
 }
 
 /// Reads a file. It ignores an entry that is cut off, as in a copy that was made during a commit. The error
-/// describes any other damage.
-pub(super) fn decode(file: &[u8]) -> Result<(Content, End), String> {
+/// describes any other damage. `on_replaced` gets the key of each value that a later entry supersedes.
+pub(super) fn decode(file: &[u8], mut on_replaced: impl FnMut(&[u8])) -> Result<(Content, End), String> {
     let mut rest = file.strip_prefix(&MAGIC).ok_or("it isn't a store")?;
     let mut content = Content::default();
     let mut end = End::EMPTY;
@@ -105,7 +109,7 @@ pub(super) fn decode(file: &[u8]) -> Result<(Content, End), String> {
         }
         let Some((body, checksum)) = rest.split_off(..len as usize).zip(take(&mut rest)) else { break };
         end = end.after(body);
-        if end.checksum != checksum || content.apply_body(body).is_none() {
+        if end.checksum != checksum || content.apply_body(body, &mut on_replaced).is_none() {
             return Err(damaged());
         }
     }

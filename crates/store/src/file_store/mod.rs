@@ -50,13 +50,23 @@ impl FileStore {
     ///
     /// [`StoreError::Io`] and [`StoreError::Damaged`].
     pub fn open(path: &Path) -> Result<Self, StoreError> {
+        Self::open_with_history(path, |_| {})
+    }
+
+    /// Reads a file, and calls `on_replaced` with the key of each old value that is still in the file.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::open`].
+    pub fn open_with_history(path: &Path, on_replaced: impl FnMut(&[u8])) -> Result<Self, StoreError> {
         let file = files::read_regular(path, MAX_MIB).map_err(|error| StoreError::io("read", path, error))?;
         if entry::is_of_later_version(&file) {
             let error = io::Error::other("a later version has written it: upgrade Strongroom");
             return Err(StoreError::io("read", path, error));
         }
 
-        let (content, end) = entry::decode(&file).map_err(|what| StoreError::damaged(path, what))?;
+        let (content, end) =
+            entry::decode(&file, on_replaced).map_err(|what| StoreError::damaged(path, what))?;
         let state = State { content, end, len: file.len(), deferred: BTreeMap::new() };
         Ok(Self { path: path.to_owned(), state: Mutex::new(state) })
     }
@@ -85,6 +95,15 @@ impl FileStore {
 
         state.apply(&plan, base + changes.len() as u64);
         Ok(state.content.revision)
+    }
+
+    /// Rewrites the file without the old values of records.
+    ///
+    /// # Errors
+    ///
+    /// The file can't be replaced, or the new file would have another owner.
+    pub fn compact(&self) -> io::Result<()> {
+        self.compact_locked(&mut self.state.lock())
     }
 
     fn append(&self, base: Revision, changes: &[Vec<Write>], revision: Revision) -> Result<(), StoreError> {
@@ -123,19 +142,22 @@ impl FileStore {
         state.move_end(end);
         state.deferred.clear();
         state.apply(&plan, revision);
-        if state.len > 2 * state.content.size + MAX_GARBAGE {
-            let draft = self.path.with_extension("new");
-            // A killed process may have left one.
-            let _ = fs::remove_file(&draft);
-            if let Err(error) = self.compact(&mut state, &draft) {
-                tracing::debug!("{} can't be compacted: {error}", self.path.display());
-                let _ = fs::remove_file(&draft);
-            }
+        if state.len > 2 * state.content.size + MAX_GARBAGE
+            && let Err(error) = self.compact_locked(&mut state)
+        {
+            tracing::debug!("{} can't be compacted: {error}", self.path.display());
         }
         Ok(())
     }
 
-    fn compact(&self, state: &mut State, draft: &Path) -> io::Result<()> {
+    fn compact_locked(&self, state: &mut State) -> io::Result<()> {
+        let draft = self.path.with_extension("new");
+        // A killed process may have left one.
+        let _ = fs::remove_file(&draft);
+        self.replace_with_draft(state, &draft).inspect_err(|_| _ = fs::remove_file(&draft))
+    }
+
+    fn replace_with_draft(&self, state: &mut State, draft: &Path) -> io::Result<()> {
         let mut file = files::create(draft, files::access(&self.path)?.mode, IfExists::Fail)?;
         if !files::copy_access(&self.path, &file)? {
             return Err(io::Error::other("it would get another owner"));
@@ -234,7 +256,7 @@ mod tests {
         for at in 0..whole.len() {
             let mut changed = whole.clone();
             changed[at] ^= 0x40;
-            assert!(entry::decode(&changed).is_err(), "byte {at}");
+            assert!(entry::decode(&changed, |_| {}).is_err(), "byte {at}");
         }
     }
 

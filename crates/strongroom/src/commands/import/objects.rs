@@ -67,6 +67,10 @@ pub(super) fn import(session: &Session, objects: &[Object]) -> Result<Imported, 
 }
 
 fn import_one(session: &Session, object: &Object, imported: &mut Imported) -> Result<(), SkipReason> {
+    if let Some(damage) = &object.damage {
+        return Err(SkipReason::Refused(format!("it's damaged: {damage}")));
+    }
+
     let handle = create(session, &object.attributes)?;
     imported.count += 1;
     if object.attributes.bool(A::TRUSTED) == Some(true) {

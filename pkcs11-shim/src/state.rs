@@ -218,7 +218,8 @@ fn process_state() -> &'static ProcessState {
     }
 }
 
-/// Creates the first state of a process. A forked child copies the parent's module into it.
+/// Creates the first state of a process. A forked child copies the parent's module into it, unless SoftHSM's
+/// configuration has `library.reset_on_fork`.
 #[cold]
 fn replace(current: *mut ProcessState, old: Option<&'static ProcessState>) {
     /// The process that is creating a state, or 0. A value from the parent process doesn't count, since its thread
@@ -231,11 +232,12 @@ fn replace(current: *mut ProcessState, old: Option<&'static ProcessState>) {
         return;
     }
     if PROCESS_STATE.load(Ordering::Acquire) == current {
-        let module = old.and_then(ProcessState::inherited).map(|parents| {
-            let own = Module::in_child(&parents);
+        let module = old.and_then(ProcessState::inherited).and_then(|parents| {
+            let is_reset = token_directory::resets_on_fork(parents.slots());
+            let own = (!is_reset).then(|| Arc::new(Module::in_child(&parents)));
             // Other threads of the parent may have been using it, so the child mustn't drop it.
             std::mem::forget(parents);
-            Arc::new(own)
+            own
         });
         PROCESS_STATE.store(ProcessState::new(module), Ordering::Release);
     }

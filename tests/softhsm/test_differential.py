@@ -70,6 +70,8 @@ class Strict(Comparison):
         self.assertTrue(self.data(f"softhsm status --path {library}")["strict"])
         self.assertEqual(self.compare(library), [])
         self.check_so(library)
+        info = "pkcs11-tool --module {} -I 2>&1 | grep ^Library"
+        self.assertEqual(self.sh(info.format(library)), self.sh(info.format("$SOFTHSM")))
 
         self.sh(f"strongroom softhsm on --path {library}; LIB={library}; keygen a 01")
         self.sh(f"LIB={library} user a --sign -m ECDSA-SHA256 -i softhsm2.conf -o signature")

@@ -23,6 +23,21 @@ for _ in range(3):
     thread.join()
 os.waitpid(os.fork() or os._exit(0), 0)
 """
+# A forked child uses its parent's session, and then starts anew.
+FORK = """import ctypes, os, sys
+library, slots, session = ctypes.CDLL(sys.argv[1]), (ctypes.c_ulong * 2)(), ctypes.c_ulong()
+def start():
+    codes = [library.C_Initialize(None)]
+    library.C_GetSlotList(1, slots, ctypes.byref(ctypes.c_ulong(2)))
+    codes += [library.C_OpenSession(slots[0], 6, None, None, ctypes.byref(session))]
+    return codes + [library.C_Login(session, 1, b"1234", 4)]
+start()
+if not os.fork():
+    print(library.C_FindObjectsInit(session, None, 0), start(), flush=True)
+    os._exit(0)
+os.wait()
+print(library.C_FindObjectsInit(session, None, 0))
+"""
 MAPS_AFTER_DLCLOSE = """import _ctypes, ctypes, sys
 _ctypes.dlclose(ctypes.CDLL(sys.argv[1])._handle)
 print(open("/proc/self/maps").read())"""
@@ -165,6 +180,23 @@ class Habits(Project):
                 return mechanisms(module), signed, digested
 
         self.assertEqual(self.same(observe), (["CKM_RSA_PKCS", "CKM_SHA_1"], "CKR_MECHANISM_INVALID", "CKR_OK"))
+
+    def test_recent_mechanisms_are_listed_only_by_name(self):
+        def listed():
+            with self.loaded() as module:
+                found = PyKCS11.LowLevel.ckulonglist()
+                module.lib.C_GetMechanismList(module.getSlotList()[0], found)
+                return set(found) & {0x56, 0x57, 0x140B, 0x210C, *range(0x402E, 0x4032), *range(0x4038, 0x403B)}
+
+        self.assertEqual(listed(), set())
+        self.configure("slots.mechanisms = CKM_AES_KEY_WRAP_PKCS7")
+        self.assertEqual(listed(), {0x210C})
+
+    def test_reset_on_fork_ends_only_the_sessions_of_the_child(self):
+        self.configure("library.reset_on_fork = true")
+        (self.folder / "fork.py").write_text(FORK)
+        printed = self.same_output(f"init a >/dev/null; {sys.executable} fork.py $LIB")
+        self.assertEqual(printed, f"{PyKCS11.CKR_CRYPTOKI_NOT_INITIALIZED} [0, 0, 0]\n0\n")
 
     def test_listing_has_the_same_lines(self):
         self.same_output("init a; keygen a 01; user a -O --type privkey")

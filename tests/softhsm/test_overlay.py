@@ -1,9 +1,17 @@
 """Tokens that the real SoftHSM has written keep their files and the protection of their PINs."""
 
+import sys
+
 import PyKCS11
 from project import Project, main
 
 LISTING = "sha256sum tokens/*/*"
+GENERATE_KEYS = """import PyKCS11, sys
+module = PyKCS11.PyKCS11Lib().load(sys.argv[1])
+session = module.openSession(module.getSlotList()[0], PyKCS11.CKF_RW_SESSION)
+session.login("1234")
+for _ in range(3):
+    session.generateKey([(PyKCS11.CKA_VALUE_LEN, 16), (PyKCS11.CKA_TOKEN, sys.argv[2] == "token")])"""
 
 
 class OfSoftHsm(Project):
@@ -38,6 +46,20 @@ class OfSoftHsm(Project):
         self.sh("public a --pin wrong -O", ok=False)
         self.sh("keygen a 02; for t in privkey pubkey; do user a -b -y $t -d 02; done")
         self.assertEqual(self.sh(LISTING), before)
+
+    def test_only_a_program_that_changes_the_token_is_told_once(self):
+        self.sh("LIB=$SOFTHSM; init a; keygen a 01")
+        for change in ("keygen a 02", "user a -b -y pubkey -d 01", "user a --change-pin --new-pin 1234"):
+            self.assertEqual(self.sh(change).count("SoftHSM won't see"), 1, change)
+
+        (self.folder / "keys.py").write_text(GENERATE_KEYS)
+        self.assertEqual(self.sh(f"{sys.executable} keys.py $LIB token").count("SoftHSM won't see"), 1)
+        self.assertNotIn("strongroom", self.sh(f"{sys.executable} keys.py $LIB session; sign a; init b; keygen b 01"))
+
+    def test_login_with_softhsm_is_no_change_of_the_token(self):
+        self.sh("(LIB=$SOFTHSM; init a; keygen a 01); cp -a tokens fixture; user a --change-pin --new-pin 5678")
+        self.assertNotIn("strongroom", self.sh("sleep 0.02; LIB=$SOFTHSM sign a; public a --pin 5678 -O"))
+        self.assertIn("were restored", self.complaint("cp -a fixture/. tokens; sign a"))
 
     def test_no_file_gives_a_private_key_without_the_pin(self):
         secrets = {"01": "key-from-softhsm", "02": "key-from-the-mod"}

@@ -110,6 +110,11 @@ impl TokenDaemon {
         &self.directory
     }
 
+    /// Returns whether SoftHSM wrote the token.
+    pub const fn is_of_softhsm(&self) -> bool {
+        self.is_of_softhsm
+    }
+
     /// Returns the configuration for the token's client. Only under `run` and `explore` this starts the
     /// daemon, so that a fault plan meets the first call.
     ///

@@ -11,7 +11,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 use strongroom_client::{ClusterConfig, TokenDaemon, process_log};
 use strongroom_model::{Error, MECHANISMS, Result, ReturnCode, leniency};
 use strongroom_os::on_demand::library_path;
-use strongroom_softhsm_files::{BuildDefaults, Config, Header, Switch, TokenDirectory, TokenError};
+use strongroom_softhsm_files::{
+    BuildDefaults, Config, ConfigError, Header, Switch, TokenDirectory, TokenError,
+};
 use strongroom_wire::MechanismEntry;
 
 use crate::log::{self, Level};
@@ -81,7 +83,7 @@ pub(crate) fn mode() -> Option<&'static Mode> {
 
 /// Refuses to wait for a slot's event after `on --strict`. That call has no slot, and so no device.
 pub(crate) fn check_waiting(blocks: bool) -> Result<()> {
-    if blocks && mode().is_some_and(|mode| mode.twin.is_some()) {
+    if blocks && is_strict() {
         return Err(Error::new(
             ReturnCode::FUNCTION_NOT_SUPPORTED,
             "`softhsm on --strict` needs CKF_DONT_BLOCK",
@@ -112,6 +114,16 @@ pub(crate) fn is_on() -> bool {
     mode().is_some()
 }
 
+/// Reports whether the module was put there with `--strict`.
+pub(crate) fn is_strict() -> bool {
+    mode().is_some_and(|mode| mode.twin.is_some())
+}
+
+/// Reports whether `library.reset_on_fork` is set for these slots.
+pub(crate) fn resets_on_fork(slots: &[Arc<Slot>]) -> bool {
+    slots.first().and_then(|slot| slot.directory.as_ref()).is_some_and(|slot| slot.config().resets_on_fork)
+}
+
 /// Returns a slot for each token, and a spare one.
 ///
 /// # Errors
@@ -119,7 +131,7 @@ pub(crate) fn is_on() -> bool {
 /// `GENERAL_ERROR` if the configuration or the directory of the tokens can't be read.
 pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
     let file = mode.defaults.config_path();
-    let config = Config::read(&file).map_err(|error| failure(error.to_string()))?;
+    let config = Config::read(&file).map_err(|error| unreadable_config(&error))?;
     let settings = Arc::new(Settings { tokens: mode.defaults.tokens(&config), config, mode });
     let tokens = TokenDirectory::list(&settings.tokens, skip).map_err(|error| {
         failure(format!("{error}; create it, or change directories.tokendir in {}", file.display()))
@@ -177,6 +189,14 @@ fn skip(error: TokenError) {
         }
         _ => tell_once(&format!("a token is skipped: {error}")),
     }
+}
+
+fn unreadable_config(error: &ConfigError) -> Error {
+    // p11-kit loads this library into the programs of all users, including those who may not use SoftHSM.
+    if error.is_permission_denied() && std::env::var_os("SOFTHSM2_CONF").is_none() {
+        return Error::new(ReturnCode::GENERAL_ERROR, error.to_string());
+    }
+    failure(error.to_string())
 }
 
 fn failure(message: String) -> Error {

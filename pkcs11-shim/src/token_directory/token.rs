@@ -8,7 +8,8 @@ use strongroom_model::ck::{
     CKF_LOGIN_REQUIRED, CKF_RESTORE_KEY_NOT_NEEDED, CKF_RNG, CKF_SO_PIN_COUNT_LOW, CKF_SO_PIN_LOCKED,
     CKF_SO_PIN_TO_BE_CHANGED, CKF_TOKEN_INITIALIZED, CKF_USER_PIN_COUNT_LOW, CKF_USER_PIN_INITIALIZED,
 };
-use strongroom_model::{Blob, Error, Result, ReturnCode, Role, limits};
+use strongroom_model::{Blob, Error, Function, Result, ReturnCode, Role, limits};
+use strongroom_os::files;
 use strongroom_softhsm_files::{Header, TokenDirectory};
 use strongroom_wire::Request;
 
@@ -77,6 +78,35 @@ pub(crate) fn with_pin(slot: &Slot, role: Role, call: impl FnOnce() -> Result<()
         _ => Ok(()),
     };
     result
+}
+
+/// Makes a call, and tells the user once if the call has changed a token that SoftHSM wrote.
+pub(crate) fn with_change_notice(
+    slot: &Slot,
+    function: Function,
+    call: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    let Some(daemon) = daemon(slot).filter(|daemon| function.changes() && daemon.is_of_softhsm()) else {
+        return call();
+    };
+
+    let overlay = daemon.directory().overlay();
+    let before = files::stamp(&overlay).ok();
+    call()?;
+
+    // The file disappears when its last change is undone.
+    if files::stamp(&overlay).is_ok_and(|after| Some(after) != before) {
+        tell_once(&format!(
+            "the token {}: SoftHSM won't see this program's changes, which are in strongroom.changes there and apply \
+             only until `strongroom softhsm off`",
+            daemon.directory().path().display()
+        ));
+    }
+    if function.takes_pin() {
+        // The handshake prints a warning if the old PIN couldn't be erased. The next call reports an error.
+        let _ = daemon.reach();
+    }
+    Ok(())
 }
 
 /// Records the PIN of a login, or its end, if the module is in SoftHSM's place.

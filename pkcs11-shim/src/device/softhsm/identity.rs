@@ -1,20 +1,23 @@
-//! SoftHSM's names, which scripts have in their URIs. Only the library's description tells who answers.
+//! SoftHSM's names, which scripts have in their URIs. Only the library's description tells who
+//! answers, except after `on --strict`.
 
 use cryptoki_sys::{CK_INFO, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_REMOVABLE_DEVICE};
 
 use crate::slots::padded;
-use crate::token_directory::DirectorySlot;
+use crate::token_directory::{DirectorySlot, is_strict};
 
 const MANUFACTURER: &str = "SoftHSM project";
 const VERSION: CK_VERSION = CK_VERSION { major: 2, minor: 6 };
 
 /// Returns the result of `C_GetInfo`.
 pub(crate) fn library(cryptoki: CK_VERSION) -> CK_INFO {
+    let description = if is_strict() { "Implementation of PKCS11" } else { "Strongroom in place of SoftHSM" };
+
     CK_INFO {
         cryptokiVersion: cryptoki,
         manufacturerID: padded("SoftHSM"),
         flags: 0,
-        libraryDescription: padded("Strongroom in place of SoftHSM"),
+        libraryDescription: padded(description),
         libraryVersion: VERSION,
     }
 }

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use cryptoki_sys::{CK_SLOT_INFO, CK_TOKEN_INFO};
 use strongroom_client::{NodeResponse, SendOptions};
 use strongroom_model::function::Operation;
-use strongroom_model::{Error, Family, Function, KeyType, MechanismType, Result, ReturnCode, Role, leniency};
+use strongroom_model::{
+    Error, Family, Function, KeyType, MechanismType, Result, ReturnCode, Role, ck, leniency,
+};
 use strongroom_wire::{MechanismEntry, Request};
 
 use super::twin::TwinDevice;
@@ -17,7 +19,22 @@ use crate::abi::Call;
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
-use crate::token_directory::{DirectorySlot, is_itself};
+use crate::token_directory::{DirectorySlot, is_itself, token};
+
+/// Mechanisms that the tables of older bindings lack. Such a binding fails when a token lists one of them.
+const RECENT_MECHANISMS: [u64; 11] = [
+    ck::CKM_TLS12_EXTENDED_MASTER_KEY_DERIVE,
+    ck::CKM_TLS12_EXTENDED_MASTER_KEY_DERIVE_DH,
+    ck::CKM_EC_KEY_PAIR_GEN_W_EXTRA_BITS,
+    ck::CKM_AES_KEY_WRAP_PKCS7,
+    ck::CKM_IKE2_PRF_PLUS_DERIVE,
+    ck::CKM_IKE_PRF_DERIVE,
+    ck::CKM_IKE1_PRF_DERIVE,
+    ck::CKM_IKE1_EXTENDED_DERIVE,
+    ck::CKM_ECDH_X_AES_KEY_WRAP,
+    ck::CKM_ECDH_COF_AES_KEY_WRAP,
+    ck::CKM_PUB_KEY_FROM_PRIV_KEY,
+];
 
 /// SoftHSM. The nodes know its objects. With another device's twin, only its names and `slots.mechanisms`
 /// remain.
@@ -73,12 +90,13 @@ impl Device for SoftHsm {
 
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
         self.check(call, target)?;
-        let result = if self.is_strict(target.slot) {
+        let result = token::with_change_notice(target.slot, call.function(), || {
+            if !self.is_strict(target.slot) {
+                return self.inner().run(call, target, body);
+            }
             strict::check_call(target.slot, call)?;
             self.inner().run(call, target, body).map_err(|error| strict::recode(call, error))
-        } else {
-            self.inner().run(call, target, body)
-        };
+        });
 
         // Its only error is that nobody is logged in, which SoftHSM accepts.
         if call.function() == Function::C_Logout && is_itself(target.slot) { Ok(()) } else { result }
@@ -144,6 +162,7 @@ impl SoftHsm {
                 Family::MlKem | Family::MlDsa | Family::SlhDsa | Family::HashBased
             )
         });
-        !is_post_quantum || self.twin.is_some() || filter.and_then(|filter| filter.position(kind)).is_some()
+        let is_hidden = is_post_quantum || RECENT_MECHANISMS.contains(&kind.0);
+        !is_hidden || self.twin.is_some() || filter.and_then(|filter| filter.position(kind)).is_some()
     }
 }

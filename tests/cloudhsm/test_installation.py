@@ -47,6 +47,7 @@ class Installation(unittest.TestCase):
             echo ours > ours.jar
             (umask 077; strongroom cloudhsm on --jar ours.jar 5.16.2)
             cmp ours.jar /opt/cloudhsm/java/cloudhsm-jce-5.16.2.jar
+            grep CKM_CLOUDHSM_AES_GCM /opt/cloudhsm/include/pkcs11/cloudhsm_pkcs11_vendor_defs.h
             test -z "$(find -L /opt/cloudhsm ! -perm -004; realpath /opt/cloudhsm/*/* | grep -v ^/opt/cloudhsm/)"
             strongroom cloudhsm off
             test ! -e /opt/cloudhsm
@@ -57,7 +58,7 @@ class Installation(unittest.TestCase):
             done
             ln -s libcloudhsm_pkcs11.so.5 aws/lib/libcloudhsm_pkcs11.so
             cp -a aws /opt/cloudhsm
-            strongroom cloudhsm on --jar ours.jar | grep 'cloudhsm-cli belongs to another installation'
+            fails 'cloudhsm-cli belongs to another installation' strongroom cloudhsm on --jar ours.jar
             diff -r aws/java /opt/cloudhsm/java
             strongroom cloudhsm off
             diff -r --no-dereference aws /opt/cloudhsm

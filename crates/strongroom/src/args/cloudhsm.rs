@@ -15,8 +15,9 @@ Both need root. Files of AWS's own packages always stay as they are.";
 pub(crate) enum CloudHsmCommand {
     /// Install Strongroom under the names of AWS's client
     ///
-    /// Creates the module, cloudhsm-cli and the configure tools in /opt/cloudhsm, and the libraries for
-    /// OpenSSL and Java if this installation has them. Run the command again after an upgrade.
+    /// Creates the module, its C header, cloudhsm-cli and the configure tools in /opt/cloudhsm, and the
+    /// libraries for OpenSSL and Java if this installation has them. Fails if another installation has the
+    /// path of the module or of cloudhsm-cli. Run the command again after an upgrade.
     On {
         /// Jar of the Java provider [default: that of the package]
         #[arg(long, value_name = "FILE")]
@@ -27,7 +28,7 @@ pub(crate) enum CloudHsmCommand {
     },
     /// Remove what `on` has created
     ///
-    /// Changed configuration files, certificates and logs stay.
+    /// Files that `on` didn't write, or that have changed since, stay and are listed.
     Off {
         /// Only remove the jar's links, and only beside another jar; the packages use this
         #[arg(long, hide = true)]

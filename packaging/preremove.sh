@@ -4,6 +4,8 @@ set -e
 # An upgrade restarts the daemon in postinstall.sh, so that applications wait for it only shortly.
 if [ "$1" = remove ] || [ "$1" = 0 ]; then
     /usr/bin/strongroom cloudhsm off --human || echo "Some links in /opt/cloudhsm remain." >&2
+    # Without the command, the module in SoftHSM's place would make all tokens unusable.
+    /usr/bin/strongroom softhsm off --human || echo "Strongroom's module may still be in SoftHSM's place." >&2
     if [ -d /run/systemd/system ]; then
         # A mask is the administrator's, and old versions of systemd would delete it.
         if [ "$(systemctl is-enabled strongroom)" != masked ]; then

@@ -2,8 +2,10 @@
 
 import shlex
 import subprocess
+from pathlib import Path
 
-from project import Project, main, wait_until
+from pin_records import opened_keys
+from project import BIN, SOFTHSM, Project, main, wait_until
 
 ALICE, BOB, EVE = (
     f"AS='setpriv --reuid {user} --regid {user} --groups {group}'"
@@ -30,6 +32,8 @@ for path in /etc /usr /var; do
 done
 rm -rf /var/lib/softhsm/tokens/*
 """
+UNCHANGED_ROOT = Path(__file__).resolve().parents[1] / "support/unchanged_root.sh"
+PREREMOVE = Path(__file__).resolve().parents[2] / "packaging/preremove.sh"
 
 
 class Root(Project):
@@ -100,6 +104,30 @@ class Root(Project):
         self.sh(f"{ALICE} keygen a 02; {BOB} keygen a 03; {ALICE} sign a 03")
         self.assertEqual(self.keys(), ["01", "02", "03"])
 
+    def test_object_of_another_user_blocks_only_the_import(self):
+        self.sh(f"chmod 777 tokens; LIB=$SOFTHSM; ({ALICE}; init a; keygen a 01); keygen a 02")
+        self.assertEqual(self.keys(before=f"{ALICE} LIB=$SOFTHSM"), ["01"])
+        self.assertEqual(self.keys(before=ALICE), ["01"])
+        refusal = self.sh(f"{ALICE}; $AS strongroom import softhsm --pin 1234", ok=False)
+        self.assertIn("as a user who can read it", refusal)
+
+    def test_retired_pin_that_cannot_be_erased_is_reported(self):
+        self.sh("LIB=$SOFTHSM init a; user a --change-pin --new-pin first")
+        self.sh("chgrp -R 61300 tokens; chmod -R g+rwX tokens")
+        [token] = self.tokens.iterdir()
+
+        warning = "an earlier PIN still decrypts"
+        self.assertIn(warning, self.sh(f"{BOB} public a --pin first --change-pin --new-pin 1234"))
+        self.assertNotEqual(opened_keys(token, "first"), [])
+        self.assertNotIn(warning, self.sh("user a -O"))
+        self.assertEqual(opened_keys(token, "first"), [])
+
+    def test_user_who_may_not_read_the_configuration_gets_no_message(self):
+        printed = self.in_namespace(f"""{OVERLAYS}
+            chmod 750 /etc/softhsm; unset SOFTHSM2_CONF; {EVE}; ! $AS pkcs11-tool --module $LIB -L""")
+        self.assertIn("CKR_GENERAL_ERROR", printed)
+        self.assertNotIn("strongroom", printed)
+
     def test_on_copies_a_command_that_others_can_replace_or_cannot_run(self):
         self.env["LIB"] = str(self.folder / "lib/libsofthsm2.so")
         for change in ("chown 61301", "chmod 777", "chmod 700"):
@@ -157,6 +185,33 @@ class Root(Project):
         self.assertIn("add --force", printed)
         answers = [line.split()[1] for line in printed.splitlines() if line.startswith("Library")]
         self.assertEqual(answers, ["Strongroom", "Strongroom", "Implementation", "Strongroom"])
+
+
+class FileSystem(Project):
+    def check_restored(self, preparation, steps):
+        steps = f"answers() {{ pkcs11-tool --module {SOFTHSM} -I | grep Strongroom; }}; {steps}"
+        line = shlex.join(map(str, [UNCHANGED_ROOT, BIN, preparation, steps]))
+        return self.sh(f"cd $(mktemp -dp .); unshare --mount --net --pid --kill-child {line}")
+
+    def test_off_restores_the_whole_file_system(self):
+        own = f"install -D {SOFTHSM} /usr/local/lib/softhsm/libsofthsm2.so"
+        self.check_restored(own, "strongroom softhsm on; strongroom softhsm on; answers; strongroom softhsm off")
+        self.check_restored("", "for verb in on off; do strongroom softhsm $verb --path /opt/a/b/c.so; done")
+
+    def test_on_leaves_the_diversion_and_the_files_of_others(self):
+        refused = "if strongroom softhsm on; then false; fi; strongroom softhsm off"
+        self.check_restored(f"dpkg-divert --local --no-rename --add $(realpath {SOFTHSM})", refused)
+
+        [name] = [path.stem for path in self.root.glob(".strongroom-*.command")]
+        for end in ("original", "command", "daemon", "defaults", "toml"):
+            preparation = f"echo other > {SOFTHSM.resolve().with_name(name)}.{end}"
+            # `on` changes nothing here, and the script expects some change.
+            self.assertIn("has recorded it", self.check_restored(preparation, f"{refused}; touch /opt"))
+
+    def test_removing_the_package_runs_both_off_commands(self):
+        preparation = f"mv /srv/bin/* /usr/bin; echo {shlex.quote(PREREMOVE.read_text())} > /srv/preremove"
+        steps = "strongroom softhsm on; strongroom cloudhsm on; answers; sh /srv/preremove remove"
+        self.check_restored(f"{preparation}; rm -rf /run/systemd /var/lib/strongroom", steps)
 
 
 if __name__ == "__main__":

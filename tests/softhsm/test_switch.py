@@ -27,6 +27,16 @@ class Switch(Project):
     def test_off_removes_what_on_has_created(self):
         self.sh("strongroom softhsm on --force --path $LIB; strongroom softhsm off --path $LIB; test ! -e lib")
 
+    def test_off_lists_a_directory_that_has_other_files(self):
+        self.sh("strongroom softhsm on --force --path $LIB; touch lib/other")
+        self.assertEqual(self.data("softhsm off --path $LIB")["left"], [str(self.folder / "lib")])
+        self.assertEqual(self.sh("ls -A lib"), "other\n")
+
+    def test_on_keeps_the_original_library_if_the_journal_is_lost(self):
+        self.sh("install -D $SOFTHSM $LIB; strongroom softhsm on --force --path $LIB; rm lib/.strongroom-*.json")
+        self.assertIn("move it back", self.data("softhsm on --force --path $LIB", ok=False))
+        self.sh("cmp $SOFTHSM lib/.strongroom-*.original")
+
     def test_library_that_was_installed_meanwhile_is_reported_and_kept(self):
         self.sh("mkdir lib; echo old >$LIB; strongroom softhsm on --force --path $LIB; echo new >$LIB")
         status = self.data("softhsm status --path $LIB")

@@ -98,20 +98,38 @@ fn library_to_probe(switch: &Switch) -> Result<PathBuf, CliError> {
 }
 
 fn off(library: &SoftHsmLibrary) -> Result<Output, CliError> {
-    let switches = switch::find(library.path.as_deref())?;
+    let switches = match &library.path {
+        Some(path) => switch::find(Some(path))?,
+        None => switch::installed(),
+    };
     let mut text = Text::new();
+    let mut left = Vec::new();
+
+    if switches.is_empty() {
+        text = text.say("SoftHSM isn't installed, so nothing has changed.");
+    }
     for switch in &switches {
         let path = switch.library.display();
-        text = text.say(if switch::turn_off(switch)? {
-            format!("{path} is as it was before `strongroom softhsm on`.")
+        let Some(restored) = switch::turn_off(switch)? else {
+            text = text.say(format!("Strongroom isn't in the place of {path}, so nothing has changed."));
+            continue;
+        };
+
+        if restored.was_replaced {
+            text = text.say(format!("{path} stays, because it isn't the module that `on` has installed."));
+            left.push(lossy(&switch.library));
         } else {
-            format!("Strongroom isn't in the place of {path}, so nothing has changed.")
-        });
+            text = text.say(format!("{path} is as it was before `strongroom softhsm on`."));
+        }
+        for folder in &restored.left {
+            text = text.say(format!("{} stays, because it has other files.", folder.display()));
+            left.push(lossy(folder));
+        }
     }
 
     let warnings = tokens::unseen_by_softhsm(&switches);
-    let data = json!({ "on": false, "path": lossy(&switches[0].library), "warnings": warnings });
-    Ok(warn(text, &warnings).with(data))
+    let path = switches.first().map(|switch| lossy(&switch.library));
+    Ok(warn(text, &warnings).with(json!({ "on": false, "path": path, "left": left, "warnings": warnings })))
 }
 
 fn status(library: &SoftHsmLibrary) -> Result<Output, CliError> {

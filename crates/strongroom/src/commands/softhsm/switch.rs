@@ -41,6 +41,14 @@ pub(super) enum State {
     Replaced,
 }
 
+/// What `off` has done.
+pub(super) struct Restored {
+    /// Whether an installation had replaced the module, so that the library isn't the one from before `on`.
+    pub(super) was_replaced: bool,
+    /// The directories that `on` has created, and that stay because of other files.
+    pub(super) left: Vec<PathBuf>,
+}
+
 /// What `off` must undo.
 #[derive(Default, Serialize, Deserialize)]
 struct Journal {
@@ -71,25 +79,28 @@ pub(super) fn find(named: Option<&Path>) -> Result<Vec<Switch>, CliError> {
                 }
             }
         }
-        None => return installed(),
+        None => {
+            let message = "SoftHSM's library isn't in any usual place: install SoftHSM, or name libsofthsm2.so with --path";
+            return Some(installed()).filter(|found| !found.is_empty()).ok_or_else(|| failure(message));
+        }
     };
     Ok(vec![Switch { library }])
 }
 
-fn installed() -> Result<Vec<Switch>, CliError> {
+/// Returns the place of each installed library, or else the place where dpkg would install one.
+pub(super) fn installed() -> Vec<Switch> {
     let mut libraries = Vec::new();
     for path in dpkg::library().into_iter().chain(SYSTEM_LIBRARIES.map(PathBuf::from)) {
-        if let Some(library) = canonical(&path).ok().filter(|library| !libraries.contains(library)) {
-            libraries.push(library);
-        }
+        // Removing SoftHSM's package can delete the module, and leave the other files of `on`.
+        let has_journal = Switch { library: path.clone() }.journal().exists();
+        let library = canonical(&path).ok().or_else(|| has_journal.then_some(path));
+        libraries.extend(library.filter(|library| !libraries.contains(library)));
     }
 
     if libraries.is_empty() {
-        libraries.push(dpkg::library().ok_or_else(|| {
-            failure("SoftHSM's library isn't in any usual place: install SoftHSM, or name libsofthsm2.so with --path")
-        })?);
+        libraries.extend(dpkg::library());
     }
-    Ok(libraries.into_iter().map(|library| Switch { library }).collect())
+    libraries.into_iter().map(|library| Switch { library }).collect()
 }
 
 /// Returns where SoftHSM's own library is at present, if there is one.
@@ -152,12 +163,24 @@ pub(super) fn turn_on(
     let missing: Vec<&Path> = library.ancestors().skip(1).take_while(|folder| !folder.exists()).collect();
     missing.iter().rev().try_for_each(|folder| make_directory(folder, EXECUTABLE))?;
     let _lock = lock(library)?;
-    let mut journal =
-        Journal::read(switch)?.unwrap_or(Journal { created_folders: missing.len(), ..Journal::default() });
-    journal.write(switch)?;
-    if is_packaged(switch) {
-        dpkg::set_diverted(switch, true)?;
+    let earlier = Journal::read(switch)?;
+    let is_new = earlier.is_none();
+    if is_new {
+        check_names_are_free(switch)?;
     }
+
+    let mut journal = earlier.unwrap_or(Journal { created_folders: missing.len(), ..Journal::default() });
+    journal.write(switch)?;
+    if is_packaged(switch)
+        && let Err(error) = dpkg::set_diverted(switch, true)
+    {
+        // Another diversion of the library is its owner's to remove, so `off` must not try that.
+        if is_new {
+            journal.delete(switch)?;
+        }
+        return Err(error);
+    }
+
     if journal.is_foreign(library) {
         system::rename(library, &switch.original()).map_err(file_failure("renamed", library))?;
     }
@@ -181,17 +204,19 @@ pub(super) fn turn_on(
     Ok(command)
 }
 
-/// Restores what was there. Returns false if the mode is off already.
-pub(super) fn turn_off(switch: &Switch) -> Result<bool, CliError> {
+/// Restores what was there. Returns `None` if the mode is off already.
+pub(super) fn turn_off(switch: &Switch) -> Result<Option<Restored>, CliError> {
     let library = &switch.library;
     if !switch.journal().exists() {
-        return Ok(false);
+        return Ok(None);
     }
     check_writable(library)?;
     let _lock = lock(library)?;
-    let Some(journal) = Journal::read(switch)? else { return Ok(false) };
+    let Some(journal) = Journal::read(switch)? else { return Ok(None) };
+
     // An installation may have brought a newer SoftHSM, which stays.
-    if !journal.is_foreign(library) {
+    let was_replaced = journal.is_foreign(library);
+    if !was_replaced {
         let restored = match system::rename(&switch.original(), library) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => remove(library),
             renamed => renamed,
@@ -201,21 +226,39 @@ pub(super) fn turn_off(switch: &Switch) -> Result<bool, CliError> {
     if is_packaged(switch) {
         dpkg::set_diverted(switch, false)?;
     }
-    for file in [
+
+    for file in side_files(switch) {
+        remove(&file).map_err(file_failure("deleted", &file))?;
+    }
+    Ok(Some(Restored { was_replaced, left: journal.delete(switch)? }))
+}
+
+/// Returns the files that `on` writes beside the library, except for the journal.
+fn side_files(switch: &Switch) -> [PathBuf; 5] {
+    [
         switch.original(),
         switch.command_file(),
         switch.command_copy(),
         switch.defaults_file(),
         switch.twin_file(),
-        switch.journal(),
-    ] {
-        remove(&file).map_err(file_failure("deleted", &file))?;
-    }
-    for folder in library.ancestors().skip(1).take(journal.created_folders) {
-        // One with other files stays.
-        let _ = fs::remove_dir(folder);
-    }
-    Ok(true)
+    ]
+}
+
+/// Without a journal, such a file isn't known to be ours. It could be the only copy of SoftHSM's library.
+fn check_names_are_free(switch: &Switch) -> Result<(), CliError> {
+    let Some(taken) = side_files(switch).into_iter().find(|file| file.symlink_metadata().is_ok()) else {
+        return Ok(());
+    };
+
+    let remedy = if taken == switch.original() {
+        format!("if it's SoftHSM's library, move it back to {}", switch.library.display())
+    } else {
+        "move it away".to_owned()
+    };
+    Err(failure(format!(
+        "{} exists, but no `strongroom softhsm on` has recorded it: {remedy}",
+        taken.display()
+    )))
 }
 
 impl Journal {
@@ -234,6 +277,19 @@ impl Journal {
             PUBLIC,
             &serde_json::to_vec(self).expect("it has texts and a number"),
         )
+    }
+
+    /// Deletes the journal and the directories that `on` has created. Returns those that have other files.
+    fn delete(&self, switch: &Switch) -> Result<Vec<PathBuf>, CliError> {
+        remove(&switch.journal()).map_err(file_failure("deleted", &switch.journal()))?;
+
+        let mut left = Vec::new();
+        for folder in switch.library.ancestors().skip(1).take(self.created_folders) {
+            if fs::remove_dir(folder).is_err() {
+                left.push(folder.to_owned());
+            }
+        }
+        Ok(left)
     }
 
     fn has_installed(&self, library: &Path) -> bool {

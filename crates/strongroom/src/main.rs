@@ -33,6 +33,7 @@ mod twin;
 mod views;
 
 use std::ffi::OsString;
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
@@ -47,13 +48,14 @@ fn main() -> ExitCode {
     if words.get(1).is_some_and(|word| word == commands::PROBE_CHILD) {
         return strongroom_probe::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
-    if Tool::invoked().is_some() {
+    if let Some(tool) = Tool::invoked() {
         // AWS's guide has both short forms.
         if words.len() == 2 && ["--version", "-V", "-v"].iter().any(|option| words[1] == *option) {
-            words = ["strongroom", "--version"].map(OsString::from).into();
-        } else {
-            words.splice(..1, ["strongroom", "configure"].map(OsString::from));
+            let line =
+                format!("{} {} (strongroom {})", tool.name, cloudhsm_cli::VERSION, env!("CARGO_PKG_VERSION"));
+            return writeln!(io::stdout(), "{line}").map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
         }
+        words.splice(..1, ["strongroom", "configure"].map(OsString::from));
     }
 
     let (printer, parsed) = if cloudhsm_cli::is_invoked() {

@@ -289,7 +289,7 @@ fn aws_tool_names_write_library_config() {
         "enable_ecdh_without_kdf": false,
     });
     assert_eq!(read(&file)["clusters"][0]["cluster"]["options"], options);
-    assert!(java(&["--version"]).expect_success().stdout().starts_with("strongroom "));
+    assert!(java(&["--version"]).expect_success().stdout().starts_with("configure-jce 5.18.0 (strongroom "));
     let module = |option| tool(&cluster, "configure-pkcs11", &file, &endpoint, &[option]);
     let refused = module("--enable-clear-key-extraction-in-software").expect_failure().stdout();
     assert!(refused.contains("SunPKCS11"), "{refused}");

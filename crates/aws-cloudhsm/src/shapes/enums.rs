@@ -25,6 +25,8 @@ strongroom_aws::choices! {
         Deleted = "DELETED",
         /// One of its HSMs is degraded.
         Degraded = "DEGRADED",
+        /// AWS doesn't say when a cluster has this state, so none here gets it. Filters can name it.
+        PendingRollback = "PENDING_ROLLBACK",
     }
     /// The state of an HSM.
     HsmState {

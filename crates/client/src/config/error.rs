@@ -24,7 +24,8 @@ pub enum ConfigError {
     },
     /// The file of a program under one of AWS's names is missing, or has no address.
     #[error(
-        "{} names no HSM: run `{tool} -a ADDRESS`, or start the program with `strongroom run --profile cloudhsm`",
+        "{} names no HSM: run `{tool} -a ADDRESS`, or start the program with `strongroom run --profile cloudhsm` \
+         and without sudo, which drops the run's variables",
         path.display()
     )]
     NoAddress {

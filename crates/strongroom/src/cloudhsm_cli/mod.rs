@@ -17,7 +17,7 @@ pub(crate) const NAME: &str = "cloudhsm-cli";
 pub(crate) const CONFIGURE: &str = "configure-cli";
 pub(crate) const PROMPT: &str = "aws-cloudhsm > ";
 /// The version of the Client SDK that the profile follows.
-const VERSION: &str = "5.18.0";
+pub(crate) const VERSION: &str = "5.18.0";
 const ABOUT: &str = "Strongroom's stand-in for the CloudHSM CLI";
 
 const COMMANDS: [&str; 9] =

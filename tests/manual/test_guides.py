@@ -15,14 +15,22 @@ class SoftHsm(Reader):
     def follow(self):
         library = self.folder / "libsofthsm2.so"
         on = f"strongroom softhsm on --force --path {library}"
+        self.placeholders["on --path"] = "on --force --path"
         self.placeholders["sudo strongroom softhsm on"] = on
         self.placeholders["sudo strongroom softhsm off"] = f"strongroom softhsm off --path {library}"
         self.placeholders["explore --"] = "explore --calls C_Login --failures error --"
         self.type("mkdir -p project/tokens && cd project && export SOFTHSM2_CONF=softhsm2.conf")
         self.save("project/softhsm2.conf", "directories.tokendir = tokens\n")
-        self.save("project/Makefile", f"check:\n\tpkcs11-tool --module {library} --pin 1234 --show-info -O\n")
+        self.save("project/Makefile", "check:\n\tpkcs11-tool --module $(LIB) --pin 1234 --show-info -O\n")
         self.save("project/plan.toml", '[[fault]]\nfunction = "C_Login"\nreturn = "CKR_DEVICE_ERROR"\n')
         self.type("softhsm2-util --init-token --free --label test --pin 1234 --so-pin 123456")
+
+        self.type("export LIB=/usr/lib/softhsm/libsofthsm2.so")
+        self.through("switched make check", "Strongroom in place of SoftHSM")
+        self.through("switched strongroom explore", "C_Login")
+        self.type("make check", "Implementation of PKCS11")
+
+        self.type(f"export LIB={library}")
         self.through("make check", "Strongroom in place of SoftHSM")
         self.through("softhsm off", "as it was")
         self.type(on)

@@ -31,6 +31,7 @@ const PROBES: &[(&str, &str)] = &[
     ("awscli", "aws --version"),
     ("binutils", "has nm objcopy readelf"),
     ("bsdutils", "has script"),
+    ("bubblewrap", "has bwrap"),
     ("chromium-driver", "has chromedriver"),
     (JDK, r#"javac --version | { IFS=' .-' read -r _ major _ && [ "$major" -ge 17 ]; }"#),
     ("gnutls-bin", "has p11tool certtool"),

@@ -95,7 +95,7 @@ pub(crate) const FOLDERS: &[Row] = &[
     },
     Row {
         tests: &["manual"],
-        needs: &[BASICS, CLIENTS, ETCD, JAVA, NGINX, Python, SOFTHSM, Wheels, Debian(&["make"])],
+        needs: &[BASICS, CLIENTS, ETCD, JAVA, NGINX, Python, SOFTHSM, Wheels, Debian(&["bubblewrap", "make"])],
         paths: &[
             "*.md", "crates/openssl/", "crates/strongroom/", "docs/", "kits/explore/", "kits/python/",
             "pyproject.toml", "xtask/docs/",

@@ -24,6 +24,7 @@
 //! finds locked. It may then have to log in again.
 
 use std::cell::{Cell, UnsafeCell};
+use std::mem::ManuallyDrop;
 use std::ops::Deref;
 use std::path::Path;
 use std::sync::atomic::{AtomicPtr, AtomicU32, AtomicUsize, Ordering};
@@ -231,13 +232,15 @@ fn replace(current: *mut ProcessState, old: Option<&'static ProcessState>) {
         std::thread::sleep(CREATION_PAUSE);
         return;
     }
+
     if PROCESS_STATE.load(Ordering::Acquire) == current {
         let module = old.and_then(ProcessState::inherited).and_then(|parents| {
-            let is_reset = token_directory::resets_on_fork(parents.slots());
-            let own = (!is_reset).then(|| Arc::new(Module::in_child(&parents)));
-            // Other threads of the parent may have been using it, so the child mustn't drop it.
-            std::mem::forget(parents);
-            own
+            // Other threads of the parent may have been using its module, so the child mustn't drop that.
+            let parents = ManuallyDrop::new(parents);
+            if token_directory::resets_on_fork(parents.slots()) {
+                return None;
+            }
+            Some(Arc::new(Module::in_child(&parents)))
         });
         PROCESS_STATE.store(ProcessState::new(module), Ordering::Release);
     }

@@ -155,9 +155,8 @@ impl TokenDirectory {
         let changed = self.object(HEADER_FILE)?.filter(|changed| {
             changed.bytes(REPLACED_HEADER).is_none_or(|replaced| replaced == own.identity())
         });
-        let Some((changed, header)) = changed.as_ref().zip(changed.as_ref().and_then(Header::of)) else {
-            return Ok(Some(own));
-        };
+        let changed = changed.unwrap_or_default();
+        let Some(header) = Header::of(&changed) else { return Ok(Some(own)) };
 
         // The flags that SoftHSM has set or cleared since then have SoftHSM's values.
         let newer = changed.ulong(REPLACED_FLAGS).map_or(0, |replaced| replaced ^ own.flags);
@@ -167,7 +166,9 @@ impl TokenDirectory {
     /// Writes the header. [`TOKEN_FILE`] is written only if the token is known to be Strongroom's.
     pub fn write_header(&self, header: &Header) -> io::Result<()> {
         let own = self.own_attributes().map_err(io::Error::other)?.unwrap_or_default();
-        if let Some(replaced) = Header::of(&own).filter(|_| own.contains(OFFICER_KEY)) {
+        if own.contains(OFFICER_KEY)
+            && let Some(replaced) = Header::of(&own)
+        {
             return self.replace_header(&replaced, header);
         }
 

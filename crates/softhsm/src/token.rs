@@ -146,15 +146,10 @@ impl Token {
     /// Reads the token in a directory. Returns `None` if there is none.
     pub fn read(path: &Path) -> Result<Option<Self>, TokenError> {
         files::retry_while_in_use(|| {
-            // Databases and older versions of SoftHSM have no such file.
-            let generation = || match files::read(&path.join(GENERATION_FILE), 8) {
-                Err(error @ TokenError::InUse(_)) => Err(error),
-                read => Ok(read.ok()),
-            };
-            let before = generation()?;
+            let before = generation(path)?;
             let token = Self::read_once(path)?;
 
-            if generation()? != before {
+            if generation(path)? != before {
                 return Err(TokenError::InUse(path.to_owned()));
             }
             Ok(token)
@@ -250,6 +245,14 @@ impl Object {
 impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:?} with {} objects", self.label, self.objects.len())
+    }
+}
+
+/// Returns the content of [`GENERATION_FILE`]. Databases and older versions of SoftHSM have no such file.
+fn generation(token: &Path) -> Result<Option<Blob>, TokenError> {
+    match files::read(&token.join(GENERATION_FILE), 8) {
+        Err(error @ TokenError::InUse(_)) => Err(error),
+        read => Ok(read.ok()),
     }
 }
 

@@ -43,6 +43,13 @@ pub(crate) fn create_for_all(folder: &Path) -> io::Result<()> {
     absent.into_iter().try_for_each(|folder| set_mode(folder, 0o755))
 }
 
+/// Waits for the exclusive lock of a directory, and holds it until the result is dropped.
+pub(crate) fn lock_directory(path: &Path) -> io::Result<fs::File> {
+    let directory = strongroom_os::files::open_folder(path)?;
+    strongroom_os::files::lock(&directory)?;
+    Ok(directory)
+}
+
 /// Returns the content of a file with settings, or `None` if it doesn't exist.
 pub(crate) fn read(path: &Path) -> Result<Option<Vec<u8>>, CliError> {
     read_within(path, MAX_SETTINGS_MIB)

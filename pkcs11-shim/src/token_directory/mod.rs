@@ -136,6 +136,7 @@ pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
     let tokens = TokenDirectory::list(&settings.tokens, skip).map_err(|error| {
         failure(format!("{error}; create it, or change directories.tokendir in {}", file.display()))
     })?;
+
     let mut slots = Vec::new();
     let mut lowest_free = 0;
     for (directory, header) in tokens {

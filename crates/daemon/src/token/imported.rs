@@ -173,7 +173,7 @@ impl ImportedToken {
             warnings.push(DIVERGED.to_owned());
         }
 
-        (!warnings.is_empty()).then(|| warnings.join("; "))
+        if warnings.is_empty() { None } else { Some(warnings.join("; ")) }
     }
 
     fn load(&self, cluster: &Cluster, keys: Option<&Keys>) -> Result<()> {

@@ -8,7 +8,6 @@ mod login;
 mod pins;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use strongroom_crypto::digest::digest;
 use strongroom_formats::{NEWEST, read, v2, write};
@@ -205,21 +204,30 @@ impl Overlay {
 
     /// A restored file has the same content, so only its times tell that a change was meant to be undone.
     fn was_restored(&self) -> bool {
-        let overlay = self.file.directory.overlay();
-        let changed = |path: &Path| files::stamp(path).ok().map(|stamp| stamp.changed);
-        let modified = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
-
-        let last_change = changed(&overlay).unwrap_or(i128::MAX);
-        let is_newer = |name: &str| changed(&self.token.path().join(name)) > Some(last_change);
-        // SoftHSM rewrites these files when it merely logs in, but never sets their modification time back.
-        let is_older_copy =
-            |name: &str| is_newer(name) && modified(&self.token.path().join(name)) < modified(&overlay);
-
         let hidden: Vec<&str> = self.records().filter_map(|(id, _)| self.name(id)).collect();
+        if hidden.iter().any(|name| self.changed_later(name)) {
+            return true;
+        }
+
         let hides_pin = ROLES.into_iter().any(|role| self.has_own_pin(role));
-        hidden.iter().any(|name| is_newer(name))
-            || (hides_pin && is_older_copy(TOKEN_FILE))
-            || ((hides_pin || !hidden.is_empty()) && is_older_copy(database::FILE))
+        (hides_pin && self.is_older_copy(TOKEN_FILE))
+            || ((hides_pin || !hidden.is_empty()) && self.is_older_copy(database::FILE))
+    }
+
+    /// Returns whether one of SoftHSM's files has changed after the overlay's file.
+    fn changed_later(&self, name: &str) -> bool {
+        match (files::stamp(&self.token.path().join(name)), files::stamp(&self.file.directory.overlay())) {
+            (Ok(file), Ok(overlay)) => file.changed > overlay.changed,
+            _ => false,
+        }
+    }
+
+    /// Recognizes a restored copy of a file that SoftHSM rewrites at each login. Unlike `cp -a` and `tar`,
+    /// SoftHSM never sets the modification time back.
+    fn is_older_copy(&self, name: &str) -> bool {
+        let [file, overlay] = [self.token.path().join(name), self.file.directory.overlay()]
+            .map(|path| path.metadata().and_then(|metadata| metadata.modified()).ok());
+        self.changed_later(name) && file < overlay
     }
 
     fn encode(&self, edit: Edit) -> Write {

@@ -50,7 +50,10 @@ impl Keys {
     }
 
     pub(super) fn softhsm(&self) -> Option<TokenKey> {
-        (self.bytes.len() > KEY_LEN).then(|| TokenKey(Blob::from(&self.bytes[KEY_LEN..])))
+        match &self.bytes[KEY_LEN..] {
+            [] => None,
+            key => Some(TokenKey(Blob::from(key))),
+        }
     }
 
     pub(super) fn without_softhsm(&self) -> Self {
@@ -80,8 +83,10 @@ impl Pin {
     pub(super) fn open(&self, pin: &[u8]) -> Option<Keys> {
         let hash = password::recompute(password::typed(pin), &self.parameters)?;
         let bytes = key_of(&hash).open(&[], &self.sealed_keys).ok()?;
-        let is_valid = [KEY_LEN, 2 * KEY_LEN].contains(&bytes.len());
-        is_valid.then_some(Keys { bytes, is_derived: self.has_derived_keys })
+        if ![KEY_LEN, 2 * KEY_LEN].contains(&bytes.len()) {
+            return None;
+        }
+        Some(Keys { bytes, is_derived: self.has_derived_keys })
     }
 
     /// Returns the record. `replaced` is SoftHSM's encrypted key for the same role.

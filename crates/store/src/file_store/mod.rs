@@ -112,6 +112,7 @@ impl FileStore {
         if changes.is_empty() {
             return Ok(());
         }
+
         let failed = |error: io::Error| match error.kind() {
             io::ErrorKind::NotFound => StoreError::Replaced,
             io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => StoreError::ReadOnly,
@@ -121,6 +122,7 @@ impl FileStore {
         if !state.matches(&file) {
             return Err(StoreError::Replaced);
         }
+
         let deferred =
             state.deferred.keys().map(|key| (&key[..], state.content.records.get(key).map(Vec::as_slice)));
         let (entry, end) =
@@ -132,6 +134,7 @@ impl FileStore {
                 limit: (MAX_MIB << 20) as usize,
             });
         }
+
         let offset = state.end.offset as u64;
         if state.len != state.end.offset {
             file.set_len(offset).map_err(failed)?;
@@ -139,6 +142,7 @@ impl FileStore {
         }
         files::write_at(&file, &entry, offset).inspect_err(|_| _ = file.set_len(offset)).map_err(failed)?;
         drop(file);
+
         state.move_end(end);
         state.deferred.clear();
         state.apply(&plan, revision);

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use super::journal::{Content, Journal};
 use super::layout::{
-    COMMAND, COPIES, MODULE, OPENSSL_LIBRARIES, OWN_FOLDER, PACKAGE_FOLDERS, PROGRAMS, ROOT, TOOLS_WITH_FILE,
-    at, entries, jars, openssl_links, own,
+    COMMAND, COPIES, MODULE, OPENSSL_LIBRARIES, OWN_DIRECTORY, PACKAGE_DIRECTORIES, PROGRAMS, ROOT,
+    TOOLS_WITH_FILE, at, entries, jars, openssl_links, own,
 };
 use crate::files;
 
@@ -36,7 +36,7 @@ pub(super) fn adopt_installation(journal: &mut Journal) {
     }
 
     adopt_configuration(journal);
-    adopt_folders(journal);
+    adopt_directories(journal);
 }
 
 /// Takes back the copies that an earlier version has overwritten after a downgrade.
@@ -60,17 +60,18 @@ fn adopt_configuration(journal: &mut Journal) {
 }
 
 /// Who has created a directory is unknown. So none is adopted beside another installation, or outside `/opt`.
-fn adopt_folders(journal: &mut Journal) {
-    let mut folders = vec![PathBuf::from(OWN_FOLDER)];
-    let installed: Vec<_> = ["bin", "lib", "java"].iter().flat_map(|folder| entries(&at(folder))).collect();
+fn adopt_directories(journal: &mut Journal) {
+    let mut directories = vec![PathBuf::from(OWN_DIRECTORY)];
+    let installed: Vec<_> =
+        ["bin", "lib", "java"].iter().flat_map(|directory| entries(&at(directory))).collect();
     if installed.iter().all(|path| journal.owns(path)) {
-        folders.extend(["bin", "lib", "java", "run", "etc"].map(at));
-        folders.push(ROOT.into());
+        directories.extend(["bin", "lib", "java", "run", "etc"].map(at));
+        directories.push(ROOT.into());
     }
 
-    for folder in &folders {
-        if Content::at(folder) == Some(Content::Directory) {
-            journal.adopt(folder);
+    for directory in &directories {
+        if Content::at(directory) == Some(Content::Directory) {
+            journal.adopt(directory);
         }
     }
 }
@@ -82,7 +83,7 @@ fn link_paths() -> impl Iterator<Item = PathBuf> {
 
 /// The first packages linked straight to their own files.
 fn is_packaged(target: &Path) -> bool {
-    let [commands, libraries] = PACKAGE_FOLDERS.map(Path::new);
+    let [commands, libraries] = PACKAGE_DIRECTORIES.map(Path::new);
     target == commands.join(COMMAND) || target.parent() == Some(libraries)
 }
 
@@ -92,6 +93,9 @@ fn is_of_strongroom(copy: &Path) -> bool {
         return is_packaged(&target);
     }
 
-    let has_name = |bytes: Vec<u8>| bytes.windows(COMMAND.len()).any(|part| part == COMMAND.as_bytes());
-    copy.is_file() && files::read_program(copy).is_ok_and(has_name)
+    if !copy.is_file() {
+        return false;
+    }
+    let bytes = files::read_program(copy).unwrap_or_default();
+    bytes.windows(COMMAND.len()).any(|part| part == COMMAND.as_bytes())
 }

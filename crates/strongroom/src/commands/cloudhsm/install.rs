@@ -10,8 +10,8 @@ use strongroom_os::process::own_program;
 
 use super::journal::{Content, Journal};
 use super::layout::{
-    COMMAND, JAR, MODULE, OPENSSL, OPENSSL_LIBRARIES, PACKAGE_FOLDERS, PROGRAMS, ROOT, TOOLS_WITH_FILE, at,
-    jars, openssl_links, own,
+    COMMAND, JAR, MODULE, OPENSSL, OPENSSL_LIBRARIES, PACKAGE_DIRECTORIES, PROGRAMS, ROOT, TOOLS_WITH_FILE,
+    at, jars, openssl_links, own,
 };
 use super::{draft, earlier, failure, header, replace_file};
 use crate::error::{CliError, ErrorCode};
@@ -47,12 +47,10 @@ pub(super) fn install(jar: Option<&Path>, versions: &[String]) -> Result<Install
     Ok(installation)
 }
 
-/// Removes our jars if there is another, and returns a warning then. Programs load all jars of that directory,
-/// or the last one, so ours could take the place of AWS's under any name.
+/// Removes our jars if there is another, and returns a warning then. Programs load all jars of that
+/// directory, or the last one, so ours could take the place of AWS's under any name.
 pub(super) fn yield_to_other_jar(journal: &mut Journal) -> Result<Option<String>, CliError> {
-    let ours = canonical(&own(JAR)).ok().filter(|_| journal.owns(&own(JAR)));
-    let is_other = |path: &PathBuf| path.exists() && !journal.owns(path) && canonical(path).ok() != ours;
-    let Some(other) = jars().into_iter().find(is_other) else { return Ok(None) };
+    let Some(other) = jars().into_iter().find(|jar| is_other_jar(jar, journal)) else { return Ok(None) };
 
     if !journal.remove(|path| path.starts_with(at("java")))?.is_empty() {
         journal.save()?;
@@ -61,6 +59,12 @@ pub(super) fn yield_to_other_jar(journal: &mut Journal) -> Result<Option<String>
         "{} belongs to another installation, so Strongroom's Java provider has no links beside it.",
         other.display()
     )))
+}
+
+/// An administrator's own link to our jar is no other jar.
+fn is_other_jar(jar: &Path, journal: &Journal) -> bool {
+    let leads_to_ours = journal.owns(&own(JAR)) && canonical(jar).ok() == canonical(&own(JAR)).ok();
+    jar.exists() && !journal.owns(jar) && !leads_to_ours
 }
 
 impl Installation {
@@ -80,8 +84,8 @@ impl Installation {
             self.publish(&own(COMMAND), &at("bin").join(name))?;
         }
 
-        for folder in ["etc", "run"].map(at) {
-            self.journal.create_folder(&folder)?;
+        for directory in ["etc", "run"].map(at) {
+            self.journal.create_directory(&directory)?;
         }
         for tool in TOOLS_WITH_FILE {
             let file = Path::new(tool.usual_file);
@@ -158,7 +162,7 @@ impl Installation {
     /// A file of the system's packages is linked. Any other is copied: root must not run what a user can
     /// replace, and other users may not reach a home directory.
     fn copy(&mut self, source: &Path, name: &str) -> Result<bool, CliError> {
-        if PACKAGE_FOLDERS.iter().any(|folder| source == Path::new(folder).join(name)) {
+        if PACKAGE_DIRECTORIES.iter().any(|directory| source == Path::new(directory).join(name)) {
             return self.link(source, &own(name));
         }
         self.write(&own(name), &files::read_program(source)?, EXECUTABLE)
@@ -184,7 +188,7 @@ impl Installation {
         self.put(path, Content::of_bytes(bytes), || replace_file(path, bytes, mode))
     }
 
-    /// Creates or replaces a path, unless it's another installation's. Returns whether it has the content now.
+    /// Creates or replaces a path, unless another installation has it. Returns whether it has the content.
     fn put(
         &mut self,
         path: &Path,
@@ -192,7 +196,7 @@ impl Installation {
         create: impl FnOnce() -> std::io::Result<()>,
     ) -> Result<bool, CliError> {
         if path.symlink_metadata().is_err() || self.journal.owns(path) {
-            self.journal.create_folder(path.parent().unwrap_or(path))?;
+            self.journal.create_directory(path.parent().unwrap_or(path))?;
             return self.journal.write(path, content, create).map(|()| true);
         }
 

@@ -52,8 +52,10 @@ impl Content {
             fs::read_link(path).ok().map(Self::Link)
         } else if kind.is_file() {
             files::read_program(path).ok().map(|bytes| Self::of_bytes(&bytes))
+        } else if kind.is_dir() {
+            Some(Self::Directory)
         } else {
-            kind.is_dir().then_some(Self::Directory)
+            None
         }
     }
 }
@@ -66,21 +68,20 @@ impl Journal {
             return Ok(Self::default());
         }
 
-        let lock = system::open_folder(root).and_then(|file| system::lock(&file).map(|()| file));
-        let mut journal = Self { _lock: Some(lock.map_err(failure(root))?), ..Self::default() };
-        journal.entries = read()?;
+        let lock = files::lock_directory(root).map_err(failure(root))?;
+        let mut journal = Self { entries: read()?, owned: BTreeSet::new(), _lock: Some(lock) };
         journal.find_owned();
         Ok(journal)
     }
 
     /// Reads the journal, after creating its directory.
     pub(super) fn create() -> Result<Self, CliError> {
-        let missing = missing_folders(Path::new(ROOT));
+        let missing = missing_directories(Path::new(ROOT));
         files::create_for_all(Path::new(ROOT)).map_err(failure(Path::new(ROOT)))?;
 
         let mut journal = Self::open()?;
-        for folder in missing {
-            journal.adopt(folder);
+        for directory in missing {
+            journal.adopt(directory);
         }
         Ok(journal)
     }
@@ -124,8 +125,8 @@ impl Journal {
     }
 
     /// Creates a directory and those above it, unless they exist.
-    pub(super) fn create_folder(&mut self, folder: &Path) -> Result<(), CliError> {
-        for missing in missing_folders(folder).into_iter().rev() {
+    pub(super) fn create_directory(&mut self, directory: &Path) -> Result<(), CliError> {
+        for missing in missing_directories(directory).into_iter().rev() {
             self.write(missing, Content::Directory, || files::create_for_all(missing))?;
         }
         Ok(())
@@ -179,8 +180,8 @@ impl Journal {
         }
 
         // In this order, a directory comes after those in it.
-        for folder in self.owned.iter().rev() {
-            let _ = fs::remove_dir(folder);
+        for directory in self.owned.iter().rev() {
+            let _ = fs::remove_dir(directory);
         }
         let paths = self.entries.into_iter().map(|(path, _)| path);
         Ok(paths.filter(|path| path.symlink_metadata().is_ok()).collect())
@@ -214,6 +215,6 @@ fn read() -> Result<BTreeSet<(PathBuf, Content)>, CliError> {
 }
 
 /// Returns a directory and those above it, as far as they don't exist.
-fn missing_folders(folder: &Path) -> Vec<&Path> {
-    folder.ancestors().take_while(|folder| folder.symlink_metadata().is_err()).collect()
+fn missing_directories(directory: &Path) -> Vec<&Path> {
+    directory.ancestors().take_while(|directory| directory.symlink_metadata().is_err()).collect()
 }

@@ -9,16 +9,16 @@ use crate::cloudhsm_cli;
 use crate::commands::Tool;
 
 pub(super) const ROOT: &str = "/opt/cloudhsm";
-pub(super) const OWN_FOLDER: &str = "/opt/cloudhsm/strongroom";
+pub(super) const OWN_DIRECTORY: &str = "/opt/cloudhsm/strongroom";
 /// Where Strongroom's own packages have their files.
-pub(super) const PACKAGE_FOLDERS: [&str; 2] = ["/usr/bin", "/usr/lib/strongroom"];
+pub(super) const PACKAGE_DIRECTORIES: [&str; 2] = ["/usr/bin", "/usr/lib/strongroom"];
 
 /// The module reads AWS's file by this name, so its copy has it for programs that resolve links.
 pub(super) const MODULE: &str = "libcloudhsm_pkcs11.so";
 pub(super) const COMMAND: &str = "strongroom";
 pub(super) const OPENSSL: &str = "libstrongroom_openssl.so";
 pub(super) const JAR: &str = "strongroom-jce.jar";
-/// The files in [`OWN_FOLDER`].
+/// The files in [`OWN_DIRECTORY`].
 pub(super) const COPIES: [&str; 4] = [MODULE, COMMAND, OPENSSL, JAR];
 
 pub(super) const PROGRAMS: [&str; 6] = [
@@ -42,15 +42,15 @@ pub(super) fn at(path: &str) -> PathBuf {
     Path::new(ROOT).join(path)
 }
 
-/// Returns the path of a file in [`OWN_FOLDER`].
+/// Returns the path of a file in [`OWN_DIRECTORY`].
 pub(super) fn own(name: &str) -> PathBuf {
-    Path::new(OWN_FOLDER).join(name)
+    Path::new(OWN_DIRECTORY).join(name)
 }
 
 /// Returns the targets and the links by which OpenSSL finds `cloudhsm`. They lead to AWS's names, so a later
 /// package of AWS replaces the library together with its tool.
 pub(super) fn openssl_links() -> [(PathBuf, PathBuf); 4] {
-    // OpenSSL's folders are beside the C library.
+    // OpenSSL's directories are beside the C library.
     let is_like_red_hat = Path::new("/usr/lib64/libc.so.6").exists();
     let system = PathBuf::from(if is_like_red_hat {
         "/usr/lib64".to_owned()
@@ -77,9 +77,9 @@ pub(super) fn jars() -> Vec<PathBuf> {
 }
 
 /// Returns the sorted paths in a directory, which needn't exist.
-pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
+pub(super) fn entries(directory: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<_> =
-        fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+        fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
     paths.sort();
     paths
 }

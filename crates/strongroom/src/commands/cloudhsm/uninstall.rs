@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::journal::Journal;
-use super::layout::{OWN_FOLDER, ROOT, TOOLS_WITH_FILE, at, entries};
+use super::layout::{OWN_DIRECTORY, ROOT, TOOLS_WITH_FILE, at, entries};
 use super::{earlier, header};
 use crate::error::CliError;
 
@@ -27,7 +27,7 @@ pub(super) fn uninstall() -> Result<Removal, CliError> {
     disown_shared_paths(&mut journal);
 
     let mut removed = journal.remove(|_| true)?;
-    removed.retain(|path| !path.starts_with(OWN_FOLDER) && !path.starts_with(at("etc")));
+    removed.retain(|path| !path.starts_with(OWN_DIRECTORY) && !path.starts_with(at("etc")));
 
     let mut left: BTreeSet<_> = journal.delete()?.into_iter().collect();
     // The directories above the root only stay because of what is listed.
@@ -36,7 +36,7 @@ pub(super) fn uninstall() -> Result<Removal, CliError> {
     Ok(Removal { removed, left })
 }
 
-/// A package of AWS that was installed after `on` may have the same configuration and the same empty directory.
+/// A later package of AWS may have the same configuration files, and the same empty directory.
 fn disown_shared_paths(journal: &mut Journal) {
     for tool in TOOLS_WITH_FILE {
         let program = at("bin").join(tool.name);

@@ -79,22 +79,34 @@ pub(super) fn find(named: Option<&Path>) -> Result<Vec<Switch>, CliError> {
                 }
             }
         }
-        None => {
-            let message = "SoftHSM's library isn't in any usual place: install SoftHSM, or name libsofthsm2.so with --path";
-            return Some(installed()).filter(|found| !found.is_empty()).ok_or_else(|| failure(message));
-        }
+        None => return at_least_one_installed(),
     };
     Ok(vec![Switch { library }])
+}
+
+fn at_least_one_installed() -> Result<Vec<Switch>, CliError> {
+    let switches = installed();
+    if switches.is_empty() {
+        return Err(failure(
+            "SoftHSM's library isn't in any usual place: install SoftHSM, or name libsofthsm2.so with --path",
+        ));
+    }
+    Ok(switches)
 }
 
 /// Returns the place of each installed library, or else the place where dpkg would install one.
 pub(super) fn installed() -> Vec<Switch> {
     let mut libraries = Vec::new();
     for path in dpkg::library().into_iter().chain(SYSTEM_LIBRARIES.map(PathBuf::from)) {
-        // Removing SoftHSM's package can delete the module, and leave the other files of `on`.
-        let has_journal = Switch { library: path.clone() }.journal().exists();
-        let library = canonical(&path).ok().or_else(|| has_journal.then_some(path));
-        libraries.extend(library.filter(|library| !libraries.contains(library)));
+        let library = match canonical(&path) {
+            Ok(library) => library,
+            // Removing SoftHSM's package can delete the module, and leave the other files of `on`.
+            Err(_) if (Switch { library: path.clone() }).journal().exists() => path,
+            Err(_) => continue,
+        };
+        if !libraries.contains(&library) {
+            libraries.push(library);
+        }
     }
 
     if libraries.is_empty() {
@@ -334,8 +346,7 @@ pub(super) fn check_writable(library: &Path) -> Result<(), CliError> {
 /// Keeps a second command from taking the module for the original.
 fn lock(library: &Path) -> Result<File, CliError> {
     let folder = library.parent().unwrap_or(library);
-    let locked = system::open_folder(folder).and_then(|file| system::lock(&file).map(|()| file));
-    locked.map_err(file_failure("locked", folder))
+    files::lock_directory(folder).map_err(file_failure("locked", folder))
 }
 
 fn hash(content: &[u8]) -> String {

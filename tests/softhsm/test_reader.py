@@ -55,6 +55,14 @@ class Reader(Project):
         self.assertEqual(cluster["imported"], 2)
         self.assertEqual([refused["object"] for refused in cluster["refused"]], [cut.name])
 
+    def test_program_waits_while_softhsm_creates_objects(self):
+        self.sh("LIB=$SOFTHSM; init a; keygen a 01")
+        printed = self.sh("""
+            for _ in $(seq 60); do LIB=$SOFTHSM user a --keygen --key-type AES:16; done >/dev/null 2>&1 &
+            sign a || failed=yes; wait $!; test -z "$failed"
+        """)
+        self.assertNotIn("strongroom", printed)
+
     def test_token_works_while_softhsm_rewrites_its_header(self):
         self.sh("LIB=$SOFTHSM; init a; keygen a 01")
         [header] = self.tokens.glob("*/token.object")

@@ -5,12 +5,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use strongroom_model::{Blob, Error, Result, ReturnCode, Role};
 use strongroom_os::application::is_privileged;
-use strongroom_os::on_demand;
 use strongroom_os::socket::CONNECT_LIMIT;
+use strongroom_os::{files, on_demand};
 use strongroom_softhsm_files::{AccessSecret, Prover, TokenDirectory, homes};
 use strongroom_text::CommandTarget;
 use strongroom_wire::token_gate::{self as gate, Admission, Answer, Greeting, Request, Run, receive};
@@ -70,6 +70,8 @@ enum DaemonError {
     Spawn { command: PathBuf, error: io::Error },
     #[error("{} ends without serving it: run `strongroom softhsm on` again", .0.display())]
     NoStart(PathBuf),
+    #[error("another program keeps changing it: try again when that program has finished")]
+    Changing,
     #[error("the socket in {} belongs to the user with id {user}, who hasn't shown access to the token: remove that directory", home.display())]
     Stranger { home: PathBuf, user: u32 },
     #[error("its daemon doesn't answer: end it with `{}`", CommandTarget::of_home(.0).command("down"))]
@@ -186,16 +188,33 @@ impl TokenDaemon {
         if let Some(admitted) = self.knock(&self.home)? {
             return Ok(admitted);
         }
-        for _ in 0..MAX_STARTS {
-            let home = self.directory.home(self.slot).map_err(DaemonError::Gone)?;
-            if !homes::has_daemon(&home) {
-                self.start(&home)?;
-            }
-            if let Some(admitted) = self.knock(&home)? {
+
+        let begun = Instant::now();
+        let mut starts = 0;
+        while starts < MAX_STARTS {
+            let before = files::stamp(self.directory.path()).ok();
+            let attempt = self.start_and_knock();
+            if let Ok(Some(admitted)) = attempt {
                 return Ok(admitted);
+            }
+
+            // A new daemon is outdated at once if SoftHSM has created or deleted an object meanwhile.
+            if !self.is_of_softhsm || files::stamp(self.directory.path()).ok() == before {
+                attempt?;
+                starts += 1;
+            } else if begun.elapsed() > WORK_TIMEOUT {
+                return Err(DaemonError::Changing);
             }
         }
         Err(DaemonError::NoStart(self.command.clone()))
+    }
+
+    fn start_and_knock(&self) -> std::result::Result<Option<Admitted>, DaemonError> {
+        let home = self.directory.home(self.slot).map_err(DaemonError::Gone)?;
+        if !homes::has_daemon(&home) {
+            self.start(&home)?;
+        }
+        self.knock(&home)
     }
 
     fn start(&self, home: &Path) -> std::result::Result<(), DaemonError> {

@@ -226,6 +226,7 @@ fn the_wheel_brings_the_command_the_module_and_the_engine() {
              /opt/cloudhsm/bin/cloudhsm-cli user list
              pkcs11-tool --module /opt/cloudhsm/lib/libcloudhsm_pkcs11.so --list-mechanisms
              CLOUDHSM_PIN=$PKCS11_PIN openssl list -providers -provider cloudhsm'
+         rm /opt/cloudhsm/run/cloudhsm-pkcs11.log.*
          /srv/python/bin/strongroom cloudhsm off
          test ! -e /opt/cloudhsm",
         name(&package)

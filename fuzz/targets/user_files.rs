@@ -56,6 +56,10 @@ pub(crate) fn token(input: &[u8]) {
     fs::create_dir_all(&folder).expect("a folder");
     let name = if input.starts_with(b"SQLite") { "sqlite3.db" } else { "token.object" };
     fs::write(folder.join(name), input).expect("a file");
+    // The reader would wait a second for the writer of an incomplete file that was just modified.
+    let file = fs::File::options().write(true).open(folder.join(name));
+    file.and_then(|file| file.set_modified(std::time::UNIX_EPOCH)).expect("one's own file");
+
     for token in strongroom_softhsm::read(&folder).into_iter().flat_map(|found| found.tokens) {
         let _ = token.open(b"1234");
     }

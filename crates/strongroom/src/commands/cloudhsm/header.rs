@@ -8,7 +8,7 @@ pub(super) const TEXT: &str = include_str!("vendor_defs.h");
 mod tests {
     use std::collections::BTreeMap;
 
-    use strongroom_model::{AttributeType, Hash, MECHANISMS, ck};
+    use strongroom_model::{AttributeType, Hash, ck, mechanisms_and_aliases};
 
     use super::*;
 
@@ -23,7 +23,7 @@ mod tests {
 
     #[test]
     fn header_has_exactly_the_vendor_mechanisms_of_the_table() {
-        let of_table = MECHANISMS.iter().filter(|spec| spec.name.starts_with("CKM_CLOUDHSM_"));
+        let of_table = mechanisms_and_aliases().filter(|spec| spec.name.starts_with("CKM_CLOUDHSM_"));
         assert_eq!(numbers("CKM_CLOUDHSM_"), of_table.map(|spec| (spec.name, spec.kind.0)).collect());
     }
 

@@ -69,6 +69,13 @@ impl Overlay {
         }
     }
 
+    /// Returns whether the file has PIN records that a change of the PIN didn't or wouldn't make useless.
+    pub fn keeps_retired_pins(&self) -> bool {
+        let mut records = self.file.records.iter();
+        self.file.has_retired_pins
+            || records.any(|(key, record)| is_pin_key(key) && pins::unsealed(record).is_some())
+    }
+
     /// Returns why the record of a retired PIN couldn't be removed from the file.
     pub const fn compaction_error(&self) -> Option<&io::Error> {
         self.file.compaction_error.as_ref()

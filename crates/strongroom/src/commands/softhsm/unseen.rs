@@ -25,14 +25,25 @@ pub(crate) fn describe(directory: &TokenDirectory, label: &str) -> Option<String
     }
 
     let overlay = Token::read(directory.path()).ok().flatten().and_then(|token| Overlay::open(token).ok());
-    let changes = match overlay {
-        Some(overlay) => list(overlay.summary())?,
-        None => "they can't be read".to_owned(),
+    let changes = match &overlay {
+        Some(overlay) => list(overlay.summary()),
+        None => Some("they can't be read".to_owned()),
     };
-    Some(format!(
-        "{token} has changes that SoftHSM doesn't see ({changes}). They are in strongroom.changes there, and \
-         apply only after `strongroom softhsm on`."
-    ))
+
+    let mut sentences = Vec::new();
+    if let Some(changes) = changes {
+        sentences.push(format!(
+            "{token} has changes that SoftHSM doesn't see ({changes}). They are in strongroom.changes there, and \
+             apply only after `strongroom softhsm on`."
+        ));
+    }
+    if overlay.is_some_and(|overlay| overlay.keeps_retired_pins()) {
+        sentences.push(format!(
+            "{token} keeps PINs in strongroom.changes that decrypt its keys even after they are replaced. To end \
+             that, log in once as that file's owner after `strongroom softhsm on`."
+        ));
+    }
+    if sentences.is_empty() { None } else { Some(sentences.join(" ")) }
 }
 
 fn list(Summary { new, changed, deleted, pins }: Summary) -> Option<String> {

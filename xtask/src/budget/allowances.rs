@@ -46,6 +46,7 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("cluster::hostile::death::killed_client_leaks_nothing", 6),
     ("cluster::hostile::flood::connection_limit_rejects_new_clients_temporarily", 8),
     ("cluster::several_machines::damage::the_advised_command_restores_it_for_all_machines", 6),
+    ("command::team::Officers", 9),
     ("explore::mistaken::Mistaken", 46),
     ("jce::services::Services", 17),
     ("manual::readme::Readme", 26),

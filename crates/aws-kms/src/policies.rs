@@ -106,7 +106,7 @@ impl Kms {
         let malformed = |why| errors::malformed_policy(format!("Policy {why}."));
         let policy = Policy::read(text, &place.region).map_err(malformed)?;
         policy.require_principals().map_err(malformed)?;
-        if let Some(violation) = policy.foreign_principal(&place.region) {
+        if let Some(violation) = policy.invalid_principal(&place.region) {
             return Err(errors::malformed_policy(format!(
                 "Policy contains a statement with one or more invalid principals. {violation}."
             )));

@@ -166,7 +166,8 @@ fn read_policy(text: &str, region: &Region) -> Result<Policy, String> {
             shown(statement)
         ));
     }
-    if let Some(violation) = policy.foreign_principal(region) {
+
+    if let Some(violation) = policy.invalid_principal(region) {
         return Err(format!("has a principal that can't call: {violation}"));
     }
     if let Some(statement) = policy.without_effect().next() {

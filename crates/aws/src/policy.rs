@@ -176,9 +176,8 @@ impl Policy {
             .flat_map(|statement| statement.conditions.iter().map(|condition| condition.key(&statement.name)))
     }
 
-    /// Returns what is wrong with the first principal of another partition than a region's. AWS refuses a new
-    /// policy with one.
-    pub fn foreign_principal(&self, region: &Region) -> Option<String> {
+    /// Returns what is wrong with the first principal for which AWS refuses a new policy in a region.
+    pub fn invalid_principal(&self, region: &Region) -> Option<String> {
         let mut principals = self.statements.iter().flat_map(|statement| statement.principals.all());
         principals.find_map(|principal| principal.violation(region))
     }

@@ -20,7 +20,7 @@ impl ResourceManager {
         self.with(caller, |resources, now| {
             let id = backup_of(caller, &input.resource_arn)?;
             let image = self.own_ready(resources, now, caller, &id, "be shared")?;
-            Policy::read(input.policy.as_str(), &caller.region)?.check_partition(&caller.region)?;
+            Policy::read(input.policy.as_str(), &caller.region)?.check_principals(&caller.region)?;
             self.set_policy(resources, &image, Some(input.policy.clone()))?;
             Ok(PolicyOutput { resource_arn: input.resource_arn.clone(), policy: Some(input.policy.clone()) })
         })

@@ -64,8 +64,8 @@ impl Policy {
         Ok(policy)
     }
 
-    /// Rejects a new policy with principals of another partition than the region's, which can't call.
-    pub(super) fn check_partition(&self, region: &Region) -> Result<(), Exception> {
+    /// Rejects a new policy with a principal that AWS refuses in the region.
+    pub(super) fn check_principals(&self, region: &Region) -> Result<(), Exception> {
         let mut principals = self.statement.all().iter().flat_map(|statement| statement.principals(region));
         match principals.find_map(|principal| principal.violation(region)) {
             None => Ok(()),
@@ -216,7 +216,7 @@ mod tests {
             let caller = Caller::new("222222222222".parse().unwrap(), region(place), "");
             let policy = Policy::read(&of(partition), &caller.region).unwrap();
             let is_allowed = policy.allows(&caller, &SharedAction::Describe, ARN);
-            let is_accepted = policy.check_partition(&caller.region).is_ok();
+            let is_accepted = policy.check_principals(&caller.region).is_ok();
             assert_eq!((is_allowed, is_accepted), (is_own, is_own), "{partition} {place}");
         }
     }

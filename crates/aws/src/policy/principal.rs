@@ -16,6 +16,9 @@ pub enum Principal {
     /// The ARN of an account, a user or a role in another partition of AWS. Partitions share nothing, so none
     /// of them calls this API.
     Foreign(String),
+    /// An ARN with `*` or `?`, and the principal that it names if these are ordinary characters. AWS refuses
+    /// such an ARN in a new policy, but a stored policy can have one.
+    Wildcard(String, Box<Self>),
     /// A service of AWS or an identity provider. None of them calls this API.
     Other,
 }
@@ -45,25 +48,40 @@ impl Principal {
             }
             _ => None,
         }?;
-        Some(if partition == own { principal } else { Self::Foreign(text.to_owned()) })
+
+        if partition != own {
+            return Some(Self::Foreign(text.to_owned()));
+        }
+        if name.contains(['*', '?']) {
+            return Some(Self::Wildcard(text.to_owned(), Box::new(principal)));
+        }
+        Some(principal)
     }
 
     /// Returns the account, if there is one.
     pub fn account(&self) -> Option<&AccountId> {
         match self {
             Self::Account(account) | Self::Identity(account, _) => Some(account),
+            Self::Wildcard(_, literal) => literal.account(),
             Self::All | Self::Foreign(_) | Self::Other => None,
         }
     }
 
-    /// Returns what is wrong with a principal of another partition than a region's.
+    /// Returns why AWS refuses the principal in a region.
     pub fn violation(&self, region: &Region) -> Option<String> {
-        let Self::Foreign(arn) = self else { return None };
-        Some(format!(
-            "{} isn't in the partition of {region}: use an ARN that begins with arn:{}",
-            shown(arn),
-            region.partition()
-        ))
+        match self {
+            Self::Foreign(arn) => Some(format!(
+                "{} isn't in the partition of {region}: use an ARN that begins with arn:{}",
+                shown(arn),
+                region.partition()
+            )),
+            Self::Wildcard(arn, _) => Some(format!(
+                "{} has a wildcard, which the ARN of a principal can't have: name the account, and add a \
+                 condition ArnLike for aws:PrincipalArn",
+                shown(arn)
+            )),
+            Self::All | Self::Account(_) | Self::Identity(..) | Self::Other => None,
+        }
     }
 
     /// Returns whether a caller is among them. A caller without a name has what is allowed to any user or
@@ -76,6 +94,7 @@ impl Principal {
                 *account == caller.account
                     && caller.identity.as_ref().map_or(allows, |identity| is_same(identity, name))
             }
+            Self::Wildcard(_, literal) => literal.includes(caller, allows),
             Self::Foreign(_) | Self::Other => false,
         }
     }

@@ -393,10 +393,32 @@ fn principal_of_another_partition_never_matches() {
                 let right = if is_own { Decision::Allowed } else { otherwise };
                 assert_eq!(decide(&statements, &ann, "kms:Encrypt"), right, "{region} {statements}");
                 let policy = Policy::read(&format!(r#"{{"Statement":{statements}}}"#), &ann.region).unwrap();
-                let violation = policy.foreign_principal(&ann.region);
+                let violation = policy.invalid_principal(&ann.region);
                 assert_eq!(violation.is_none(), is_own, "{region} {statements}: {violation:?}");
             }
         }
+    }
+}
+
+/// AWS IAM User Guide, "AWS JSON policy elements: Principal": a wildcard can't match a part of an ARN.
+#[test]
+fn wildcard_in_a_principal_is_refused_only_in_a_new_policy() {
+    for (name, decision) in [
+        ("role/app-*", Decision::Undecided),
+        ("user/an?", Decision::Undecided),
+        ("assumed-role/app/*", Decision::Allowed),
+    ] {
+        let principal = format!(r#"{{"AWS":"arn:aws:iam::111111111111:{name}"}}"#);
+        let statement =
+            format!(r#"{{"Effect":"Allow","Principal":{principal},"Action":"*","Resource":"*"}}"#);
+        let policy = Policy::read(&format!(r#"{{"Statement":{statement}}}"#), &region()).unwrap();
+
+        assert!(policy.invalid_principal(&region()).unwrap().contains("aws:PrincipalArn"), "{name}");
+        assert_eq!(
+            decide(&statement, &caller("111111111111", Some("role/app")), "kms:Encrypt"),
+            decision,
+            "{name}"
+        );
     }
 }
 

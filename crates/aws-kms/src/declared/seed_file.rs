@@ -7,7 +7,7 @@ use strongroom_aws::{Text, Timestamp};
 use strongroom_model::parse_hex;
 
 use super::material::PlainMaterial;
-use super::yaml::{self, Members, Node};
+use super::yaml::{self, Members, Node, Warnings};
 use super::{CHOSEN_ID, SeedError};
 use crate::aliases::MAX_ALIASES;
 use crate::model::{ALIAS, DESCRIPTION};
@@ -31,6 +31,7 @@ const METADATA: &[&str] = &["KeyId", "Description", "KeySpec", "KeyUsage", "Orig
 pub struct Seed {
     pub(super) keys: Vec<SeedKey>,
     pub(super) aliases: Vec<SeedAlias>,
+    warnings: Warnings,
 }
 
 pub(super) struct SeedKey {
@@ -69,17 +70,22 @@ impl Seed {
         Self::from_yaml(&text).map_err(|error| with_invisible_cause(error, &text))
     }
 
+    /// Returns what the file has that is ignored or corrected, each with its line.
+    pub fn warnings(&self) -> Vec<String> {
+        self.warnings.lines()
+    }
+
     fn from_yaml(text: &str) -> Result<Self, SeedError> {
         let document = yaml::parse(text)?;
-        let top = document.members(&["Keys", "Aliases"])?;
+        let mut seed = Self { keys: Vec::new(), aliases: Vec::new(), warnings: Warnings::default() };
+        let top = document.members(&["Keys", "Aliases"], &mut seed.warnings)?;
 
-        let mut seed = Self { keys: Vec::new(), aliases: Vec::new() };
-        for (family, entries) in sections(&top)? {
+        for (family, entries) in sections(&top, &mut seed.warnings)? {
             for entry in entries {
                 seed.add_key(entry, family)?;
             }
         }
-        seed.aliases = read_aliases(top.list("Aliases")?, &seed.keys)?;
+        seed.aliases = read_aliases(top.list("Aliases")?, &seed.keys, &mut seed.warnings)?;
         Ok(seed)
     }
 
@@ -88,44 +94,68 @@ impl Seed {
             return Err(entry.error(format!("a file has at most {MAX_KEYS} keys")));
         }
 
-        let key = read_key(entry, family)?;
-        if let Some(other) = self.keys.iter().find(|other| other.id == key.id) {
-            return Err(entry.error(format!("the key in line {} has the same KeyId", other.line)));
+        let key = read_key(entry, family, &mut self.warnings)?;
+        match self.keys.iter().find(|other| other.id == key.id) {
+            None => self.keys.push(key),
+            Some(other) if !key.materials.is_empty() && other.materials == key.materials => {
+                self.warnings
+                    .add(entry, format!("the key is ignored, because it repeats line {}", other.line));
+            }
+            Some(other) => {
+                return Err(entry.error(format!("the key in line {} has the same KeyId", other.line)));
+            }
         }
-        self.keys.push(key);
         Ok(())
     }
 }
 
-fn read_aliases(entries: &[Node], keys: &[SeedKey]) -> Result<Vec<SeedAlias>, SeedError> {
+fn read_aliases(
+    entries: &[Node],
+    keys: &[SeedKey],
+    warnings: &mut Warnings,
+) -> Result<Vec<SeedAlias>, SeedError> {
     let mut names = HashSet::new();
     let mut counts: HashMap<_, _> = keys.iter().map(|key| (key.id.as_str(), 0)).collect();
 
     let mut aliases = Vec::new();
     for entry in entries {
-        let alias = entry.members(&["AliasName", "TargetKeyId"])?;
-        let name = alias.required("AliasName")?.value("AliasName", |name| {
-            if name.strip_prefix("alias/").is_none_or(|rest| rest.is_empty() || rest.contains(':')) {
-                return Err("must be alias/ and a name without a colon".to_owned());
-            }
-            if !names.insert(name.to_owned()) {
-                return Err("is that of an earlier alias".to_owned());
-            }
-            checked(&ALIAS, name)
-        })?;
+        let alias = entry.members(&["AliasName", "TargetKeyId"], warnings)?;
+        let name = alias_name(alias.required("AliasName")?, warnings)?;
+        let target = alias.required("TargetKeyId")?;
+        let id = target.value("TargetKeyId", |id| Ok(id.rsplit(":key/").next().unwrap_or(id).to_owned()))?;
 
-        let target = alias.required("TargetKeyId")?.value("TargetKeyId", |id| {
-            let count = counts.get_mut(id).ok_or("is not the KeyId of a key in this file")?;
-            if *count == MAX_ALIASES {
-                return Err(format!("has {MAX_ALIASES} aliases already, which is the maximum"));
-            }
-            *count += 1;
-            Ok(id.to_owned())
-        })?;
+        let Some(count) = counts.get_mut(id.as_str()) else {
+            warnings
+                .add(target, format!("{name} is ignored, because no key in this file has its TargetKeyId"));
+            continue;
+        };
+        if !names.insert(name.clone()) {
+            warnings.add(entry, format!("{name} is ignored here, because an earlier alias has that name"));
+            continue;
+        }
+        if *count == MAX_ALIASES {
+            return Err(
+                target.error(format!("TargetKeyId has {MAX_ALIASES} aliases already, which is the maximum"))
+            );
+        }
 
-        aliases.push(SeedAlias { name, target });
+        *count += 1;
+        aliases.push(SeedAlias { name, target: id });
     }
     Ok(aliases)
+}
+
+fn alias_name(node: &Node, warnings: &mut Warnings) -> Result<String, SeedError> {
+    node.value("AliasName", |given| {
+        let rest = given.strip_prefix("alias/").unwrap_or(given);
+        if rest.is_empty() || rest.contains(':') {
+            return Err("must be alias/ and a name without a colon".to_owned());
+        }
+        if rest == given {
+            warnings.add(node, "AliasName lacks alias/ at its start, which is added".to_owned());
+        }
+        checked(&ALIAS, &format!("alias/{rest}"))
+    })
 }
 
 /// Names a no-break space near a mistake. Text from a web page has them, and YAML takes them for letters.
@@ -140,18 +170,18 @@ fn with_invisible_cause(mut error: SeedError, text: &str) -> SeedError {
 }
 
 /// Returns the entries of each list of keys.
-fn sections<'a>(top: &Members<'a>) -> Result<Vec<(Family, &'a [Node])>, SeedError> {
+fn sections<'a>(top: &Members<'a>, warnings: &mut Warnings) -> Result<Vec<(Family, &'a [Node])>, SeedError> {
     let keys = top.required("Keys")?;
     // The first format of local-kms has only AES keys.
     if keys.is_list() {
         return Ok(vec![(Family::Aes, top.list("Keys")?)]);
     }
 
-    let groups = keys.members(&SECTIONS.map(|(name, _)| name))?;
+    let groups = keys.members(&SECTIONS.map(|(name, _)| name), warnings)?;
     let mut sections = Vec::new();
     for (group, lists) in SECTIONS {
         let Some(group) = groups.get(group) else { continue };
-        let group = group.members(&lists.map(|(name, _)| name))?;
+        let group = group.members(&lists.map(|(name, _)| name), warnings)?;
         for (name, family) in lists {
             sections.push((family, group.list(name)?));
         }
@@ -159,29 +189,39 @@ fn sections<'a>(top: &Members<'a>) -> Result<Vec<(Family, &'a [Node])>, SeedErro
     Ok(sections)
 }
 
-fn read_key(entry: &Node, family: Family) -> Result<SeedKey, SeedError> {
-    let key = entry.members(match family {
+fn read_key(entry: &Node, family: Family, warnings: &mut Warnings) -> Result<SeedKey, SeedError> {
+    let known: &[&str] = match family {
         Family::Aes => &["Metadata", "BackingKeys", "NextKeyRotation"],
         Family::Hmac => &["Metadata", "BackingKeys"],
         _ => &["Metadata", "PrivateKeyPem"],
-    })?;
-    let metadata = key.required("Metadata")?.members(METADATA)?;
-    let origin = metadata.optional("Origin", one_of(&["AWS_KMS", "EXTERNAL"]))?.unwrap_or(KeyOrigin::AwsKms);
-
-    let stated = metadata.optional("KeySpec", one_of(KeySpec::TEXTS))?;
-    let private = key.optional("PrivateKeyPem", |pem| private_key(stated, pem))?;
-    let spec = choose_spec(stated.or(private.as_ref().map(|key| key.spec)), family)
-        .map_err(|problem| entry.error(problem))?;
-    let materials = match private {
-        Some(private) => vec![private],
-        None => backing_keys(&key, spec, origin)?,
     };
+    let key = entry.members(known, warnings)?;
+    let metadata = key.required("Metadata")?.members(METADATA, warnings)?;
+    let origin =
+        metadata.lenient("Origin", warnings, one_of(&["AWS_KMS", "EXTERNAL"]))?.unwrap_or(KeyOrigin::AwsKms);
+
+    // A misspelled name must not give a random key.
+    let material = known[1];
+    if key.has_unknown && key.get(material).is_none() && origin != KeyOrigin::External {
+        return Err(
+            entry.error(format!("the key has an unknown member, and no {material}: check the spelling"))
+        );
+    }
+    let (spec, materials) = spec_and_materials(entry, &key, &metadata, family, origin, warnings)?;
 
     let usages: Vec<_> = spec.usages().iter().map(|usage| usage.as_str()).collect();
-    let usage = match metadata.optional("KeyUsage", one_of(&usages))? {
-        Some(usage) => usage,
-        None if usages.len() == 1 => spec.usages()[0],
-        None => return Err(entry.error(format!("KeyUsage is missing: give {}", usages.join(" or ")))),
+    let usage = match spec.usages() {
+        [only] => metadata.lenient("KeyUsage", warnings, one_of(&usages))?.unwrap_or(*only),
+        _ => metadata
+            .optional("KeyUsage", one_of(&usages))?
+            .ok_or_else(|| entry.error(format!("KeyUsage is missing: give {}", usages.join(" or "))))?,
+    };
+    let next_rotation = if origin == KeyOrigin::External {
+        key.lenient("NextKeyRotation", warnings, |_| {
+            Err("is only for keys with the Origin AWS_KMS".to_owned())
+        })?
+    } else {
+        key.optional("NextKeyRotation", rotation_day)?
     };
 
     Ok(SeedKey {
@@ -193,10 +233,38 @@ fn read_key(entry: &Node, family: Family) -> Result<SeedKey, SeedError> {
         spec,
         usage,
         origin,
-        is_enabled: metadata.optional("Enabled", one_of(&["true", "false"]))?.unwrap_or(true),
-        next_rotation: key.optional("NextKeyRotation", |text| rotation_day(text, origin))?,
+        is_enabled: metadata.optional("Enabled", boolean)?.unwrap_or(true),
+        next_rotation,
         materials,
     })
+}
+
+/// Reads the material of a key. As in local-kms, the material decides the spec if `KeySpec` contradicts it.
+fn spec_and_materials(
+    entry: &Node,
+    key: &Members<'_>,
+    metadata: &Members<'_>,
+    family: Family,
+    origin: KeyOrigin,
+    warnings: &mut Warnings,
+) -> Result<(KeySpec, Vec<PlainMaterial>), SeedError> {
+    let private = key.optional("PrivateKeyPem", private_key)?;
+    let implied = match &private {
+        Some(private) => Some(private.spec),
+        None if family == Family::Aes && key.get("BackingKeys").is_some() => Some(KeySpec::SymmetricDefault),
+        None => None,
+    };
+
+    let stated = match implied {
+        Some(spec) => metadata.lenient("KeySpec", warnings, one_of(&[spec.as_str()]))?,
+        None => metadata.optional("KeySpec", one_of(KeySpec::TEXTS))?,
+    };
+    let spec = choose_spec(implied.or(stated), family).map_err(|problem| entry.error(problem))?;
+
+    match private {
+        Some(private) => Ok((spec, vec![private])),
+        None => Ok((spec, backing_keys(key, spec, origin, warnings)?)),
+    }
 }
 
 /// Returns the spec of a key in the list for a family. `known` is from `KeySpec`, or from the private key.
@@ -216,6 +284,7 @@ fn backing_keys(
     key: &Members<'_>,
     spec: KeySpec,
     origin: KeyOrigin,
+    warnings: &mut Warnings,
 ) -> Result<Vec<PlainMaterial>, SeedError> {
     let entries = key.list("BackingKeys")?;
     // A template with an unset variable must not give a random key.
@@ -238,30 +307,38 @@ fn backing_keys(
             PlainMaterial::secret(spec, parse_hex(digits).ok_or_else(advice)?.into())
         })?;
         if materials.contains(&material) {
-            return Err(entry.error("the backing key is in this list twice"));
+            warnings
+                .add(entry, "a backing key is in its list twice, and only the last one counts".to_owned());
+            materials.retain(|earlier| *earlier != material);
         }
         materials.push(material);
     }
     Ok(materials)
 }
 
-fn private_key(spec: Option<KeySpec>, pem: &str) -> Result<PlainMaterial, String> {
+fn private_key(pem: &str) -> Result<PlainMaterial, String> {
     let keys = strongroom_text::objects(pem.as_bytes(), |block| block.label().ends_with("PRIVATE KEY"));
     match keys.as_deref() {
-        Ok([der]) => PlainMaterial::private(spec, der),
+        Ok([der]) => PlainMaterial::private(None, der),
         _ => Err("must be one private key in PEM, without a passphrase".to_owned()),
     }
 }
 
 /// Reads the day of a time in ISO 8601.
-fn rotation_day(text: &str, origin: KeyOrigin) -> Result<Timestamp, String> {
-    if origin == KeyOrigin::External {
-        return Err("is only for keys with the Origin AWS_KMS".to_owned());
-    }
+fn rotation_day(text: &str) -> Result<Timestamp, String> {
     text.split(['T', ' '])
         .next()
         .and_then(Timestamp::read)
         .ok_or_else(|| "must be a date, such as 2030-01-31".to_owned())
+}
+
+/// Reads a boolean of YAML 1.1, which local-kms follows. An empty value is the default.
+fn boolean(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "y" | "on" | "" => Ok(true),
+        "false" | "no" | "n" | "off" => Ok(false),
+        _ => Err("must be one of true, false".to_owned()),
+    }
 }
 
 fn checked(constraint: &Text, text: &str) -> Result<String, String> {
@@ -278,95 +355,4 @@ fn one_of<T: FromStr>(choices: &[&str]) -> impl FnOnce(&str) -> Result<T, String
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const MATERIAL: &str = "1234567812345678123456781234567812345678123456781234567812345678";
-    const FILE: &str = "\
-Keys:
-  Symmetric:
-    Aes:
-      - Metadata:
-          KeyId: &id 0001
-        BackingKeys:
-          - MATERIAL
-Aliases:
-  - AliasName: alias/orders
-    TargetKeyId: *id
-";
-
-    fn parse(text: &str) -> Result<Seed, SeedError> {
-        Seed::parse(text.replace("MATERIAL", MATERIAL).as_bytes())
-    }
-
-    #[test]
-    fn forms_of_one_seed_give_the_same_key() {
-        let json = r#"{"Keys": [{"Metadata": {"KeyId": "0001"}, "BackingKeys": ["MATERIAL"]}],
-            "Aliases": [{"AliasName": "alias/orders", "TargetKeyId": "0001"}]}"#;
-        let windows = format!("\u{feff}---\n{FILE}").replace('\n', " \r\n");
-        let material =
-            [PlainMaterial::secret(KeySpec::SymmetricDefault, parse_hex(MATERIAL).unwrap().into()).unwrap()];
-
-        for text in [FILE, json, &windows, &FILE.replace("KeyId", "KeyID")] {
-            let seed = parse(text).unwrap();
-            assert_eq!([&seed.keys[0].id, &seed.aliases[0].target], ["0001"; 2]);
-            assert!(seed.keys[0].materials == material);
-        }
-    }
-
-    #[test]
-    fn repeated_and_surplus_aliases_are_refused() {
-        let alias = |name: &str| format!("  - {{AliasName: alias/{name}, TargetKeyId: *id}}\n");
-        let full = (1..MAX_ALIASES).fold(FILE.to_owned(), |file, number| file + &alias(&number.to_string()));
-        assert_eq!(parse(&full).unwrap().aliases.len(), MAX_ALIASES);
-
-        for (name, words) in [("orders", "an earlier alias"), ("more", "50 aliases already")] {
-            let error = parse(&(full.clone() + &alias(name))).err().unwrap();
-            assert!(error.to_string().contains(words), "{error}");
-        }
-    }
-
-    #[test]
-    fn no_break_space_is_named() {
-        let error = parse(&FILE.replace("AliasName: ", "AliasName:\u{a0}")).err().unwrap();
-        assert!(error.to_string().contains("Line 9 has a no-break space"), "{error}");
-    }
-
-    #[test]
-    fn mistakes_have_their_line_and_no_material() {
-        for (right, wrong, expected) in [
-            ("MATERIAL", "MATERIAL00", "line 7: the backing key has 33 bytes"),
-            ("MATERIAL", "MATERIALzz", "line 7: the backing key must be hexadecimal"),
-            ("MATERIAL", "", "line 7: the backing key has 0 bytes"),
-            ("MATERIAL", "MATERIAL\n          - MATERIAL", "line 8: the backing key is in this list twice"),
-            ("- MATERIAL", "MATERIAL", "line 7: BackingKeys must be a list"),
-            ("- MATERIAL", "", "line 6: BackingKeys is empty"),
-            ("- MATERIAL", "- 'MATERIAL", "line 7: this isn't YAML"),
-            ("BackingKeys", "MATERIAL", "line 6: expected one of Metadata, BackingKeys"),
-            ("BackingKeys", "Metadata", "line 6: Metadata is given twice"),
-            ("0001", "a b", "line 5: KeyId must be letters"),
-            ("0001", "1\n          KeySpec: RSA_2048", "line 4: a key of RSA_2048 doesn't belong"),
-            ("0001", "1\n          KeyUsage: MATERIAL", "line 6: KeyUsage must be one of ENCRYPT_DECRYPT"),
-            (
-                "Aliases:",
-                "      - Metadata: {KeyId: *id}\nAliases:",
-                "line 8: the key in line 4 has the same",
-            ),
-            (
-                "Aliases:",
-                "  Asymmetric: {Rsa: [{Metadata: {}, PrivateKeyPem: MATERIAL}]}\nAliases:",
-                "line 8: PrivateKeyPem must be",
-            ),
-            ("alias/orders", "orders", "line 9: AliasName must be alias/"),
-            ("*id", "MATERIAL", "line 10: TargetKeyId is not the KeyId"),
-            ("*id", "&list [*list]", "line 10: only a single value can be repeated"),
-            ("*id", "*id\n---\nKeys:", "line 12: a second document"),
-            ("MATERIAL", &"- ".repeat(100), "line 7: this is nested"),
-            ("MATERIAL", &"0".repeat(MAX_FILE), "line 1: the file has"),
-            (FILE, "", "line 1: Keys is missing"),
-        ] {
-            let message = parse(&FILE.replace(right, wrong)).err().expect(expected).to_string();
-            assert!(message.starts_with(expected) && !message.contains("12345678"), "{expected}: {message}");
-        }
-    }
-}
+mod tests;

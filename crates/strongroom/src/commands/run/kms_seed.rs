@@ -13,6 +13,7 @@ use strongroom_model::{Hash, hex};
 use super::aws_client::{chosen_account, chosen_region};
 use crate::error::{CliError, ErrorCode};
 use crate::files;
+use crate::output::warn;
 
 /// A seed file without mistakes, for the account and the region that AWS clients find in the environment.
 pub(crate) struct SeedFile {
@@ -24,7 +25,9 @@ impl SeedFile {
     /// Reads and checks a file, before there is a daemon.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
         let file = files::read_small(path)?;
-        Seed::parse(&file).map_err(|error| unusable(path, error))?;
+        for warning in Seed::parse(&file).map_err(|error| unusable(path, error))?.warnings() {
+            warn(format!("{}: {warning}", path.display()));
+        }
 
         let present = |name: &str| env::var(name).ok();
         let request = SeedKms { file, account: chosen_account(present), region: chosen_region(present) };

@@ -28,7 +28,8 @@ pub fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
         let line = before.matches('\n').count() + 1;
         let column = start.chars().count() + 1;
         let key = key_in(start).map(|key| format!(", in `{key}`")).unwrap_or_default();
-        ParseError(format!("TOML parse error at line {line}, column {column}{key}: {problem}"))
+        let cause = pasted_cause(text.lines().nth(line - 1).unwrap_or_default());
+        ParseError(format!("TOML parse error at line {line}, column {column}{key}: {problem}{cause}"))
     })
 }
 
@@ -39,6 +40,19 @@ pub fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
 /// The first mistake.
 pub fn from_json<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
     serde_json::from_str(text).map_err(|error| ParseError(without_value(&error.to_string())))
+}
+
+/// Names what a line from a web page or a word processor can have, and what users don't see as a mistake.
+fn pasted_cause(line: &str) -> &'static str {
+    if line.contains('\u{a0}') {
+        ". The line has a no-break space (U+00A0): replace it with a space"
+    } else if line.contains(['\u{201c}', '\u{201d}']) {
+        ". The line has curly quotes: replace them with \""
+    } else if line.starts_with("```") {
+        ". The line is the fence of a block in Markdown: remove it"
+    } else {
+        ""
+    }
 }
 
 /// Returns the key at the start of a line, if it looks like one of ours. A secret in Base64 can end with `=`.
@@ -78,6 +92,9 @@ mod tests {
             ("password = 777", "invalid value, expected u8"),
             ("password = \"hunter2", "line 1"),
             ("Xhunter2=\n", "line 1"),
+            ("a = 1\npassword =\u{a0}\"hunter2\"", "no-break space"),
+            ("password = \u{201c}hunter2\u{201d}", "curly quotes"),
+            ("```toml\na = 1", "Markdown"),
         ] {
             let message = from_toml::<BTreeMap<String, u8>>(text).unwrap_err().to_string();
             assert!(message.contains(expected), "{message}");

@@ -32,6 +32,8 @@ const STOP_SIGNALS: [i32; 3] = [SIGHUP, SIGINT, SIGTERM];
 const MOMENT: Duration = Duration::from_millis(20);
 /// `OPEN_MAX` of macOS, which refuses a higher limit although it reports none (setrlimit(2), COMPATIBILITY).
 const MAX_OPEN_FILES: u64 = 10240;
+/// The number of descriptors for which a daemon makes room at its start.
+const RESERVED_DESCRIPTORS: i32 = 256;
 
 #[derive(Debug)]
 pub(super) enum Process {
@@ -130,6 +132,10 @@ pub(super) fn lock_memory() -> Result<(), LockMemoryError> {
 }
 
 pub(super) fn raise_limit_of_open_files() -> Result<(), (Option<u64>, io::Error)> {
+    // A high descriptor makes Linux enlarge the table of descriptors now. Once the process has several
+    // threads, each enlargement waits for a grace period of RCU, which takes more than 10 ms.
+    let _ = rustix::io::fcntl_dupfd_cloexec(io::stderr(), RESERVED_DESCRIPTORS - 1);
+
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
     let raised = raise(maximum).or_else(|error| match current {

@@ -328,3 +328,11 @@ pub fn real_key_type(stated: KeyType, attributes: &Attributes) -> KeyType {
 pub(crate) fn number_of(attributes: &Attributes, attribute: AttributeType) -> &[u8] {
     attributes.bytes(attribute).expect("a parsed key returns all its numbers")
 }
+
+/// Returns the key type, the size in bits and `CKA_EC_PARAMS` of a curve of any form, by one of its names.
+pub fn named_curve(name: &str) -> Option<(KeyType, u32, Vec<u8>)> {
+    if let Ok(curve) = Curve::from_name(name) {
+        return Some((KeyType::Ec, curve.bits, curve.params()));
+    }
+    ByteCurve::from_name(name).map(|curve| (curve.form.key_type(), curve.bits, curve.params()))
+}

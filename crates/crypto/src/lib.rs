@@ -53,10 +53,11 @@ pub use ec::{Curve, EcPrivate, EcPublic};
 pub use edwards::{EdwardsPrivate, EdwardsPublic};
 pub use encoded::Encoded;
 pub use family::{Derived, Encapsulated, Parameters, Wanted};
+pub use ffi::key_files::{DecryptError, decrypt_pkcs8, decrypt_pkcs12};
 pub use ffi::prime::prime_search_cancellation;
 pub use generate::{KeyPair, generate_key, generate_pair, generate_parameters, generate_secret};
 pub use hashbased::HashBasedPublic;
-pub use key::{Key, complete_import, curve_bits, real_key_type};
+pub use key::{Key, complete_import, curve_bits, named_curve, real_key_type};
 pub use mldsa::{MlDsaPrivate, MlDsaPublic};
 pub use mlkem::{MlKemPrivate, MlKemPublic};
 pub use montgomery::{MontgomeryPrivate, MontgomeryPublic};
@@ -65,7 +66,7 @@ pub use operation::{
     Input, decapsulate, decrypt, decrypt_owned, derive, derive_all, encapsulate, encrypt, encrypt_owned,
     sign, sign_recover, unwrap, unwrap_secret, verify, verify_recover, wrap,
 };
-pub use pkcs8::{from_pkcs8, seed_to_pkcs8, to_pkcs8};
+pub use pkcs8::{from_pkcs8, parse_pkcs8, seed_to_pkcs8, to_pkcs8};
 pub use rsa::prepared::{enable_prepared_keys, prepare_keys_like, stop_prime_searches};
 pub use rsa::{RsaPrivate, RsaPublic};
 pub use secret::SecretKey;

@@ -93,9 +93,7 @@ impl ByteCurve {
             curve.form == form
                 && match named {
                     CurveName::Oid(oid) => curve.oid == oid || curve.aliases.contains(&oid),
-                    CurveName::Name(name) => {
-                        [curve.name].iter().chain(curve.names).any(|known| known.eq_ignore_ascii_case(name))
-                    }
+                    CurveName::Name(name) => curve.has_name(name),
                 }
         });
         found.ok_or_else(|| {
@@ -113,6 +111,14 @@ impl ByteCurve {
     /// Returns the curve with an OID of RFC 8410.
     pub(crate) fn from_oid(oid: ObjectIdentifier) -> Option<&'static Self> {
         CURVES.iter().find(|curve| curve.oid == oid)
+    }
+
+    pub(crate) fn from_name(name: &str) -> Option<&'static Self> {
+        CURVES.iter().find(|curve| curve.has_name(name))
+    }
+
+    fn has_name(&self, name: &str) -> bool {
+        [self.name].iter().chain(self.names).any(|known| known.eq_ignore_ascii_case(name))
     }
 
     /// Returns the usual `CKA_EC_PARAMS`.

@@ -67,6 +67,14 @@ pub fn seed_to_pkcs8(der: &[u8]) -> Result<Blob> {
 /// # Errors
 /// `WRAPPED_KEY_INVALID` for other data, and for unknown algorithms.
 pub fn from_pkcs8(der: &[u8]) -> Result<(KeyType, Attributes)> {
+    parse_pkcs8(der).map(|(key_type, attributes, _)| (key_type, attributes))
+}
+
+/// Does the same as [`from_pkcs8`], and also returns the parsed key.
+///
+/// # Errors
+/// As [`from_pkcs8`].
+pub fn parse_pkcs8(der: &[u8]) -> Result<(KeyType, Attributes, Key)> {
     let info = decode_info(der).map_err(malformed)?;
     if info.algorithm.oid == pkcs1::ALGORITHM_OID {
         rsa_attributes(&info)
@@ -152,7 +160,7 @@ fn rsa_info(key: &RsaPrivate) -> Result<Blob> {
     encode().map_err(unencodable)
 }
 
-fn rsa_attributes(info: &PrivateKeyInfoRef<'_>) -> Result<(KeyType, Attributes)> {
+fn rsa_attributes(info: &PrivateKeyInfoRef<'_>) -> Result<(KeyType, Attributes, Key)> {
     if info.algorithm.parameters.is_some_and(|parameters| parameters != AnyRef::NULL) {
         return Err(Error::new(ReturnCode::WRAPPED_KEY_INVALID, "an RSA key has no algorithm parameters"));
     }
@@ -201,7 +209,7 @@ fn ec_info(key: &EcPrivate) -> Result<Blob> {
     encode().map_err(unencodable)
 }
 
-fn ec_attributes(info: &PrivateKeyInfoRef<'_>) -> Result<(KeyType, Attributes)> {
+fn ec_attributes(info: &PrivateKeyInfoRef<'_>) -> Result<(KeyType, Attributes, Key)> {
     let curve = Curve::from_parameters(info.algorithm.parameters).map_err(invalid)?;
     let key = EcPrivateKey::decode(info.private_key.as_bytes()).map_err(malformed)?;
     let is_same = |other| Curve::from_parameters(Some(other)).is_ok_and(|other| std::ptr::eq(other, curve));
@@ -220,7 +228,7 @@ fn bytes_info(curve: &ByteCurve, value: &[u8]) -> Result<Blob> {
         .map_err(unencodable)
 }
 
-fn bytes_attributes(info: &PrivateKeyInfoRef<'_>, curve: &ByteCurve) -> Result<(KeyType, Attributes)> {
+fn bytes_attributes(info: &PrivateKeyInfoRef<'_>, curve: &ByteCurve) -> Result<(KeyType, Attributes, Key)> {
     if info.algorithm.parameters.is_some() {
         let message = format!("{} has no algorithm parameters", curve.name);
         return Err(Error::new(ReturnCode::WRAPPED_KEY_INVALID, message));
@@ -268,7 +276,7 @@ fn seeded_attributes(
     info: &PrivateKeyInfoRef<'_>,
     key_type: KeyType,
     set: impl ParameterSet,
-) -> Result<(KeyType, Attributes)> {
+) -> Result<(KeyType, Attributes, Key)> {
     must_lack_parameters(info, set)?;
     let (seed, value) = seeded::decode(info.private_key.as_bytes()).map_err(malformed)?;
     let mut attributes = Attributes::new().with(AttributeType::PARAMETER_SET, set.number());
@@ -297,7 +305,11 @@ fn must_lack_parameters(info: &PrivateKeyInfoRef<'_>, set: impl ParameterSet) ->
 }
 
 /// Checks with AWS-LC that the numbers belong together, and compares the public point.
-fn checked(key_type: KeyType, attributes: Attributes, point: Option<&[u8]>) -> Result<(KeyType, Attributes)> {
+fn checked(
+    key_type: KeyType,
+    attributes: Attributes,
+    point: Option<&[u8]>,
+) -> Result<(KeyType, Attributes, Key)> {
     let key = Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes).map_err(invalid)?;
     let same = match (&key, point) {
         (Key::EcPrivate(key), Some(point)) => {
@@ -314,7 +326,7 @@ fn checked(key_type: KeyType, attributes: Attributes, point: Option<&[u8]>) -> R
             "the public key doesn't belong to the private key",
         ));
     }
-    Ok((key_type, attributes))
+    Ok((key_type, attributes, key))
 }
 
 fn info(algorithm: AlgorithmIdentifierRef<'_>, key: &[u8]) -> der::Result<Blob> {

@@ -145,7 +145,7 @@ impl Curve {
         self.oid.to_der().unwrap_or_default()
     }
 
-    fn from_name(name: &str) -> Result<&'static Self> {
+    pub(crate) fn from_name(name: &str) -> Result<&'static Self> {
         let called = |known: &str| known.eq_ignore_ascii_case(name);
         Self::find(|curve| called(curve.name) || curve.aliases.iter().any(|alias| called(alias)), name)
     }

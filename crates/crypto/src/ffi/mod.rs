@@ -10,6 +10,7 @@ pub(crate) mod dh;
 pub(crate) mod dsa;
 pub(crate) mod ec;
 pub(crate) mod kem;
+pub(crate) mod key_files;
 pub(crate) mod mac;
 mod pkey;
 pub(crate) mod pqdsa;

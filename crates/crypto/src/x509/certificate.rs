@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use strongroom_model::{Error, Hash, KeyType, Result, ReturnCode};
+use strongroom_model::{
+    AttributeType as A, Attributes, Error, Hash, KeyType, ObjectClass, Result, ReturnCode, ck,
+};
 use x509_cert::der::{Decode, Encode, Reader, SliceReader};
 use x509_cert::ext::pkix::{BasicConstraints, KeyUsage};
 
@@ -121,8 +123,23 @@ impl Certificate {
     /// Those of [`from_public_key_info`].
     pub fn public_key(&self) -> Result<(KeyType, Key)> {
         let (key_type, attributes) = from_public_key_info(&self.public_key_info()?)?;
-        let key = Key::from_attributes(strongroom_model::ObjectClass::PublicKey, key_type, &attributes)?;
+        let key = Key::from_attributes(ObjectClass::PublicKey, key_type, &attributes)?;
         Ok((key_type, key))
+    }
+
+    /// Returns the attributes of its PKCS#11 object. Java builds chains by subject and issuer, and NSS finds a
+    /// certificate by issuer and serial number.
+    pub fn attributes(&self) -> Attributes {
+        const ENCODABLE: &str = "a part of a parsed certificate can be encoded";
+        let signed = self.parsed.tbs_certificate();
+
+        Attributes::new()
+            .with(A::CLASS, ObjectClass::Certificate.to_ck())
+            .with(A::CERTIFICATE_TYPE, ck::CKC_X_509)
+            .with(A::VALUE, self.der())
+            .with(A::SUBJECT, signed.subject().to_der().expect(ENCODABLE))
+            .with(A::ISSUER, signed.issuer().to_der().expect(ENCODABLE))
+            .with(A::SERIAL_NUMBER, signed.serial_number().to_der().expect(ENCODABLE))
     }
 
     /// Returns whether it has extensions.

@@ -45,6 +45,8 @@ pub enum Usage {
     Server(Vec<String>),
     /// A TLS client.
     Client,
+    /// Any purpose: no extension restricts the key.
+    Any,
 }
 
 /// The content of a new certificate.
@@ -115,6 +117,11 @@ pub fn request(key: &Key, subject: &str) -> Result<Vec<u8>> {
     make().map_err(failed)
 }
 
+/// Returns a name in the format of RFC 4514 as [`Certificate::subject`] would, or `None` if it's invalid.
+pub fn normalized_name(text: &str) -> Option<String> {
+    name(text).ok().map(|name| name.to_string())
+}
+
 /// The extensions of a certificate (RFC 5280 section 4.2.1).
 struct Profile<'a> {
     subject: Name,
@@ -142,18 +149,23 @@ impl BuilderProfile for Profile<'_> {
             Usage::Authority(path) => (true, *path),
             Usage::ServerAuthority(_) => (true, None),
             Usage::Server(_) | Usage::Client => (false, None),
+            Usage::Any => {
+                return Ok(vec![SubjectKeyIdentifier::try_from(own)?.to_extension(&self.subject, &[])?]);
+            }
         };
         let usages = match ca {
             true => KeyUsages::KeyCertSign | KeyUsages::CRLSign,
             false => KeyUsages::DigitalSignature | KeyUsages::KeyEncipherment,
         };
+
         let mut add = |extension: Extension| all.push(extension);
         add(BasicConstraints { ca, path_len_constraint }.to_extension(&self.subject, &[])?);
         add(KeyUsage(usages).to_extension(&self.subject, &[])?);
         add(SubjectKeyIdentifier::try_from(own)?.to_extension(&self.subject, &[])?);
         add(AuthorityKeyIdentifier::try_from(issuers)?.to_extension(&self.subject, &[])?);
+
         let purpose = match self.usage {
-            Usage::Authority(_) => return Ok(all),
+            Usage::Authority(_) | Usage::Any => return Ok(all),
             Usage::ServerAuthority(names) => {
                 add(names.extension()?);
                 // Some verifiers refuse a root that has a purpose.
@@ -166,6 +178,7 @@ impl BuilderProfile for Profile<'_> {
             Usage::Client => CLIENT_AUTH,
         };
         add(ExtendedKeyUsage(vec![purpose]).to_extension(&self.subject, &[])?);
+
         if let Usage::Server(names) = self.usage
             && !names.is_empty()
         {

@@ -1,4 +1,4 @@
-//! Reads files and texts that users give: key policies, PEM files, and tokens of SoftHSM.
+//! Reads files and texts that users give: key policies, PEM files, seed files, and tokens of SoftHSM.
 //! `tests/workspace/fuzz.rs` runs this without a fuzzer.
 
 use std::fs;
@@ -43,6 +43,26 @@ pub(crate) fn policy(input: &[u8]) {
 pub(crate) fn pem(input: &[u8]) {
     if let Err(why) = objects(input, |_| true) {
         assert!(why.len() < LONGEST, "{why}");
+    }
+}
+
+/// Reads a seed file, which ends at the first zero byte. The rest is the content of each file that it names.
+///
+/// # Panics
+///
+/// If the explanation of what is wrong is too long, or if an entry has no object.
+pub(crate) fn seed(input: &[u8]) {
+    let mut parts = input.splitn(2, |byte| *byte == 0);
+    let text = parts.next().unwrap_or_default();
+    let file = parts.next().unwrap_or_default();
+
+    match strongroom_seed::parse(text, &mut |_| Ok(file.into())) {
+        Ok(tokens) => {
+            let mut entries = tokens.iter().flat_map(|token| &token.entries);
+            assert!(entries.all(|(line, entry)| *line > 0 && !entry.classes().is_empty()));
+        }
+        // A message can have the name of a file or of a field, in escaped form.
+        Err(error) => assert!(error.to_string().len() < LONGEST + 32 * text.len(), "{error}"),
     }
 }
 

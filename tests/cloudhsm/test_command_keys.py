@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import (
     PublicFormat,
     load_pem_public_key,
 )
+from daemon import BIN, PIN
 from outcome import attempt, each, flag
 from samples import ec_key, rsa_key
 
@@ -150,14 +151,27 @@ class Attributes(KeyCommands, replay.ReplayCase):
 
 
 class Lists(KeyCommands, replay.ReplayCase):
+    options = ("--listen",)
+
     @classmethod
     def setUpClass(cls):
         super().setUpClass()
         for _ in range(6):
             cls.pair()
 
+        for name in ("cloudhsm-cli", "configure-cli"):
+            (cls.cluster.root / name).symlink_to(BIN / "strongroom")
+        login = {"CLOUDHSM_ROLE": "crypto-user", "CLOUDHSM_PIN": PIN}
+        cls.env = cls.cluster.plain | login | {"CLOUDHSM_CONFIG_FILENAME": str(cls.cluster.file())}
+        node = ["-a", cls.cluster.up["nodes"][0]["address"], "--hsm-ca-cert", cls.cluster.up["hsm_ca_cert"]]
+        cls.cluster.run("./configure-cli", *node, env=cls.env)
+
+    def page(self, options=""):
+        """Lists keys under AWS's name. Under its own, the command has pages only on request."""
+        return replay.data_of(self.cluster.run("./cloudhsm-cli", "key", "list", *options.split(), env=self.env).stdout)
+
     def replay_cli_list_first_page(self):
-        page = self.command("key list")
+        page = self.page()
         [shape] = {", ".join(sorted(paths(key))) for key in page["matched_keys"]}
         counts = {name: json.dumps(page[name]) for name in ("total_key_count", "returned_key_count")}
         return {"matched_keys": f"{len(page['matched_keys'])} of {shape}", **counts}
@@ -173,7 +187,7 @@ class Lists(KeyCommands, replay.ReplayCase):
         return attempt(self.command, "key delete --filter attr.key-type=ec")
 
     def next_token(self, options):
-        page = self.command(f"key list {options}")
+        page = self.page(options)
         return json.dumps(page["next_token"]) if "next_token" in page else "absent"
 
 

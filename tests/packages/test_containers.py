@@ -47,6 +47,18 @@ class Containers(Guide):
         self.start(hsm, service["command"], service["healthcheck"]["test"][1:])
         self.assertIn("Verified OK", run(application.command(["/run-tests"])))
 
+    def test_image_has_the_keys_of_a_mounted_seed(self):
+        hsm = self.image(IMAGE)
+        hsm.mounts = [(self.folder / "seed", "/seed", True)]
+        (self.folder / "seed").mkdir()
+        (self.folder / "seed/data.hex").write_text("07" * 16)
+        entry = '{ label = "from-the-seed", type = "aes:16", file = "data.hex" }'
+        (self.folder / "seed/hsm.toml").write_text(f"[[token]]\nkeys = [{entry}]\n")
+
+        arguments = ["up", "--foreground", "--seed", "/seed/hsm.toml"]
+        daemon = self.start(hsm, arguments, ["strongroom", "cluster", "hsm-info"])
+        self.assertIn("from-the-seed", run(hsm.beside(daemon, ["strongroom", "key", "list"])))
+
     def test_compose_application_finds_its_kms_key(self):
         seed, compose = (block for language, block in pages.blocks("docs/guides/kms.md") if language == "yaml")
         services = json.loads(self.lint(COMPOSE, compose, "healthcheck:", "health:"))["services"]

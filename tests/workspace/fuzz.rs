@@ -29,6 +29,8 @@ const PLANS: usize = 10_000;
 const REQUESTS: usize = 3_000;
 /// Random tokens. Each is a file.
 const TOKENS: usize = 3_000;
+/// Random seed files. Many have a key to check.
+const SEEDS: usize = 2_000;
 /// Random ciphertexts. Each is a call to KMS.
 const CIPHERTEXTS: usize = 3_000;
 
@@ -67,6 +69,11 @@ fn policies_of_any_bytes_are_asked_or_refused() {
 #[test]
 fn pem_files_of_any_bytes_are_read_or_refused() {
     replay("pem", PLANS, user_files::pem);
+}
+
+#[test]
+fn seed_files_of_any_bytes_are_read_or_refused() {
+    replay("seeds", SEEDS, user_files::seed);
 }
 
 #[test]

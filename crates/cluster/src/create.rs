@@ -253,7 +253,11 @@ fn check_nodes(nodes: u16) -> Result<(), ClusterError> {
 }
 
 /// Checks a token's label. PKCS#11 pads it with spaces, so applications would never see one at its end.
-pub(crate) fn check_label(label: &str) -> Result<(), ClusterError> {
+///
+/// # Errors
+///
+/// [`ClusterError::Options`].
+pub fn check_label(label: &str) -> Result<(), ClusterError> {
     if (1..=MAX_NAME).contains(&label.len()) && !label.ends_with(' ') && !label.contains(char::is_control) {
         return Ok(());
     }

@@ -58,7 +58,7 @@ pub use certificates::{
     TlsIdentity, TrustedClients,
 };
 pub use cluster::{Cluster, Info};
-pub use create::{CreateOptions, MAX_NAME, Officers};
+pub use create::{CreateOptions, MAX_NAME, Officers, check_label};
 pub use error::ClusterError;
 pub use key_cipher::RecordKeyCipher;
 pub use keys::is_bookkeeping;

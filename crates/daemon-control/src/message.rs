@@ -233,7 +233,8 @@ pub enum ControlRequest {
         /// The port for clients that use TLS; 0 selects a free one.
         port: u16,
     },
-    /// Returns whether any application has used the daemon: [`ControlResponse::IsUsed`].
+    /// Returns whether any client has used the daemon since its start, or since the last such request:
+    /// [`ControlResponse::IsUsed`].
     IsUsed,
     /// Returns the unfired faults of ended and suspended plans: [`ControlResponse::UnfiredFaults`].
     UnfiredFaults,

@@ -259,6 +259,11 @@ impl Home {
         ListedFile::ApiChain.path(self)
     }
 
+    /// Returns the directory with the public keys and certificates that a seed file has put into a cluster.
+    pub fn public_files(&self, cluster: &str) -> PathBuf {
+        self.0.join("public").join(cluster)
+    }
+
     /// The clusters' audit logs.
     pub fn audit(&self) -> PathBuf {
         self.0.join("audit")

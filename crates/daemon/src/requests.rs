@@ -185,7 +185,7 @@ impl RequestHandler {
                 Ok(ControlResponse::UnfiredFaults(self.manager.unfired_faults()))
             }
             ControlRequest::IsUsed => {
-                Ok(ControlResponse::IsUsed(self.manager.common().is_used.load(Ordering::Relaxed)))
+                Ok(ControlResponse::IsUsed(self.manager.common().is_used.swap(false, Ordering::Relaxed)))
             }
             ControlRequest::StopConsole => Ok(ControlResponse::Monitor(self.monitors.stop_console()?)),
             ControlRequest::Troubles => Ok(ControlResponse::Troubles(self.monitors.troubles())),

@@ -216,6 +216,9 @@ pub(crate) fn key_type_name(key_type: KeyType) -> &'static str {
 
 /// Returns the name of an object class.
 pub(crate) fn class_name(class: ObjectClass) -> &'static str {
+    if class == ObjectClass::Certificate {
+        return "certificate";
+    }
     CLASSES.iter().find(|(_, known)| *known == class).map_or("other", |(name, _)| name)
 }
 

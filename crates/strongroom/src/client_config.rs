@@ -25,6 +25,13 @@ pub(crate) fn update(home: &Home) -> Result<(), CliError> {
     save(home, &updated(home, &daemon::running_status(home)?, &slots, None)?)
 }
 
+/// Returns the configuration that [`give_slot`] would write.
+pub(crate) fn unsaved(home: &Home, name: &str) -> Result<Config, CliError> {
+    let slots = call(home, ControlRequest::Slots)?;
+    let file = updated(home, &daemon::running_status(home)?, &slots, Some(name))?;
+    Ok(Config::check(&home.client_config(), &file.text())?)
+}
+
 /// Does the same as [`update`], and also gives the cluster `name` a slot if it's hidden or a service's.
 /// Returns that cluster's position.
 pub(crate) fn give_slot(home: &Home, name: &str) -> Result<usize, CliError> {

@@ -7,6 +7,7 @@ use strongroom_daemon_control::ControlError;
 use strongroom_daemon_home::HomeError;
 use strongroom_daemon_machines::SetupError;
 use strongroom_model::{Error, ReturnCode};
+use strongroom_seed::KeyFileError;
 use strongroom_wire::UnexpectedResponse;
 
 macro_rules! error_codes {
@@ -192,6 +193,12 @@ impl CliError {
         self
     }
 
+    /// Puts in front of the message what it's about, such as a line of a file.
+    pub(crate) fn at(mut self, place: &str) -> Self {
+        self.message = format!("{place}: {}", self.message);
+        self
+    }
+
     /// Adds to the message what the user can do.
     pub(crate) fn then(mut self, remedy: &str) -> Self {
         self.message = format!("{}. {remedy}", self.message);
@@ -229,6 +236,12 @@ impl From<UnexpectedResponse> for CliError {
 impl From<ConfigError> for CliError {
     fn from(error: ConfigError) -> Self {
         Self::new(ErrorCode::Config, error.to_string())
+    }
+}
+
+impl From<KeyFileError> for CliError {
+    fn from(error: KeyFileError) -> Self {
+        Self::new(ErrorCode::FileContent, error.to_string())
     }
 }
 

@@ -6,6 +6,7 @@ use std::{fs, io};
 use strongroom_model::Blob;
 use strongroom_os::files::{read_at_most, set_mode};
 pub(crate) use strongroom_os::terminal::quoted_path as quoted;
+use strongroom_seed::KeyFile;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
@@ -94,6 +95,11 @@ pub(crate) fn read_program(path: &Path) -> Result<Vec<u8>, CliError> {
 /// Reads a file with tokens, keys or signatures that a user has named.
 pub(crate) fn read_small(path: &Path) -> Result<Blob, CliError> {
     read_named(path, MAX_SMALL_MIB)
+}
+
+/// Reads a file with keys or certificates that a user has named.
+pub(crate) fn read_key_file(path: &Path) -> Result<KeyFile, CliError> {
+    Ok(KeyFile::parse(path, &read_small(path)?)?)
 }
 
 /// Reads a small file with the output of another command. An empty one tells that the command failed.

@@ -17,7 +17,6 @@ mod files;
 mod input;
 #[cfg(test)]
 mod interface;
-mod key_file;
 mod key_length;
 mod module_path;
 mod output;
@@ -25,6 +24,7 @@ mod password;
 mod privileges;
 mod prompt;
 mod secrets;
+mod seed;
 mod session;
 mod shell;
 mod suggestions;

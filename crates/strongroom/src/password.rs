@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::io::{self, IsTerminal, Read, Write};
+use std::sync::{Arc, OnceLock};
 
 use strongroom_crypto::{password, random};
 use strongroom_model::{Blob, UserName};
@@ -23,11 +24,15 @@ const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwx
 
 /// A password on the command line, or `-` for standard input.
 #[derive(Clone)]
-pub(crate) struct PasswordArg(Zeroizing<String>);
+pub(crate) struct PasswordArg {
+    given: Zeroizing<String>,
+    /// The line from standard input. Clones share it, so that all tokens of a seed need only one.
+    line: Arc<OnceLock<Zeroizing<String>>>,
+}
 
 impl From<&str> for PasswordArg {
     fn from(text: &str) -> Self {
-        Self(Zeroizing::new(text.to_string()))
+        Self { given: Zeroizing::new(text.to_string()), line: Arc::default() }
     }
 }
 
@@ -56,7 +61,7 @@ pub(crate) fn next_line() -> Result<Zeroizing<String>, CliError> {
 impl PasswordArg {
     /// Reports whether the password comes from standard input, where others don't see it.
     pub(crate) fn is_unseen(&self) -> bool {
-        self.0.as_str() == "-"
+        self.given.as_str() == "-"
     }
 
     /// Returns a password that is being set, without what a file added to it ([`password::typed`]).
@@ -68,15 +73,18 @@ impl PasswordArg {
     /// whether the user's password has them.
     pub(crate) fn read(&self) -> Result<Zeroizing<String>, CliError> {
         if !self.is_unseen() {
-            return Ok(self.0.clone());
+            return Ok(self.given.clone());
         }
-        if let Some(line) = NEXT_PASSWORD.take() {
-            return Ok(line);
+        if let Some(line) = self.line.get() {
+            return Ok(line.clone());
         }
-        if io::stdin().is_terminal() {
-            return ask("the password");
-        }
-        next_line()
+
+        let line = match NEXT_PASSWORD.take() {
+            Some(line) => line,
+            None if io::stdin().is_terminal() => ask("the password")?,
+            None => next_line()?,
+        };
+        Ok(self.line.get_or_init(|| line).clone())
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
 use std::ops::{Deref, DerefMut};
+use std::path::PathBuf;
 
 use strongroom_daemon_control::{ControlRequest, call};
 pub(crate) use strongroom_daemon_home::{ApprovalKey, ClusterSecrets, UserSecret};
@@ -18,12 +19,24 @@ use crate::{daemon, files};
 
 /// Locks the secrets of a home directory until the file is closed.
 pub(crate) fn lock(home: &Home) -> Result<File, CliError> {
-    let path = home.path().join("up.lock");
+    let path = lock_path(home);
     let file = create(&path, PRIVATE, IfExists::Keep);
     let locked = file.and_then(|file| strongroom_os::files::lock(&file).map(|()| file));
     locked.map_err(|error| {
         CliError::new(ErrorCode::File, format!("{} can't be locked: {error}", path.display()))
     })
+}
+
+/// Waits until no `up` is at work in a home directory. Users who can't read the lock don't wait.
+pub(crate) fn wait_for_up(home: &Home) -> Result<(), CliError> {
+    if strongroom_os::files::is_locked(&lock_path(home)) {
+        lock(home)?;
+    }
+    Ok(())
+}
+
+fn lock_path(home: &Home) -> PathBuf {
+    home.path().join("up.lock")
 }
 
 /// Returns the quorum values of a cluster.

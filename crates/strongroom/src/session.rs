@@ -4,7 +4,7 @@ mod identity;
 mod remedies;
 pub(crate) mod selector;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
@@ -25,7 +25,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::password::{self, blob};
 use crate::secrets::Secrets;
 use crate::tokens::read_tokens;
-use crate::{cloudhsm_cli, daemon};
+use crate::{client_config, cloudhsm_cli, daemon};
 
 /// The number of the only PKCS#11 session of this process.
 const SESSION: u64 = 1;
@@ -56,6 +56,8 @@ struct ClusterSession {
     logged_in: RefCell<Option<LoggedInUser>>,
     /// How the user's command has selected the cluster and the login, for the commands of remedies.
     invocation: RefCell<Invocation>,
+    /// Whether the login ends without a logout, which would be a commit. Its ticket is only in this process.
+    skips_logout: Cell<bool>,
 }
 
 /// A logged-in user.
@@ -193,6 +195,24 @@ impl Session {
         Ok(Self::new(home.clone(), config))
     }
 
+    /// Logs in to a cluster of the daemon as its first crypto user, with the saved password. This ignores the
+    /// environment, and changes neither the configuration nor the cluster.
+    pub(crate) fn as_first_user(home: &Home, cluster: &str) -> Result<Self, CliError> {
+        let mut secrets = Secrets::load(home)?;
+        let user = secrets.first(cluster, Role::CryptoUser).unwrap_or_else(UserName::first_user);
+        let Some(saved) = secrets.user_mut(cluster, Role::CryptoUser, &user) else {
+            let message = format!(
+                "the keys belong to {user}, whose password for cluster {cluster} isn't saved: add `--crypto-user {user}:-`"
+            );
+            return Err(CliError::new(ErrorCode::Login, message));
+        };
+
+        let session = Self::new(home.clone(), pick(client_config::unsaved(home, cluster)?, Some(cluster))?);
+        session.log_in(Role::CryptoUser, user, &saved.password, None)?;
+        session.0.skips_logout.set(true);
+        Ok(session)
+    }
+
     /// Connects to a cluster that needn't be in the home directory's configuration.
     pub(crate) fn new(home: Home, config: ClusterConfig) -> Self {
         let cluster = config.name.clone();
@@ -202,6 +222,7 @@ impl Session {
             cluster,
             logged_in: RefCell::new(None),
             invocation: RefCell::default(),
+            skips_logout: Cell::new(false),
         }))
     }
 
@@ -470,7 +491,9 @@ impl Session {
 impl Drop for ClusterSession {
     fn drop(&mut self) {
         self.client.close_session(SESSION);
-        // Without a login this fails, which doesn't matter.
-        let _ = self.client.logout();
+        if !self.skips_logout.get() {
+            // Without a login this fails, which doesn't matter.
+            let _ = self.client.logout();
+        }
     }
 }

@@ -14,7 +14,7 @@ use serde_json::Value;
 use strongroom_testkit::{Cluster, run, run_with};
 
 /// Commands whose output doesn't depend on one another's, in an order that works.
-const SESSION: [&str; 45] = [
+const SESSION: [&str; 46] = [
     "status",
     "node list",
     "node add",
@@ -48,6 +48,7 @@ const SESSION: [&str; 45] = [
     "key wrap aes-gcm --payload-filter attr.label=data --wrapping-filter attr.label=kek --path wrapped.bin",
     "key generate-file --encoding pem --path ec.pem --filter attr.label=ec attr.class=public-key",
     "key import pem --path ec.pem --label imported --key-type-class ec-public",
+    "key import file --path ec.pem --label from-file",
     "key replicate --filter attr.label=data",
     "key delete --filter attr.label=data",
     "crypto sign ecdsa --key-filter attr.label=ec --hash-function sha256 --data AQID",
@@ -106,6 +107,12 @@ fn the_members_of_the_output_are_as_released() {
     let refused = ["login", "--username", "app", "--role", "crypto-user", "--password", "a-wrong-one"];
     run_with(&mut cluster.strongroom(&refused), b"", limit).expect_failure();
     play(&cluster, "trace errors --last 1", &mut found);
+    fs::write(cluster.folder().join("hsm.toml"), "[[token]]\n[[token]]\n").unwrap();
+    let seeded = play(&cluster, "up --seed hsm.toml --cluster seeded", &mut BTreeSet::new());
+    let mut added = BTreeSet::new();
+    members("output of strongroom up:", &seeded, &mut added);
+    // The other tokens have the members of the first one.
+    found.extend(added.into_iter().filter(|line| !line.contains("other_tokens") || line.ends_with("slot")));
     play(&cluster, "down", &mut found);
 
     for (folder, file) in [

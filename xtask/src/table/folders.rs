@@ -142,6 +142,11 @@ pub(crate) const FOLDERS: &[Row] = &[
         ],
     },
     Row {
+        tests: &["seed"],
+        needs: &[BASICS, JAVA, NGINX, Python],
+        paths: &["crates/seed/", "crates/strongroom/"],
+    },
+    Row {
         tests: &["softhsm"],
         needs: &[BASICS, Python, SOFTHSM, Debian(&["gnutls-bin"])],
         paths: &[

@@ -168,6 +168,9 @@ const EXAMPLES: &[(&str, &str)] = &[
         "key generate-file",
         "strongroom key generate-file --encoding pkcs11-uri-pem --path web.key --filter attr.label=web attr.class=private-key",
     ),
+    ("key import file", "strongroom key import file --path web.key web.crt --label web"),
+    ("key import file", "strongroom key import file --path client.p12 --password - --label client"),
+    ("key import file", "strongroom key import file --path orders.hex --type aes:32 --label orders"),
     ("key import pem", "strongroom key import pem --path web.key --label web --attributes sign=true"),
     (
         "key import pem",

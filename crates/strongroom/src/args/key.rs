@@ -48,7 +48,7 @@ pub(crate) enum KeyCommand {
         verbose: bool,
         /// Maximum number of keys
         ///
-        /// By default 10 in JSON, 100 on a terminal, and all with --human in a pipe.
+        /// By default all, or 10 with --starting-token and under the name cloudhsm-cli.
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         max_items: Option<u32>,
         /// Continue a list: next_token of the previous page

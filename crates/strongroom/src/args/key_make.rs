@@ -8,6 +8,7 @@ use strongroom_model::UserName;
 use super::names::MlDsaName;
 use super::quorum_value::{QuorumValue, QuorumValueParser};
 use super::{Access, KeyTypeClass, parse};
+use crate::password::PasswordArg;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PairCommand {
@@ -121,6 +122,13 @@ pub(crate) struct KeyTermsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Import {
+    /// Import a key with its public key and certificates, or a secret key
+    ///
+    /// The files can be PEM, DER or PKCS#12. A secret key needs --type, and its file has its bytes or their
+    /// hexadecimal digits. All objects get the same label and ID, and the usages of their type.
+    ///
+    /// Objects that are already there stay as they are, so the command can be repeated.
+    File(ImportFile),
     /// Import a private or a public key from a file in PEM or DER
     ///
     /// The key can be of any type that the cluster's profile has. Give its usages with --attributes.
@@ -135,10 +143,40 @@ pub(crate) enum Import {
         #[arg(long, value_name = "FILE")]
         path: PathBuf,
         /// Kind of key that the file must have [default: its private key, else its public key]
-        #[arg(long, value_name = "KIND")]
+        #[arg(long, value_name = "KIND", value_parser = KeyTypeClass::parser_of_halves())]
         key_type_class: Option<KeyTypeClass>,
         /// Filter for exactly one key, which encrypts the private key
         #[arg(long, value_name = "FILTER", num_args = 1..)]
         wrapping_filter: Vec<String>,
     },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ImportFile {
+    #[command(flatten)]
+    pub(crate) access: Access,
+    /// Label of the key and of its certificate
+    #[arg(long, value_name = "LABEL")]
+    pub(crate) label: String,
+    /// Files with one key and its chain of certificates
+    #[arg(long, value_name = "FILE", num_args = 1.., required = true)]
+    pub(crate) path: Vec<PathBuf>,
+    /// ID in hexadecimal [default: from the public key, or random]
+    #[arg(long, value_name = "HEX")]
+    pub(crate) id: Option<String>,
+    /// Password of PKCS#12 or of an encrypted key; - reads standard input
+    #[arg(long, value_name = "P")]
+    pub(crate) password: Option<PasswordArg>,
+    /// Type of a secret key: aes:BYTES or generic:BYTES
+    #[arg(long = "type", value_name = "TYPE")]
+    pub(crate) key_type: Option<String>,
+    /// Also create a self-signed certificate, such as for CN=signer
+    #[arg(long, value_name = "SUBJECT")]
+    pub(crate) self_signed: Option<String>,
+    /// Import a private key without its public key
+    #[arg(long)]
+    pub(crate) no_public_key: bool,
+    /// Flags such as extractable=true; each goes to the keys that can have it
+    #[arg(long, value_name = "NAME=VALUE", num_args = 1..)]
+    pub(crate) attributes: Vec<String>,
 }

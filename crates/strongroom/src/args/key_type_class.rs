@@ -1,6 +1,7 @@
 //! The values of `--key-type-class`: those of cloudhsm-cli, and others for the key types that it lacks.
 
 use clap::ValueEnum;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use strongroom_model::{KeyType, ObjectClass};
 
 /// What an imported or unwrapped key is.
@@ -23,6 +24,15 @@ pub(crate) enum KeyTypeClass {
 }
 
 impl KeyTypeClass {
+    /// Returns a parser whose help offers no secret keys. It accepts them, so that the command can name the
+    /// right one.
+    pub(super) fn parser_of_halves() -> impl TypedValueParser<Value = Self> {
+        let values = Self::value_variants()
+            .iter()
+            .filter_map(|kind| Some(kind.to_possible_value()?.hide(kind.class() == ObjectClass::SecretKey)));
+        PossibleValuesParser::new(values).try_map(|name| Self::from_str(&name, false))
+    }
+
     pub(crate) const fn class(self) -> ObjectClass {
         self.parts().1
     }

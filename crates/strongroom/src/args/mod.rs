@@ -64,7 +64,9 @@ pub(crate) use form::{Form, FormOptions};
 pub(crate) use help::{for_manuals, or_help, with_groups};
 pub(crate) use import::{ImportCommand, ImportSoftHsm, PinArg};
 pub(crate) use key::{Encoding, KeyCommand, OneKey, Share};
-pub(crate) use key_make::{Import, KeyTermsArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand};
+pub(crate) use key_make::{
+    Import, ImportFile, KeyTermsArgs, NewKeyArgs, Pair, PairCommand, Symmetric, SymmetricCommand,
+};
 pub(crate) use key_type_class::KeyTypeClass;
 pub(crate) use key_wrap::{Gcm, Oaep, Unwrap, UnwrapCommand, Wrap, WrapCommand};
 pub(crate) use ksp::KspCommand;

@@ -12,7 +12,7 @@ use strongroom_model::{CloudHsmOptions, Error, HsmType, Mode, Profile, QuirkSwit
 use super::parse;
 use crate::password::PasswordArg;
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct NewCluster {
     /// Name of the cluster
     #[arg(long, value_name = "NAME", default_value = "default")]
@@ -20,6 +20,9 @@ pub(crate) struct NewCluster {
     /// Label of the token, such as "My Token" [default: the name, or hsm1]
     #[arg(long, value_name = "LABEL")]
     pub(crate) token_label: Option<String>,
+    /// Create the tokens, keys and certificates that a TOML file lists
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["uninitialized", "own_ca"])]
+    pub(crate) seed: Option<PathBuf>,
     /// Number of nodes, 1 to 28 [default: 2]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=28))]
     pub(crate) nodes: Option<u16>,

@@ -16,6 +16,7 @@ use super::NewCluster;
 pub(super) const HELP: &str = "\
 Examples:
   strongroom run pytest
+  strongroom run --seed hsm.toml -- go test ./...
   strongroom run --nodes 3 --profile cloudhsm -- mvn test
   strongroom run --client retry=off --console -- pytest
   strongroom run --aws -- aws kms create-key

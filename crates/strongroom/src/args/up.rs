@@ -15,6 +15,8 @@ Examples:
       secrets.json in the home directory, which only its owner can read
   strongroom up --crypto-user web --crypto-user java:1234-secret
       two crypto users; the password of the first is generated
+  strongroom up --seed hsm.toml
+      also creates the keys and certificates of a file that the cluster lacks (docs/guides/test-keys.md)
   strongroom up --officer olga --officer peter --quorum 2
       three officers with approval keys, of whom two must approve; see `strongroom quorum --help`
   strongroom up --cluster test --nodes 1 --profile strict

@@ -22,13 +22,14 @@ const ABOUT: &str = "Strongroom's stand-in for the CloudHSM CLI";
 
 const COMMANDS: [&str; 9] =
     ["cluster", "crypto", "interactive", "key", "login", "logout", "quit", "quorum", "user"];
-/// The commands in those groups that AWS's tool lacks, and that work with a daemon's home directory.
-const OF_DAEMON: [(&str, &str); 9] = [
+/// The commands in those groups that AWS's tool lacks.
+const OWN_COMMANDS: [(&str, &str); 10] = [
     ("cluster", "certificates"),
     ("cluster", "delete"),
     ("cluster", "initialize"),
     ("cluster", "renew-certificate"),
     ("cluster", "rotate-masking-key"),
+    ("import", "file"),
     ("quorum", "approve"),
     ("quorum", "register"),
     ("quorum", "request"),
@@ -74,16 +75,16 @@ pub(crate) fn command() -> Command {
 
     let top = FormOptions::augment_args(ClusterSelector::augment_args(Command::new(NAME)));
     let top = top.version(VERSION).about(ABOUT).subcommand_required(true).arg_required_else_help(true);
-    without_own_help(top.subcommands(commands.map(without_daemon)))
+    without_own_help(top.subcommands(commands.map(without_own_commands)))
 }
 
 /// Clap can't remove a command, so this builds its group anew.
-fn without_daemon(group: &Command) -> Command {
-    let Some((name, _)) = OF_DAEMON.into_iter().find(|(name, _)| *name == group.get_name()) else {
-        return group.clone();
+fn without_own_commands(group: &Command) -> Command {
+    let Some((name, _)) = OWN_COMMANDS.into_iter().find(|(name, _)| *name == group.get_name()) else {
+        return group.clone().mut_subcommands(|inner| without_own_commands(&inner));
     };
 
-    let kept = group.get_subcommands().filter(|inner| !OF_DAEMON.contains(&(name, inner.get_name())));
+    let kept = group.get_subcommands().filter(|inner| !OWN_COMMANDS.contains(&(name, inner.get_name())));
     Command::new(name)
         .about(group.get_about().cloned().unwrap_or_default())
         .subcommand_required(true)
@@ -117,6 +118,8 @@ mod tests {
             ("--cluster-id a cluster hsm-info", true),
             ("user delete --username a --role admin", true),
             ("cluster delete --cluster-id a --yes", false),
+            ("key import pem --path a --label a", true),
+            ("key import file --path a --label a", false),
             ("down", false),
         ] {
             let matches = command().no_binary_name(true).try_get_matches_from(line.split(' '));

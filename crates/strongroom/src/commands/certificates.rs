@@ -18,7 +18,7 @@ use crate::client_config::anchor_file;
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
 use crate::files;
-use crate::key_file::KeyFile;
+use crate::files::read_key_file;
 use crate::output::{Output, Text, say, time};
 
 /// Returns the certificates of a cluster, and writes them into a directory if one is given.
@@ -56,16 +56,18 @@ pub(crate) fn show(selector: &ClusterSelector, save: Option<&Path>) -> Result<Ou
 /// Installs the certificate that the customer's CA has signed.
 pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
     let (home, cluster) = select(&arguments.selector.home, arguments.selector.cluster.as_deref())?;
-    let signed = KeyFile::read(&arguments.signed_cert)?.certificate()?;
-    let chain = KeyFile::read(&arguments.trust_anchor)?.chain()?;
+    let signed = read_key_file(&arguments.signed_cert)?.certificate()?;
+    let chain = read_key_file(&arguments.trust_anchor)?.chain()?;
     let anchor = &chain[0];
     let former_anchor = of(&home, &cluster)?.trust_anchor;
+
     let request = ControlRequest::Initialize {
         cluster: cluster.clone(),
         signed_cert: signed.to_pem(),
         trust_anchor: chain.iter().map(|authority| authority.to_pem()).collect(),
     };
     call::<()>(&home, request).map_err(refused(ErrorCode::Cluster))?;
+
     let text = say(match former_anchor {
         None => format!("Initialized cluster {cluster}. Next, run `strongroom cluster activate`."),
         Some(_) => format!("Replaced the certificate of cluster {cluster}."),
@@ -84,6 +86,7 @@ pub(crate) fn initialize(arguments: &Initialize) -> Result<Output, CliError> {
         warnings.push("Clients need the new trust anchor for their next connections over TLS.".to_owned());
         anchor_file(&home, &cluster).map_err(|error| error.after("the certificate was replaced"))?;
     }
+
     let mut data = json!({"message": "Cluster initialization successful"});
     if !warnings.is_empty() {
         data["warnings"] = json!(warnings);

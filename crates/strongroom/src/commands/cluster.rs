@@ -19,7 +19,7 @@ use crate::output::Column::{Extra, Whole};
 use crate::output::{Output, Row, Text, plain, say};
 use crate::password::{self, PasswordArg, blob};
 use crate::session::SessionManager;
-use crate::{prompt, views};
+use crate::{prompt, secrets, views};
 
 /// Manages a cluster as a whole. Commands that cloudhsm-cli has, too, have its output.
 pub(crate) fn run(sessions: &SessionManager, command: &ClusterCommand) -> Result<Output, CliError> {
@@ -117,6 +117,9 @@ fn confirm_deletion(name: &str, details: &str, is_confirmed: bool) -> Result<(),
 fn hsm_info(sessions: &SessionManager, selector: &ClusterSelector) -> Result<Output, CliError> {
     let session = sessions.anonymous(selector)?;
     let answers = views::ask_all(&session, &Request::Info, Response::into_cluster)?;
+    // Containers use this command as their health check, which must not pass before a seed is loaded.
+    secrets::wait_for_up(session.home())?;
+
     let hsms: Vec<Value> =
         answers.iter().filter_map(|(node, info)| Some(described(*node, info.as_ref()?))).collect();
     let row = |hsm: &Value| {

@@ -107,10 +107,11 @@ fn signed(
     let key = usable(find_one(&session, &filter, "so nothing was signed")?, &mechanism)?;
     let request = Request::Sign { operation: Operation { key, mechanism, data }, digested };
     let signature = session.call_with(Some(key), &extras, &request)?.into_bytes()?;
-    let (key, signature) = (key.reference(), to_base64(&signature));
-    let text = say(format!("Signed with the key {key} {}. The signature in base64:", session.as_whom()))
+    let signature = to_base64(&signature);
+    let name = super::key::named(&session, key);
+    let text = say(format!("Signed with the key {name} {}. The signature in base64:", session.as_whom()))
         .copyable(&signature);
-    Ok(text.with(json!({"key-reference": key, "signature": signature})))
+    Ok(text.with(json!({"key-reference": key.reference(), "signature": signature})))
 }
 
 fn verify(
@@ -157,11 +158,13 @@ fn verified(
             ));
         }
     };
+
     let session = sessions.login(access, Role::CryptoUser)?;
     let found = find_one(&session, &filter, "so nothing was verified")?;
     let curve_bits = (found.key_type == Some(KeyType::Ec)).then_some(found.size);
     let key = usable(found, &mechanism)?;
     let operation = Operation { key, mechanism, data };
+
     for signature in signatures {
         // OpenSSL and Java write both numbers of ECDSA in DER.
         let numbers = curve_bits.and_then(|bits| ecdsa_numbers(&signature, bits));
@@ -170,7 +173,8 @@ fn verified(
             match session.try_call_about(key, &request) {
                 Ok(response) => {
                     response.into_done()?;
-                    let text = say(format!("The signature is valid for the key {}.", key.reference()));
+                    let name = super::key::named(&session, key);
+                    let text = say(format!("The signature is valid for the key {name}."));
                     return Ok(text.with(json!({"message": "Signature verified successfully"})));
                 }
                 Err(Error {

@@ -107,7 +107,7 @@ impl FaultPlanFile {
     }
 
     /// Loads the plan for a cluster. Returns a warning for each of its problems.
-    pub(super) fn load(self, home: &Home, cluster: &str) -> Result<Vec<String>, CliError> {
+    pub(super) fn load(&self, home: &Home, cluster: &str) -> Result<Vec<String>, CliError> {
         let load = FaultPlanCommand::Load { source: self.source.clone(), text: self.text.clone() };
         Ok(self.warnings(&send(home, cluster, load)?.problems))
     }

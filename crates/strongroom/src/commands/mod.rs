@@ -14,9 +14,9 @@ mod down;
 #[cfg_attr(not(target_os = "linux"), path = "explore/without_linux.rs")]
 mod explore;
 mod fault;
-mod import;
+pub(crate) mod import;
 mod interactive;
-mod key;
+pub(crate) mod key;
 mod ksp;
 mod login;
 mod machines;

@@ -10,7 +10,7 @@ use strongroom_wire::{Request, Response, TrustAnchorInfo, UnexpectedResponse};
 
 use crate::args::{Access, ApprovalOption, ClusterSelector, MtlsCommand};
 use crate::error::{CliError, ErrorCode};
-use crate::key_file::KeyFile;
+use crate::files::read_key_file;
 use crate::output::{Output, Text, plain, say};
 use crate::session::{Session, SessionManager};
 use crate::views::{self, coverage};
@@ -57,7 +57,7 @@ fn register(
     path: &Path,
     approval: &ApprovalOption,
 ) -> Result<Output, CliError> {
-    let file = KeyFile::read(path)?;
+    let file = read_key_file(path)?;
     let certificate = Blob::from(file.certificate()?.der());
     let (session, extras) = sessions.login_with_approval(access, Role::Admin, approval)?;
     if file.is_der() && session.is_like_cloudhsm_cli()? {

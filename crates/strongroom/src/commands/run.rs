@@ -35,6 +35,7 @@ use crate::daemon::StartOptions;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::secrets::Secrets;
+use crate::seed::Seed;
 use crate::{args, client_config, daemon, module_path};
 use aws_client::AwsClient;
 use kms_seed::SeedFile;
@@ -90,7 +91,8 @@ struct TemporaryCluster {
 impl TemporaryCluster {
     fn start(arguments: &args::Run) -> Result<Self, CliError> {
         let module = module_path::find()?;
-        let seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
+        let seed = Seed::read(&arguments.new)?;
+        let kms_seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
 
         let folder = folder();
         let failed = |error| {
@@ -107,7 +109,7 @@ impl TemporaryCluster {
             daemon::configure_fast_password_hashes(&home)?;
         }
         if arguments.aws.is_some() {
-            aws_settings::configure(&home, arguments.aws_https, &arguments.new.quirks, seed.as_ref())?;
+            aws_settings::configure(&home, arguments.aws_https, &arguments.new.quirks, kms_seed.as_ref())?;
         }
         let plan = arguments.new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
         let for_tokens = Options {
@@ -127,13 +129,16 @@ impl TemporaryCluster {
             environment: BTreeMap::new(),
             fails_on_unfired: arguments.fail_on_unfired,
         };
-        if let Some(seed) = seed {
-            seed.load(&home)?;
+        if let Some(file) = kms_seed {
+            file.load(&home)?;
         }
 
-        cluster.described = up::bring_up_with(plan, &home, &module, &arguments.new, status)
+        cluster.described = up::bring_up(&home, &module, &seed, plan.as_ref(), &status)
             .map_err(|failure| daemon::explained(&home, failure))?;
-        configure(&home, &arguments.new.cluster, &arguments.client)?;
+        for name in seed.clusters() {
+            configure(&home, name, &arguments.client)?;
+        }
+        summary::forget_use(&home)?;
         trace::record_aws_calls(&home)?;
         cluster.watch(&home, arguments)?;
         cluster.environment = environment(&home, &cluster.described)?;

@@ -73,7 +73,8 @@ pub(super) fn of(place: &Place<'_>, option: &Arg, begun: &str) -> Offer {
         _ if kind == "FILES" || option.get_value_hint() == ValueHint::AnyPath => Offer::Files,
         _ => {
             let defined = option.get_possible_values();
-            let defined = defined.iter().map(|value| Word::new(value.get_name(), value.get_help()));
+            let defined = defined.iter().filter(|value| !value.is_hide_set());
+            let defined = defined.map(|value| Word::new(value.get_name(), value.get_help()));
             Offer::Words(
                 fixed(place.command.get_name(), option).into_iter().map(Word::plain).chain(defined).collect(),
             )

@@ -7,11 +7,10 @@ use std::path::Path;
 use pem_rfc7468::LineEnding;
 use serde_json::Value;
 use strongroom_crypto::digest::digest;
-use strongroom_crypto::{ApproverKey, Input, Key, from_pkcs8, generate_pair, to_pkcs8};
+use strongroom_crypto::{ApproverKey, Input, Key, generate_pair, parse_pkcs8, to_pkcs8};
 use strongroom_daemon_home::Home;
-use strongroom_model::{
-    AttributeType, Attributes, Blob, Hash, Mechanism, MechanismType, ObjectClass, Role, UserName, ck,
-};
+use strongroom_model::{AttributeType, Attributes, Blob, Hash, Mechanism, MechanismType, Role, UserName, ck};
+use strongroom_seed::KeyFile;
 use strongroom_wire::SignedChallenge;
 
 use super::encoding::{to_base64, to_json};
@@ -19,8 +18,8 @@ use super::subject::{PART, Subject};
 use super::{approval, challenges};
 use crate::args::Purpose;
 use crate::error::{CliError, ErrorCode};
+use crate::files::read_key_file;
 use crate::files::read_text;
-use crate::key_file::KeyFile;
 use crate::secrets::ApprovalKey;
 
 /// The private key of an approver or of a second factor.
@@ -29,12 +28,12 @@ pub(crate) struct SigningKey(Key);
 impl SigningKey {
     /// Reads a key, and refuses one that can't be registered.
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
-        Self::of(&KeyFile::read(path)?)
+        Self::of(&read_key_file(path)?)
     }
 
     /// Parses a key from `secrets.json`.
     pub(crate) fn saved(home: &Home, key: &ApprovalKey) -> Result<Self, CliError> {
-        Self::of(&KeyFile::parse(&home.secrets(), Blob::from(key.0.as_bytes()))?)
+        Self::of(&KeyFile::parse(&home.secrets(), key.0.as_bytes())?)
     }
 
     /// Generates a key, in the form for `secrets.json`.
@@ -66,12 +65,11 @@ impl SigningKey {
     }
 
     fn of(file: &KeyFile) -> Result<Self, CliError> {
-        let key = from_pkcs8(&file.private_key()?).and_then(|(key_type, material)| {
-            let key = Key::from_attributes(ObjectClass::PrivateKey, key_type, &material)?;
+        let key = parse_pkcs8(&file.private_key()?).and_then(|(_, _, key)| {
             ApproverKey::from_spki(&key.public_key_info()?)?;
             Ok(Self(key))
         });
-        key.map_err(|error| file.unusable(&error))
+        Ok(key.map_err(|error| file.unusable(&error))?)
     }
 }
 

@@ -24,7 +24,7 @@ pub(super) const COMMON: &str = "Common options";
 const LAST: [Group; 2] = [("Login", "login-username login-role"), (COMMON, "cluster json human home")];
 
 const NEW_CLUSTER: &[Group] = &[
-    ("Cluster", "cluster token-label nodes profile weak-defaults"),
+    ("Cluster", "cluster token-label seed nodes profile weak-defaults"),
     ("Users", "crypto-user officer officer-password quorum password-reset uninitialized own-ca"),
     ("With --profile cloudhsm", "hsm-type mode quirk"),
     ("Access for applications", "listen aws aws-https aws-env-credentials kms-seed openssl jce client"),

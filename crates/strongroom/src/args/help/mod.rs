@@ -158,6 +158,7 @@ fn row_of(option: &Arg) -> Row {
         _ => option.get_long_help().or(option.get_help()).map(ToString::to_string).unwrap_or_default(),
     };
     let help = help.replace("\n\n", ". ");
+
     // Some explanations end with a remark of their own.
     let (text, remark) = help.split_at(help.find(" [").unwrap_or(help.len()));
     let mut first: Vec<String> = text.split(' ').chain([remark.trim_start()]).map(str::to_owned).collect();
@@ -165,11 +166,13 @@ fn row_of(option: &Arg) -> Row {
     if option.get_action().takes_values() {
         let defaults = option.get_default_values().iter().filter(|_| !option.is_hide_default_value_set());
         first.extend(defaults.map(|default| format!("[default: {}]", default.display())));
-        let values = option.get_possible_values();
+        let mut values = option.get_possible_values();
+        values.retain(|value| !value.is_hide_set());
         if values.iter().any(|value| !help.contains(value.get_name())) {
             further = values_of(&values);
         }
     }
+
     first.extend(option.get_env().map(|name| format!("[environment: {}]", name.display())));
     first
         .extend(option.get_visible_aliases().into_iter().flatten().map(|alias| format!("[also: --{alias}]")));

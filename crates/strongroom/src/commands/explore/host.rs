@@ -11,7 +11,6 @@ use strongroom_explore_runner::{Environment, Host, RunnerError, TokenDaemon};
 use strongroom_softhsm_files::TokenDirectory;
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
-use crate::args::NewCluster;
 use crate::commands::run::kms_seed::SeedFile;
 use crate::commands::softhsm::homes;
 use crate::commands::softhsm::run_folder::{Options, Report, RunFolder, ignored_options};
@@ -19,16 +18,17 @@ use crate::commands::{run, trace, up};
 use crate::daemon::{self, StartOptions};
 use crate::error::{CliError, ErrorCode};
 use crate::secrets::Secrets;
+use crate::seed::Seed;
 
 /// The options for the cluster of each run, and for its clients.
 pub(super) struct Clusters {
     pub(super) module: PathBuf,
-    pub(super) new: NewCluster,
+    pub(super) seed: Seed,
     pub(super) client: Vec<(String, strongroom_daemon_home::Setting)>,
     pub(super) openssl: bool,
     pub(super) jce: bool,
     pub(super) aws: bool,
-    pub(super) seed: Option<SeedFile>,
+    pub(super) kms_seed: Option<SeedFile>,
 }
 
 /// Supervises the runs of a job.
@@ -53,7 +53,7 @@ impl Clusters {
             variables.extend(run::implicit_login(described));
         }
         let options =
-            Options { is_of_explore: true, ..Options::of(&self.new, home, !self.client.is_empty()) };
+            Options { is_of_explore: true, ..Options::of(self.seed.first(), home, !self.client.is_empty()) };
         let tokens = RunFolder::create(home, &options)?;
         let variables = variables.into_iter().map(|(name, value)| (name, value.into()));
         let path = run::search_path::variable_with_siblings(folder);
@@ -70,23 +70,29 @@ impl Host for Clusters {
     fn prepare_home(&self, home: &Home) -> Result<(), RunnerError> {
         daemon::configure_fast_password_hashes(home)?;
         if self.aws {
-            run::aws_settings::configure(home, false, &self.new.quirks, self.seed.as_ref())?;
+            run::aws_settings::configure(home, false, &self.seed.first().quirks, self.kms_seed.as_ref())?;
         }
         Ok(())
     }
 
     fn create_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError> {
-        if let Some(seed) = &self.seed {
-            seed.load(home)?;
+        if let Some(file) = &self.kms_seed {
+            file.load(home)?;
         }
-        let described = up::bring_up(home, &self.module, &self.new, status)?;
-        run::configure(home, &self.new.cluster, &self.client)?;
+        let described = up::bring_up(home, &self.module, &self.seed, None, &status)?;
+        for name in self.seed.clusters() {
+            run::configure(home, name, &self.client)?;
+        }
         self.environment(home, folder, &described)
     }
 
     fn open_cluster(&self, home: &Home, folder: &Path, status: Status) -> Result<Environment, RunnerError> {
-        let described = up::activate(home, &self.module, &self.new, &Secrets::load(home)?, status)?;
-        self.environment(home, folder, &described)
+        let secrets = Secrets::load(home)?;
+        let mut described = Vec::new();
+        for token in &self.seed.tokens {
+            described.push(up::activate(home, &self.module, &token.new, &secrets, status.clone())?);
+        }
+        self.environment(home, folder, &described[0])
     }
 
     fn stop_daemon(&self, home: &Home) -> Result<(), RunnerError> {
@@ -94,8 +100,9 @@ impl Host for Clusters {
     }
 
     fn fingerprint(&self) -> String {
-        let seed = self.seed.as_ref().map(SeedFile::fingerprint).unwrap_or_default();
-        format!("{:?}{seed}", (&self.new, &self.client, self.openssl, self.jce))
+        let kms_seed = self.kms_seed.as_ref().map(SeedFile::fingerprint).unwrap_or_default();
+        let options = (self.seed.first(), &self.client, self.openssl, self.jce);
+        format!("{options:?}{kms_seed}{}", self.seed.fingerprint)
     }
 
     fn token_daemons(&self, environment: &Environment) -> Vec<TokenDaemon> {

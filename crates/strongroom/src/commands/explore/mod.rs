@@ -22,6 +22,7 @@ use crate::args::{self, Explore, ProfileArg};
 use crate::commands::run::kms_seed::SeedFile;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, visible};
+use crate::seed::Seed;
 use crate::{files, module_path};
 
 const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
@@ -97,8 +98,15 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
     if let Some(ProfileArg::Twin(file)) = &mut new.profile {
         *file = directory.join(&file);
     }
-    let seed = arguments.kms_seed.map(|file| SeedFile::read(&directory.join(file))).transpose()?;
-    let aws = arguments.aws || seed.is_some();
+    new.seed = new.seed.map(|file| directory.join(file));
+    let seed = Seed::read(&new)?;
+    if seed.tokens.len() > 1 {
+        let warning = "only the first token of the seed gets faults, so calls to the others aren't explored";
+        let _ = io::stderr().write_all(text::progress("warning", warning).as_bytes());
+    }
+
+    let kms_seed = arguments.kms_seed.map(|file| SeedFile::read(&directory.join(file))).transpose()?;
+    let aws = arguments.aws || kms_seed.is_some();
 
     let options = Options {
         selection: Selection { has_server: arguments.server.is_some(), ..arguments.choice.selection() },
@@ -139,7 +147,7 @@ fn prepare(mut arguments: Explore) -> Result<(Options, Clusters), CliError> {
         debugger: arguments.under.map(Debugger::Under).or(arguments.shell.then(shell)),
         layout: text::progress,
     };
-    Ok((options, Clusters { module: module_path::find()?, new, client, openssl, jce, aws, seed }))
+    Ok((options, Clusters { module: module_path::find()?, seed, client, openssl, jce, aws, kms_seed }))
 }
 
 fn shell() -> Debugger {

@@ -165,7 +165,6 @@ fn is_empty(value: &Value) -> bool {
 fn name(class: ObjectClass) -> &'static str {
     match class {
         ObjectClass::Data => "data",
-        ObjectClass::Certificate => "certificate",
         ObjectClass::DomainParameters => "domain-parameters",
         class => class_name(class),
     }

@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
+use strongroom_cluster::MAX_NAME;
 use strongroom_softhsm::{Object, Token, TokenError, Tokens, read};
 use strongroom_softhsm_files::{BuildDefaults, Config, TokenDirectory};
 use zeroize::Zeroizing;
@@ -14,9 +15,6 @@ use crate::{files, password};
 
 /// The option of `softhsm2.conf` that names the directory of the tokens.
 const TOKENDIR: &str = "directories.tokendir";
-/// The longest name of a cluster, in characters.
-const MAX_NAME: usize = 32;
-
 /// A token with all its objects, and the cluster that it becomes.
 pub(super) struct Source {
     pub(super) cluster: String,
@@ -90,8 +88,13 @@ fn open(token: &Token, arguments: &ImportSoftHsm, piped: &[Zeroizing<String>]) -
         let message = format!("the SO PIN of the SoftHSM token {:?} is wrong", token.label());
         return Err(CliError::new(ErrorCode::Password, message));
     }
+
     Ok(Source {
-        cluster: arguments.cluster.clone().unwrap_or_else(|| cluster_name(token.label())),
+        cluster: arguments
+            .cluster
+            .clone()
+            .or_else(|| cluster_name(token.label()))
+            .unwrap_or_else(|| "softhsm".into()),
         label: token.label().to_owned(),
         checksum: token.checksum(),
         warning: unseen::describe(&TokenDirectory::new(token.path()), token.label())
@@ -147,8 +150,9 @@ fn folder(arguments: &ImportSoftHsm) -> Result<PathBuf, CliError> {
     })
 }
 
-/// Returns a name for the cluster of a token. It has only characters that file names can have.
-fn cluster_name(label: &str) -> String {
+/// Returns a name for the cluster of a token. It has only characters that file names can have, so there
+/// may be none.
+pub(crate) fn cluster_name(label: &str) -> Option<String> {
     let plain = |character: char| match character {
         '_' | '-' => character,
         _ if character.is_ascii_alphanumeric() => character,
@@ -156,7 +160,10 @@ fn cluster_name(label: &str) -> String {
     };
     let name: String = label.chars().map(plain).collect();
     let name = name.trim_matches(['-', '_']);
-    if name.is_empty() { "softhsm".to_owned() } else { name.chars().take(MAX_NAME).collect() }
+    if name.is_empty() {
+        return None;
+    }
+    Some(name.chars().take(MAX_NAME).collect())
 }
 
 fn refused(error: TokenError) -> CliError {
@@ -181,7 +188,7 @@ mod tests {
             ("\u{f6}", "softhsm"),
             ("", "softhsm"),
         ] {
-            assert_eq!(cluster_name(label), name);
+            assert_eq!(cluster_name(label).as_deref().unwrap_or("softhsm"), name);
         }
     }
 }

@@ -4,7 +4,7 @@ use serde_json::json;
 use strongroom_model::{AttributeType, Attributes, Role, Value};
 use strongroom_wire::Request;
 
-use super::{find_one, namesakes};
+use super::{find_one, named, namesakes};
 use crate::args::{ApprovalOption, OneKey};
 use crate::attributes::{self, Filter};
 use crate::error::CliError;
@@ -37,6 +37,6 @@ pub(super) fn set(
         namesakes::warn_of_collisions(&session, &changed, None);
     }
 
-    let text = say(format!("Set the attribute {name} of the key {}.", changed.handle.reference()));
+    let text = say(format!("Set the attribute {name} of the key {}.", named(&session, changed.handle)));
     Ok(text.with(json!({"message": "Attribute set successfully"})))
 }

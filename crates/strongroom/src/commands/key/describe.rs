@@ -1,14 +1,32 @@
 //! Keys for people, from the JSON of [`crate::views::key`].
 
 use serde_json::Value;
+use strongroom_model::{AttributeType, Handle};
+use strongroom_wire::{AttributeResult, Request};
 
 use crate::output::{Text, limited, plain, quoted_label};
+use crate::session::Session;
 use crate::views::INCONSISTENT;
 
 /// The flags that say what a key can do.
-const USES: [&str; 7] = ["encrypt", "decrypt", "sign", "verify", "wrap", "unwrap", "derive"];
+pub(super) const USES: [&str; 7] = ["encrypt", "decrypt", "sign", "verify", "wrap", "unwrap", "derive"];
 /// The attributes that the first line of a key has.
 const NAMED: [&str; 3] = ["label", "class", "key-type"];
+
+/// Returns words such as `"web" (0x000000000000002a)`. A key whose label is empty or can't be read has only
+/// its reference, because no command should fail for the sake of a message.
+pub(crate) fn named(session: &Session, handle: Handle) -> String {
+    let request = Request::GetAttributes { handle, types: vec![AttributeType::LABEL] };
+    let answers =
+        session.try_call_about(handle, &request).ok().and_then(|answer| answer.into_attributes().ok());
+
+    match answers.as_deref() {
+        Some([AttributeResult::Value(strongroom_model::Value::Bytes(label))]) if !label.is_empty() => {
+            format!("{} ({})", quoted_label(&String::from_utf8_lossy(label)), handle.reference())
+        }
+        _ => handle.reference(),
+    }
+}
 
 /// Adds a sentence about a new key, its reference, ID and uses. `verb` says how it came to be.
 pub(super) fn new_key(text: Text, verb: &str, key: &Value) -> Text {

@@ -137,19 +137,24 @@ fn uri(session: &Session, key: &ObjectInfo) -> Result<String, CliError> {
             ),
         ));
     }
+
     let (token, serial) = session.token()?;
     let (serial, _) = strongroom_model::split_serial(&serial);
-    let mut uri = format!("pkcs11:token={};serial={}", escaped(token.as_bytes()), escaped(serial.as_bytes()));
+    let mut uri = format!(
+        "pkcs11:token={};serial={}",
+        percent_encoded(token.as_bytes()),
+        percent_encoded(serial.as_bytes())
+    );
     for (name, value) in [("id", &id), ("object", &label)] {
         if !value.is_empty() {
-            let _ = write!(uri, ";{name}={}", escaped(value));
+            let _ = write!(uri, ";{name}={}", percent_encoded(value));
         }
     }
     Ok(uri + ";type=private")
 }
 
 /// Percent-encodes all bytes but the unreserved characters of RFC 3986, section 2.3.
-fn escaped(bytes: &[u8]) -> String {
+pub(crate) fn percent_encoded(bytes: &[u8]) -> String {
     let mut text = String::new();
     for byte in bytes {
         match byte {
@@ -188,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reserved_uri_characters_are_escaped() {
-        assert_eq!(escaped("a-b_c;d=é".as_bytes()), "a-b_c%3Bd%3D%C3%A9");
+    fn reserved_uri_characters_are_percent_encoded() {
+        assert_eq!(percent_encoded("a-b_c;d=é".as_bytes()), "a-b_c%3Bd%3D%C3%A9");
     }
 }

@@ -8,7 +8,7 @@ use strongroom_model::{
 use strongroom_wire::Request;
 
 use super::template::{self, KeyOrigin};
-use super::{describe, id, namesakes};
+use super::{describe, id, namesakes, usages};
 use crate::args::{Pair, PairCommand, Symmetric, SymmetricCommand};
 use crate::error::CliError;
 use crate::output::{Output, Text};
@@ -31,7 +31,7 @@ pub(super) fn symmetric(sessions: &SessionManager, command: &SymmetricCommand) -
 
     let request = Request::GenerateKey { mechanism: Mechanism::plain(mechanism), template };
     let key = session.call_with(None, &template::terms(&session, terms)?, &request)?.into_object()?;
-    super::made("Generated", &session, &key)
+    super::made("Generated", &session, &key, &new_key.attributes)
 }
 
 /// Generates a key pair.
@@ -88,7 +88,12 @@ fn make_pair(
     let request = Request::GeneratePair { mechanism: Mechanism::plain(mechanism), public, private };
     let (public, private) = session.call_with(None, &extras, &request)?.into_pair()?;
     namesakes::warn_of_collisions(&session, &public, None);
-    let (public, private) = (views::key(&session, &public)?, views::key(&session, &private)?);
+    let warnings = [
+        usages::missing(&public, "--public-attributes", &pair.public_attributes),
+        usages::missing(&private, "--private-attributes", &pair.private_attributes),
+    ];
+    let public = views::key(&session, &public)?;
+    let private = views::key(&session, &private)?;
 
     let mut text =
         describe::new_key(describe::new_key(Text::new(), "Generated", &public), "Generated", &private);
@@ -97,5 +102,5 @@ fn make_pair(
             "The pair has no ID, as on CloudHSM. Many PKCS#11 clients need the same id=0x... on both keys.",
         );
     }
-    Ok(text.with(json!({"public_key": public, "private_key": private})))
+    usages::add_warnings(&session, text, json!({"public_key": public, "private_key": private}), warnings)
 }

@@ -1,8 +1,9 @@
 //! Gives new keys a `CKA_ID`. Clients select keys by it, and find a private key's public key and certificate.
 //! With the empty default of PKCS#11, they would take those of another pair.
 
+use strongroom_crypto::Key;
 use strongroom_crypto::digest::digest;
-use strongroom_crypto::{Key, random};
+use strongroom_crypto::x509::Certificate;
 use strongroom_model::{AttributeType as A, Attributes, Blob, Hash, ObjectInfo, Profile, ReturnCode, Value};
 use strongroom_wire::Request;
 
@@ -20,7 +21,7 @@ pub(super) fn for_generated(session: &Session, templates: &mut [&mut Attributes]
     }
 
     let given = templates.iter().find_map(|template| template.get(A::ID)).cloned();
-    let id = given.unwrap_or_else(|| Value::Bytes(random::blob(LEN)));
+    let id = given.unwrap_or_else(|| Value::Bytes(random()));
     for template in templates.iter_mut().filter(|template| !template.contains(A::ID)) {
         template.set(A::ID, id.clone());
     }
@@ -50,7 +51,7 @@ pub(super) fn for_unwrapped(
         return Ok(());
     }
 
-    let id = if public_key.is_empty() { random::blob(LEN) } else { of_public_key(&public_key) };
+    let id = if public_key.is_empty() { random() } else { of_public_key(&public_key) };
     let request = Request::SetAttributes {
         handle: key.handle,
         template: Attributes::new().with(A::ID, Value::Bytes(id)),
@@ -70,6 +71,16 @@ fn is_wanted(session: &Session) -> Result<bool, CliError> {
     Ok(session.profile_settings()?.profile != Profile::CloudHsm)
 }
 
-fn of_public_key(info: &[u8]) -> Blob {
+pub(crate) fn random() -> Blob {
+    strongroom_crypto::random::blob(LEN)
+}
+
+/// Returns the ID of an issuer's certificate. It differs from that of the issuer's key, so that no client
+/// pairs the two.
+pub(crate) fn of_certificate(certificate: &Certificate) -> Blob {
+    Blob::from(&certificate.fingerprint()[..LEN])
+}
+
+pub(crate) fn of_public_key(info: &[u8]) -> Blob {
     Blob::from(&digest(Hash::Sha256, &[info])[..LEN])
 }

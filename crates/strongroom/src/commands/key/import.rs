@@ -1,4 +1,6 @@
-//! `strongroom key import`.
+//! `strongroom key import pem`.
+
+use std::path::Path;
 
 use clap::ValueEnum;
 use strongroom_crypto::{Key, from_pkcs8, from_public_key_info};
@@ -6,14 +8,15 @@ use strongroom_model::{
     AttributeType as A, Attributes, Blob, Hash, KeyType, Mechanism, MechanismType, ObjectClass, ObjectInfo,
     Params, Quirk, ReturnCode, Role, Value,
 };
+use strongroom_seed::KeyFile;
 use strongroom_wire::{Extras, Operation, Request};
 
 use super::template::{self, KeyOrigin};
 use super::{file, find_one, id, made};
-use crate::args::{Import, KeyTypeClass};
+use crate::args::{KeyTypeClass, NewKeyArgs};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
-use crate::key_file::KeyFile;
+use crate::files::read_key_file;
 use crate::output::Output;
 use crate::session::{Session, SessionManager};
 
@@ -24,9 +27,12 @@ const BY: MechanismType = MechanismType::AES_KEY_WRAP_KWP;
 /// Imports a key from a file.
 pub(super) fn run(
     sessions: &SessionManager,
-    Import::Pem { new_key, path, key_type_class, wrapping_filter }: &Import,
+    new_key: &NewKeyArgs,
+    path: &Path,
+    key_type_class: Option<KeyTypeClass>,
+    wrapping_filter: &[String],
 ) -> Result<Output, CliError> {
-    let file = KeyFile::read(path)?;
+    let file = read_key_file(path)?;
     let found = if file.is_public() { ObjectClass::PublicKey } else { ObjectClass::PrivateKey };
     let class = key_type_class.map_or(found, KeyTypeClass::class);
     let (parsed, to_wrap) = match class {
@@ -36,13 +42,13 @@ pub(super) fn run(
             (from_pkcs8(&der), (!wrapping_filter.is_empty()).then_some(der))
         }
         _ => {
-            let message = "a PEM file can't hold a secret key: leave --key-type-class out";
+            let message = "a PEM file can't hold a secret key: use `strongroom key import file` with --type, such as aes:32";
             return Err(CliError::new(ErrorCode::Usage, message));
         }
     };
     let (key_type, material) = parsed.map_err(|error| file.unusable(&error))?;
     if let Some(kind) = key_type_class {
-        expect(key_type, *kind, &file)?;
+        expect(key_type, kind, &file)?;
     }
     let origin = if to_wrap.is_some() { KeyOrigin::Unwrap } else { KeyOrigin::Create };
     let template = template::of(sessions, new_key, class, key_type, origin)?;
@@ -51,7 +57,8 @@ pub(super) fn run(
     let mut template =
         template.for_session(&session)?.with(A::CLASS, class.to_ck()).with(A::KEY_TYPE, key_type.to_ck());
     if let Some(der) = to_wrap {
-        return by_unwrapping(&session, wrapping_filter, &der, template);
+        let key = by_unwrapping(&session, wrapping_filter, &der, template)?;
+        return made(VERB, &session, &key, &new_key.attributes);
     }
     if class == ObjectClass::PrivateKey && session.is_like_cloudhsm_cli()? {
         let why = "cloudhsm-cli imports only public keys from files, and private keys must be unwrapped: name an RSA \
@@ -66,11 +73,8 @@ pub(super) fn run(
     for (attribute, value) in material {
         template.set(attribute, value);
     }
-    made(
-        VERB,
-        &session,
-        &session.call_with(None, &Extras::default(), &Request::Create { template })?.into_object()?,
-    )
+    let key = session.call_with(None, &Extras::default(), &Request::Create { template })?.into_object()?;
+    made(VERB, &session, &key, &new_key.attributes)
 }
 
 /// Imports a private key under a wrapping key, whose `CKA_UNWRAP_TEMPLATE` then applies.
@@ -79,7 +83,7 @@ fn by_unwrapping(
     wrapping_filter: &[String],
     der: &Blob,
     template: Attributes,
-) -> Result<Output, CliError> {
+) -> Result<ObjectInfo, CliError> {
     let filter = Filter::parse(wrapping_filter)?;
     let wrapping = find_one(session, &filter, "so there is nothing to wrap the private key with")?;
     let (mechanism, wrapped) = match wrapping.key_type {
@@ -97,7 +101,7 @@ fn by_unwrapping(
         Request::Unwrap { mechanism, unwrapping: wrapping.handle, wrapped, template: template.clone() };
     let key = session.call_with(Some(wrapping.handle), &Extras::default(), &request)?.into_object()?;
     id::for_unwrapped(session, &template, &key)?;
-    made(VERB, session, &key)
+    Ok(key)
 }
 
 fn by_aes(session: &Session, wrapping: &ObjectInfo, der: &Blob) -> Result<(Mechanism, Blob), CliError> {

@@ -11,12 +11,10 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::Column::{Extra, Label, Whole};
 use crate::output::{Output, Row, Text, plain};
 use crate::session::{Session, SessionManager};
-use crate::views;
+use crate::{cloudhsm_cli, views};
 
-/// The number of keys on a page of JSON, as in cloudhsm-cli.
+/// The number of keys on a page, as in cloudhsm-cli.
 const PAGE: usize = 10;
-/// The number of keys in a table on a terminal. In a pipe it has all.
-const TABLE: usize = 100;
 
 /// A part of a long list.
 pub(super) struct Page<'a> {
@@ -59,8 +57,8 @@ pub(super) fn run(
     };
     let rest = &found[skipped..];
     let mut text = Text::new();
-    let in_table = text.width().map_or(usize::MAX, |_| TABLE);
-    let most = page.max_items.unwrap_or(if is_text && !verbose { in_table } else { PAGE });
+    let has_pages = page.starting_token.is_some() || cloudhsm_cli::is_invoked();
+    let most = page.max_items.unwrap_or(if has_pages { PAGE } else { usize::MAX });
     let shown = &rest[..rest.len().min(most)];
     let next = shown
         .last()

@@ -4,22 +4,26 @@ mod attribute;
 mod describe;
 mod file;
 mod generate;
-mod id;
+pub(crate) mod id;
 mod import;
+mod import_file;
 mod list;
 mod namesakes;
 mod replicate;
 mod search;
 mod template;
 mod unwrap;
+mod usages;
 mod wrap;
 
 use serde_json::json;
 use strongroom_model::{ObjectClass, ObjectInfo, Role};
 use strongroom_wire::Request;
 
-pub(crate) use self::search::{find, find_half, find_one};
-use crate::args::{KeyCommand, OneKey, Share};
+pub(crate) use self::describe::named;
+pub(crate) use self::file::percent_encoded;
+pub(crate) use self::search::{find, find_half, find_objects, find_one};
+use crate::args::{Import, KeyCommand, OneKey, Share};
 use crate::attributes::Filter;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer, Text, say};
@@ -44,7 +48,10 @@ pub(crate) fn run(
         KeyCommand::GenerateAsymmetricPair(command) => generate::pair(sessions, command),
         KeyCommand::GenerateSymmetric(command) => generate::symmetric(sessions, command),
         KeyCommand::GenerateFile { key, encoding, path } => file::run(sessions, key, *encoding, path),
-        KeyCommand::Import(command) => import::run(sessions, command),
+        KeyCommand::Import(Import::File(arguments)) => import_file::run(sessions, arguments),
+        KeyCommand::Import(Import::Pem { new_key, path, key_type_class, wrapping_filter }) => {
+            import::run(sessions, new_key, path, *key_type_class, wrapping_filter)
+        }
         KeyCommand::SetAttribute { key, name, value, approval } => {
             attribute::set(sessions, key, name, value, approval)
         }
@@ -56,23 +63,26 @@ pub(crate) fn run(
     }
 }
 
-/// Describes a new key with all attributes. `verb` says how it came to be.
-fn made(verb: &str, session: &Session, key: &ObjectInfo) -> Result<Output, CliError> {
+/// Describes a new key with all attributes. `verb` says how it came to be, and `given` has its `--attributes`.
+fn made(verb: &str, session: &Session, key: &ObjectInfo, given: &[String]) -> Result<Output, CliError> {
     namesakes::warn_of_collisions(session, key, None);
-    let key = views::key(session, key)?;
-    let mut data = json!({"key": key});
+    let view = views::key(session, key)?;
+    let mut data = json!({"key": view});
     if verb == import::VERB {
         data["message"] = "Successfully imported key".into();
     }
-    Ok(describe::new_key(Text::new(), verb, &key).with(data))
+
+    let warning = usages::missing(key, "--attributes", given);
+    usages::add_warnings(session, describe::new_key(Text::new(), verb, &view), data, [warning])
 }
 
 fn delete(sessions: &SessionManager, OneKey { access, filter }: &OneKey) -> Result<Output, CliError> {
     let filter = Filter::parse(filter)?;
     let session = sessions.login(access, Role::CryptoUser)?;
     let key = find_one(&session, &filter, "so none was deleted")?;
+    let name = named(&session, key.handle);
     session.call_about(key.handle, &Request::Destroy { handle: key.handle })?.into_done()?;
-    Ok(say(format!("Deleted the key {} {}.", key.handle.reference(), session.as_whom()))
+    Ok(say(format!("Deleted the key {name} {}.", session.as_whom()))
         .with(json!({"message": "Key deleted successfully"})))
 }
 
@@ -97,6 +107,6 @@ fn share(sessions: &SessionManager, arguments: &Share, shared: bool) -> Result<O
 
     let message = if shared { "Key shared successfully" } else { "Key unshared successfully" };
     let state = if shared { "now" } else { "no longer" };
-    let text = say(format!("The key {} is {state} shared with {username}.", handle.reference()));
+    let text = say(format!("The key {} is {state} shared with {username}.", named(&session, handle)));
     Ok(text.with(json!({"message": message})))
 }

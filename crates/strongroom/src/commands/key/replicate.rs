@@ -36,7 +36,7 @@ pub(super) fn run(
         return Err(CliError::verbatim("The selected key is not synchronized throughout the cluster"));
     }
 
-    let text = say(format!("Replicated the key {}.", key.handle.reference()));
+    let text = say(format!("Replicated the key {}.", super::named(&session, key.handle)));
     let mut data = json!({"message": "Successfully replicated key"});
     let Some(to) = destination else { return Ok(text.with(data)) };
 

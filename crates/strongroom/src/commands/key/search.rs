@@ -117,15 +117,31 @@ fn read_pages(
         return Ok(keys);
     }
 
+    let mut keys = read_all_pages(&filter.template, read_page)?;
+    keys.retain(|object| object.class.is_key());
+    Ok(keys)
+}
+
+/// Returns the objects of any class that one node finds.
+pub(crate) fn find_objects(session: &Session, template: &Attributes) -> Result<Vec<ObjectInfo>, CliError> {
+    read_all_pages(template, |template, after, limit| {
+        Ok(session.call(&Request::Find { template, after, limit })?.into_found()?)
+    })
+}
+
+fn read_all_pages(
+    template: &Attributes,
+    read_page: impl Fn(Attributes, Option<Handle>, u32) -> Result<Found, CliError>,
+) -> Result<Vec<ObjectInfo>, CliError> {
     let limit = u32::try_from(limits::MAX_FOUND).unwrap_or(u32::MAX);
-    let mut keys = Vec::new();
+    let mut objects = Vec::new();
     let mut after = None;
     loop {
-        let found = read_page(filter.template.clone(), after, limit)?;
+        let found = read_page(template.clone(), after, limit)?;
         after = found.objects.last().map(|object| object.handle);
-        keys.extend(found.objects.into_iter().filter(|object| object.class.is_key()));
+        objects.extend(found.objects);
         if !found.more || after.is_none() {
-            return Ok(keys);
+            return Ok(objects);
         }
     }
 }

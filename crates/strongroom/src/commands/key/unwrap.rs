@@ -96,7 +96,7 @@ fn with(
             Ok(response) => {
                 let key = response.into_object()?;
                 id::for_unwrapped(&session, &template, &key)?;
-                return made("Unwrapped", &session, &key);
+                return made("Unwrapped", &session, &key, &arguments.new_key.attributes);
             }
             // The first meaning is the likely one, so its failure is the one to report.
             Err(error) => refused = refused.or(Some(error)),

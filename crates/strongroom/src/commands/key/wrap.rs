@@ -107,7 +107,8 @@ fn with(
         data["iv"] = hex(generated).into();
         wrapped = Blob::from(rest);
     }
-    let text = say(format!("Wrapped the key {} with the key {}.", payload.reference(), wrapping.reference()))
+    let [payload, wrapping] = [payload, wrapping].map(|key| super::named(&session, key));
+    let text = say(format!("Wrapped the key {payload} with the key {wrapping}."))
         .fields([("iv", plain(&data["iv"]))]);
     let text = match &arguments.path {
         Some(path) => {

@@ -60,6 +60,11 @@ impl Summary {
     }
 }
 
+/// Keeps the requests that have loaded a seed from counting as a program's use of the cluster.
+pub(super) fn forget_use(home: &Home) -> Result<(), CliError> {
+    Ok(call::<bool>(home, ControlRequest::IsUsed).map(drop)?)
+}
+
 /// Returns the problems of a cluster's plan. If the daemon doesn't answer, the command will notice.
 pub(super) fn problems(home: &Home, cluster: &str) -> Vec<String> {
     fault::send(home, cluster, FaultPlanCommand::Status).map(|plan| plan.problems).unwrap_or_default()

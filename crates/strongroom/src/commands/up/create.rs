@@ -13,7 +13,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::password::{self, PasswordArg, blob};
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::tokens::SigningKey;
-use crate::twin;
+use crate::{seed, twin};
 
 /// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
 pub(super) fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
@@ -82,7 +82,10 @@ pub(crate) fn request_cluster(
         (None, None) => ControlRequest::CreateCluster(cluster),
     };
     match call(home, request) {
-        Ok(()) => twin::forget(home, &name),
+        Ok(()) => {
+            twin::forget(home, &name)?;
+            seed::remove_public_files(home, &name)
+        }
         Err(error) => {
             // After any other error the cluster may exist, and its passwords are needed.
             if matches!(error, ControlError::Refused(_)) {

@@ -1,5 +1,6 @@
 //! `strongroom up`.
 
+mod clusters;
 mod create;
 mod existing;
 pub(super) mod text;
@@ -19,7 +20,7 @@ use strongroom_model::{Profile, Role};
 use strongroom_os::process;
 use strongroom_text::CommandTarget;
 
-use self::create::create;
+use self::clusters::Clusters;
 pub(super) use self::create::request_cluster;
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
@@ -30,6 +31,7 @@ use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::password::PORTABLE_PIN_LEN;
 use crate::secrets::{self, ClusterSecrets, Secrets};
+use crate::seed::Seed;
 use crate::twin::{self, TwinFile};
 use crate::{client_config, config_choice, module_path};
 
@@ -40,9 +42,11 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Starts the daemon and creates a cluster. Changes nothing that exists.
 pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliError> {
     let module = module_path::find()?;
-    let seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
+    let seed = Seed::read(&arguments.new)?;
+    let kms_seed = arguments.kms_seed.as_deref().map(SeedFile::read).transpose()?;
     let home = super::home(&arguments.home)?;
-    let mut described = without_unseen_pins(&home, start(arguments, seed.as_ref(), &home, &module)?)?;
+    let mut described =
+        without_unseen_pins(&home, start(arguments, &seed, kms_seed.as_ref(), &home, &module)?)?;
     if arguments.console || arguments.metrics.is_some() {
         let console = arguments.console.then_some(SocketAddr::from(([127, 0, 0, 1], 0)));
         let status = super::console::start(&home, console, arguments.metrics)?;
@@ -75,6 +79,10 @@ fn add_warnings(described: &mut Value, warnings: impl IntoIterator<Item = String
 
 /// Removes the PINs that must not be printed from the description of a cluster.
 pub(super) fn without_unseen_pins(home: &Home, mut described: Value) -> Result<Value, CliError> {
+    for token in described.get_mut("other_tokens").and_then(Value::as_array_mut).into_iter().flatten() {
+        *token = without_unseen_pins(home, token.take())?;
+    }
+
     let mut secrets = Secrets::load(home)?;
     let cluster = described["cluster"].as_str().unwrap_or_default().to_owned();
     for user in described["crypto_users"].as_array_mut().into_iter().flatten() {
@@ -89,7 +97,8 @@ pub(super) fn without_unseen_pins(home: &Home, mut described: Value) -> Result<V
 /// Starts the daemon and creates a cluster, unless they're there, and describes how to use it.
 fn start(
     arguments: &args::Up,
-    seed: Option<&SeedFile>,
+    seed: &Seed,
+    kms_seed: Option<&SeedFile>,
     home: &Home,
     module: &Path,
 ) -> Result<Value, CliError> {
@@ -97,14 +106,15 @@ fn start(
     // Two commands at once would both generate passwords, and one would save the wrong ones.
     let _alone = secrets::lock(home)?;
     let options = StartOptions {
-        aws: arguments.aws.or(seed.map(|_| None)),
+        aws: arguments.aws.or(kms_seed.map(|_| None)),
         aws_env_credentials: arguments.aws_env_credentials,
         insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
     let fill = |status| {
         // The keys come first, so that a health check for the cluster also waits for them.
-        let seeded = seed.map(|seed| seed.load(home)).transpose()?;
-        let mut described = bring_up(home, module, &arguments.new, status)?;
+        let seeded = kms_seed.map(|file| file.load(home)).transpose()?;
+        let plan = arguments.new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
+        let mut described = bring_up(home, module, seed, plan.as_ref(), &status)?;
         if let Some(seeded) = seeded {
             described["kms_seed"] = json!(seeded);
         }
@@ -160,60 +170,43 @@ fn stay(home: &Home, print_ready: impl FnOnce()) -> Result<Output, CliError> {
     Ok(Output::Nothing)
 }
 
-/// Creates a cluster in a running daemon, or checks that it's there, and describes how to use it.
+/// Creates the clusters of a seed in a running daemon, or checks that they're there. Describes how to use the
+/// first one, with the others as a member.
 pub(super) fn bring_up(
     home: &Home,
     module: &Path,
-    new: &NewCluster,
-    status: Status,
+    seed: &Seed,
+    plan: Option<&FaultPlanFile>,
+    status: &Status,
 ) -> Result<Value, CliError> {
-    // Checked before there is a cluster that needs it.
-    let plan = new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
-    bring_up_with(plan, home, module, new, status)
-}
+    let twin_file = TwinFile::of(seed.first())?;
+    let Clusters { secrets, mut warnings, created, .. } = Clusters::provide(home, seed, plan, status)?;
+    for name in created {
+        own_clusters::adopt(home, name)?;
+    }
 
-/// Does the same for a caller who has read the plan, which may come from a pipe.
-pub(super) fn bring_up_with(
-    plan: Option<FaultPlanFile>,
-    home: &Home,
-    module: &Path,
-    new: &NewCluster,
-    mut status: Status,
-) -> Result<Value, CliError> {
-    // Its passwords are saved, and a new cluster would replace them.
-    daemon::check_served(&status, &new.cluster)?;
-    let twin_file = TwinFile::of(new)?;
-    let mut secrets = Secrets::load(home)?;
-
-    let mut warnings = Vec::new();
-    if let Some(cluster) = find(&status, &new.cluster) {
-        existing::check_same(new, home, cluster, secrets.of(&new.cluster))?;
-        client_config::give_slot(home, &new.cluster)?;
-        existing::check_quorum(new, home)?;
-        warnings = existing::check_passwords(new, home, &mut secrets)?;
-    } else {
-        if let Some(plan) = &plan {
-            plan.check_for_new(&new.cluster, new.nodes.unwrap_or(DEFAULT_NODES))?;
+    let mut tokens = Vec::new();
+    for new in seed.tokens.iter().map(|token| &token.new) {
+        if let Some(file) = &twin_file {
+            client_config::give_slot(home, &new.cluster)?;
+            file.install(home, new)?;
         }
-        create(new, home, &mut secrets)?;
-        own_clusters::adopt(home, &new.cluster)?;
-        status = daemon::running_status(home)?;
+        if let Some(plan) = plan {
+            warnings.extend(plan.load(home, &new.cluster)?);
+        }
+        tokens.push(activate(home, module, new, &secrets, daemon::running_status(home)?)?);
     }
 
-    if let Some(file) = twin_file {
-        client_config::give_slot(home, &new.cluster)?;
-        file.install(home, new)?;
-    }
-    if let Some(plan) = plan {
-        warnings.extend(plan.load(home, &new.cluster)?);
-    }
-
-    let mut described = activate(home, module, new, &secrets, status)?;
-    add_warnings(&mut described, warnings);
-    if let Some(mut twin) = twin::describe_all(home).remove(&new.cluster) {
+    let mut described = tokens.remove(0);
+    if let Some(mut twin) = twin::describe_all(home).remove(&seed.first().cluster) {
         twin["overridden"] = json!(twin::load_described(&twin)?.overridden());
         described["twin"] = twin;
     }
+    if seed.first().seed.is_some() {
+        described["other_tokens"] = tokens.into();
+    }
+    warnings.dedup();
+    add_warnings(&mut described, warnings);
     Ok(described)
 }
 
@@ -257,6 +250,9 @@ pub(super) fn activate(
         described["remote_faults"] = json!({ "port": port });
     }
 
+    if new.seed.is_some() {
+        described["public_files"] = json!(home.public_files(&new.cluster));
+    }
     described["aws_endpoint"] = super::status::aws_endpoint(&status);
     if let Some(file) = super::status::aws_ca_bundle(&status) {
         described["aws_ca_bundle"] = json!(file.to_string_lossy());

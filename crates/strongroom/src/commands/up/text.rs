@@ -7,7 +7,7 @@ use strongroom_explore::report::count;
 use strongroom_os::terminal::command_to_export;
 
 use crate::files::quoted;
-use crate::output::{Text, say};
+use crate::output::{Text, quoted_label, say};
 use crate::{secrets, suggestions, twin};
 
 /// Describes a cluster, from the JSON that `up` prints otherwise.
@@ -33,6 +33,8 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     let seeded = seed["account"].as_str().zip(seed["region"].as_str());
     let seeded = seeded.map(|(account, region)| format!("in account {account} and region {region}"));
 
+    let other_tokens: Vec<String> = list("other_tokens").iter().map(other_token).collect();
+
     let mut fields = vec![
         ("module", member("module")),
         ("token label", member("token_label")),
@@ -43,6 +45,8 @@ pub(crate) fn describe(cluster: &Value) -> Text {
     fields.push(("officer", officer.as_deref().unwrap_or_default()));
     fields.push(("approvers", &approvers));
     fields.extend(addresses.iter().map(|address| ("address", address.as_str())));
+    fields.push(("public keys", member("public_files")));
+    fields.extend(other_tokens.iter().map(|token| ("other token", token.as_str())));
     fields.extend([
         ("CA for TLS", member("hsm_ca_cert")),
         ("faults", remote_faults.as_deref().unwrap_or_default()),
@@ -99,6 +103,12 @@ fn pin(user: &Value) -> String {
         format!("{}:PASSWORD, with the password that you gave", user["username"].as_str().unwrap_or_default())
     };
     user["pin"].as_str().map_or_else(hidden, str::to_owned)
+}
+
+fn other_token(token: &Value) -> String {
+    let label = quoted_label(token["token_label"].as_str().unwrap_or_default());
+    let cluster = token["cluster"].as_str().unwrap_or_default();
+    format!("{label} in slot {}, cluster {cluster}, PIN {}", token["slot"], pin(&token["crypto_users"][0]))
 }
 
 fn address(node: &Value) -> Option<String> {

@@ -9,7 +9,7 @@ use super::{described, is_registered, name_and_role, named, set_password, with_s
 use crate::args::{ApprovalOption, User};
 use crate::commands::second_factor;
 use crate::error::{CliError, ErrorCode};
-use crate::key_file::KeyFile;
+use crate::files::read_key_file;
 use crate::output::{Output, say};
 use crate::session::{LoggedInUser, SessionManager};
 use crate::{password, prompt};
@@ -42,13 +42,15 @@ pub(crate) fn register(
             ),
         ));
     }
+
     let password = change_password.then(|| password::new("the new password", None)).transpose()?;
     let proof =
         second_factor::signed(&session, ChallengeKind::Registration, user.role, &user.username, token)?;
-    let public_key = KeyFile::read(&prompt::ask_path("Enter public key PEM file path")?)?.public_key()?;
+    let public_key = read_key_file(&prompt::ask_path("Enter public key PEM file path")?)?.public_key()?;
     let key = OwnKey { public_key, proof };
     let request = Request::ChangeMfa { role: user.role, user: user.username.clone(), key: Some(key) };
     session.done(&Extras::default(), &request)?;
+
     let mut saved = None;
     if let Some(password) = password {
         saved = set_password(&session, user, &password, None, &Extras::default(), Request::ChangePassword)

@@ -9,7 +9,7 @@ use super::{name_and_role, named};
 use crate::args::Access;
 use crate::commands::second_factor::challenges;
 use crate::error::CliError;
-use crate::key_file::KeyFile;
+use crate::files::read_key_file;
 use crate::output::{Output, say};
 use crate::secrets::Secrets;
 use crate::session::{Session, SessionManager};
@@ -23,7 +23,7 @@ pub(crate) fn run(
     signed: &Path,
 ) -> Result<Output, CliError> {
     let key =
-        OwnKey { public_key: KeyFile::read(public_key)?.public_key()?, proof: read_signed(signed, None)? };
+        OwnKey { public_key: read_key_file(public_key)?.public_key()?, proof: read_signed(signed, None)? };
     register(&sessions.login(access, Role::Admin)?, key)
 }
 

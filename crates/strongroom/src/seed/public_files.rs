@@ -1,0 +1,63 @@
+//! The files with the public keys and certificates of a seed, for the other side of a test.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use strongroom_crypto::digest::digest;
+use strongroom_crypto::x509::Certificate;
+use strongroom_daemon_home::files::PUBLIC;
+use strongroom_daemon_home::{Home, HomeError};
+use strongroom_model::{Hash, hex};
+
+use crate::commands::key::percent_encoded;
+use crate::error::{CliError, ErrorCode};
+use crate::files;
+
+/// The longest name of a file without its extension, in bytes. File systems allow 255.
+const MAX_STEM: usize = 200;
+
+/// Writes `LABEL.pem` with a public key, and `LABEL.crt` with a chain that isn't empty.
+pub(super) fn write(
+    directory: &Path,
+    label: &str,
+    public_key: &[u8],
+    chain: &[&Certificate],
+) -> Result<(), CliError> {
+    files::create_for_all(directory).map_err(|error| HomeError::io("create", directory, error))?;
+
+    let public_key = pem_rfc7468::encode_string("PUBLIC KEY", pem_rfc7468::LineEnding::LF, public_key)
+        .map_err(|error| {
+            CliError::new(ErrorCode::Internal, format!("a public key can't be encoded: {error}"))
+        })?;
+    let chain: String = chain.iter().map(|certificate| certificate.to_pem()).collect();
+
+    for (extension, content) in [("pem", public_key), ("crt", chain)] {
+        let path = directory.join(format!("{}.{extension}", stem(label)));
+        if !content.is_empty() && files::read(&path)?.as_deref() != Some(content.as_bytes()) {
+            files::replace(&path, PUBLIC, content.as_bytes())?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes the files of a deleted cluster, so that nobody takes them for those of a new one with its name.
+pub(crate) fn remove(home: &Home, cluster: &str) -> Result<(), CliError> {
+    let directory = home.public_files(cluster);
+    match fs::remove_dir_all(&directory) {
+        Err(error) if !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            Err(HomeError::io("delete", &directory, error).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn stem(label: &str) -> String {
+    let encoded = percent_encoded(label.as_bytes());
+    if encoded.len() <= MAX_STEM {
+        return encoded;
+    }
+
+    let hash = hex(&digest(Hash::Sha256, &[label.as_bytes()])[..8]);
+    format!("{}-{hash}", &encoded[..MAX_STEM - hash.len() - 1])
+}

@@ -50,6 +50,7 @@ check() {
     # The sample has shown that SunPKCS11 doesn't need this jar.
     path=$path:$provider
     compile "$work/tests" "$here"/tests/strongroom/junit/*.java
+    cp "$here/tests/hsm.toml" .
     # The extension and --jce must override a developer's own login.
     export HSM_USER=somebody HSM_PASSWORD=of-another-cluster
     run_tests "$work/tests"

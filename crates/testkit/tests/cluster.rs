@@ -31,6 +31,21 @@ fn only_a_durable_cluster_flushes() {
 }
 
 #[test]
+fn seed_is_loaded_only_at_the_first_start() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let file = directory.path().join("hsm.toml");
+    let seed = "[[token]]\nlabel = 'test'\npin = '1234'\nkeys = [{ label = 'data', type = 'aes:16' }]";
+    std::fs::write(&file, seed).expect("a new file");
+
+    let mut cluster = Cluster::builder().seed(&file).start();
+    run(&mut cluster.strongroom(&["key", "delete", "--filter", "attr.label=data"]));
+    cluster.restart();
+
+    assert_eq!(cluster.pin(), "app:1234");
+    assert_eq!(status(&cluster)["data"]["clusters"][0]["objects"], 0);
+}
+
+#[test]
 fn a_cluster_is_as_it_was_built_and_goes_when_dropped() {
     let cluster = Cluster::builder()
         .name("mine")

@@ -137,6 +137,22 @@ def test_twin_is_found_from_another_directory(pytester: pytest.Pytester) -> None
     pytester.runpytest("project").assert_outcomes(passed=1)
 
 
+def test_seed_is_found_from_another_directory(pytester: pytest.Pytester) -> None:
+    folder = pytester.mkdir("project")
+    (folder / "hsm.toml").write_text('[[token]]\npin = "1234"\nkeys = [{ label = "web", type = "ec:P-256" }]\n')
+    test = """
+        import pytest
+
+        @pytest.mark.strongroom(seed="hsm.toml")
+        def test_it(strongroom):
+            assert strongroom.pin == "app:1234"
+            assert strongroom.strongroom("key", "list")["total_key_count"] == 2
+            assert "BEGIN PUBLIC KEY" in (strongroom.public_files / "web.pem").read_text()
+    """
+    pytester.makepyfile(**{"project/test_seed": test})
+    pytester.runpytest("project").assert_outcomes(passed=1)
+
+
 def test_the_environment_is_restored(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PKCS11_PIN", "mine")
     monkeypatch.setenv("CLOUDHSM_PIN", "mine")

@@ -1,5 +1,7 @@
 //! The settings of a new cluster.
 
+use std::path::{Path, PathBuf};
+
 use super::Cluster;
 
 /// The settings of a new cluster, from [`Cluster::builder`].
@@ -9,6 +11,7 @@ pub struct Builder {
     pub(crate) nodes: Option<u16>,
     profile: Option<String>,
     more: Vec<String>,
+    pub(super) seed: Option<PathBuf>,
     officer_password: Option<String>,
     crypto_users: Vec<(String, String)>,
     uninitialized: bool,
@@ -30,6 +33,13 @@ impl Builder {
     /// Sets the token's label, such as `My Token`. The default is the cluster's name.
     pub fn token_label(mut self, label: &str) -> Self {
         self.more.push(format!("--token-label={label}"));
+        self
+    }
+
+    /// Creates the tokens, keys and certificates of a seed file. The other settings override its label and
+    /// PINs. A restart doesn't read the file again, so a deleted key stays deleted.
+    pub fn seed(mut self, file: impl AsRef<Path>) -> Self {
+        self.seed = Some(file.as_ref().to_owned());
         self
     }
 

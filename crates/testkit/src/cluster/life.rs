@@ -93,6 +93,9 @@ impl Cluster {
     pub fn start_again(&mut self) {
         let mut command = self.strongroom(&["up"]);
         command.args(self.builder.arguments());
+        if let Some(file) = self.builder.seed.take() {
+            command.arg("--seed").arg(file);
+        }
         let finished = run_with(&mut command, b"", UP_TIMEOUT).expect_success();
         let mut printed: Value = serde_json::from_str(&finished.stdout())
             .unwrap_or_else(|error| panic!("this isn't JSON ({error}): {}", finished.report()));

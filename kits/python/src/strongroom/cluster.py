@@ -100,6 +100,7 @@ class Cluster:
         officers: Users = (),
         quorum: int | None = None,
         fail_on_unfired: bool = False,
+        seed: str | Path | None = None,
     ) -> None:
         """Checks the settings; `with` or `start` start the cluster.
 
@@ -113,8 +114,11 @@ class Cluster:
         officers: officers beside admin, in the form of users; all officers then get approval keys
         quorum: how many officers must approve
         fail_on_unfired: whether a fault that never fired fails the test; without pytest, `stop` raises StrongroomError
+        seed: a seed file with the token's label, PIN, keys and certificates
         """
-        given = arguments(nodes, profile, users, name, client, options, token_label, officers, quorum, fail_on_unfired)
+        given = arguments(
+            nodes, profile, users, name, client, options, token_label, officers, quorum, fail_on_unfired, seed
+        )
         # The kit applies this option itself, because it knows the test that a plan belongs to.
         self._arguments = [argument for argument in given if argument != FAIL_ON_UNFIRED]
         self._fails_on_unfired = FAIL_ON_UNFIRED in given
@@ -234,6 +238,11 @@ class Cluster:
     def home(self) -> str:
         """The daemon's home directory."""
         return str(self._data["home"])
+
+    @property
+    def public_files(self) -> Path:
+        """The directory with ``LABEL.pem`` for each public key of the seed file, and ``LABEL.crt`` for each chain."""
+        return Path(self.home, "public", self.name)
 
     @property
     def slot(self) -> int:

@@ -32,8 +32,10 @@ def read(marker: pytest.Mark, default: Wanted, test_file: Path) -> Wanted:
     scope = check_scope(marker.kwargs.get("scope", default.scope))
     given = {name: marker.kwargs.get(name, setting.default) for name, setting in settings.items()}
     given["fail_on_unfired"] = marker.kwargs.get("fail_on_unfired", FAIL_ON_UNFIRED in default.arguments)
-    if isinstance(given["profile"], (str, Path)):
-        given["profile"] = _find_profile(given["profile"], test_file)
+    if isinstance(given["profile"], (str, Path)) and Path(given["profile"]).suffix:
+        given["profile"] = _find_file(given["profile"], test_file)
+    if isinstance(given["seed"], (str, Path)):
+        given["seed"] = _find_file(given["seed"], test_file)
     return Wanted(scope, tuple(arguments(**given)))
 
 
@@ -56,11 +58,11 @@ def check_scope(scope: Any) -> Scope:
     raise TypeError(f"scope={scope!r} isn't valid: use {', '.join(SCOPES)}")
 
 
-def _find_profile(profile: str | Path, test_file: Path) -> str | Path:
-    """Looks for a twin's file in the working directory, and then in the test's directory and those above it."""
-    if not Path(profile).suffix or Path(profile).exists():
-        return profile
-    return next((folder / profile for folder in test_file.parents if (folder / profile).is_file()), profile)
+def _find_file(name: str | Path, test_file: Path) -> str | Path:
+    """Looks for a file in the working directory, and then in the test's directory and those above it."""
+    if Path(name).exists():
+        return name
+    return next((folder / name for folder in test_file.parents if (folder / name).is_file()), name)
 
 
 def _check_names(marker: pytest.Mark, known: list[str], example: str) -> None:

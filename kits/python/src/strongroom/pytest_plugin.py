@@ -36,7 +36,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        "strongroom(scope, nodes, profile, users, name, token_label, client, options, fail_on_unfired): "
+        "strongroom(scope, seed, nodes, profile, users, name, token_label, client, options, fail_on_unfired): "
         "choose the cluster of the fixture strongroom",
     )
     config.pluginmanager.register(pytest_exploration)

@@ -25,6 +25,7 @@ def arguments(
     officers: Users = (),
     quorum: int | None = None,
     fail_on_unfired: bool = False,
+    seed: str | Path | None = None,
 ) -> list[str]:
     """Returns the arguments for ``strongroom run``, which checks the values.
 
@@ -32,6 +33,7 @@ def arguments(
     """
     _check("nodes", nodes, int, "a number")
     _check("profile", str(profile) if isinstance(profile, Path) else profile, str, "a string")
+    _check("seed", str(seed) if isinstance(seed, Path) else seed, str, "the path of a seed file")
     _check("quorum", quorum, int, "a number")
     _check("name", name, str, "a string")
     _check("token_label", token_label, str, "a string")
@@ -40,6 +42,8 @@ def arguments(
     for option, value in (("--nodes", nodes), ("--profile", profile), ("--cluster", name), ("--quorum", quorum)):
         if value is not None:
             rendered += [option, str(value)]
+    if seed is not None:
+        rendered.append(f"--seed={seed}")
     rendered += _users("users", users, "--crypto-user") + _users("officers", officers, "--officer")
     if not isinstance(client or {}, Mapping):
         raise TypeError(f'client={client!r} isn\'t valid: use a dictionary, such as {{"retry": "off"}}')

@@ -1,5 +1,6 @@
 package strongroom.junit;
 
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
@@ -20,6 +21,9 @@ public final class ClusterBuilder {
                 .name(settings.name())
                 .provider(settings.provider())
                 .implicitLogin(settings.implicitLogin());
+        if (!settings.seed().isEmpty()) {
+            builder.seed(Path.of(settings.seed()));
+        }
         if (!settings.tokenLabel().isEmpty()) {
             builder.tokenLabel(settings.tokenLabel());
         }
@@ -42,6 +46,11 @@ public final class ClusterBuilder {
             builder.providerOption(line);
         }
         return builder;
+    }
+
+    /** Creates the tokens, keys and certificates of a seed file. The other settings override its label and PINs. */
+    public ClusterBuilder seed(Path file) {
+        return option("--seed=" + file);
     }
 
     /** Sets the number of nodes, 1 to 28. The default is 2. */

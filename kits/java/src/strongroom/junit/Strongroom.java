@@ -21,6 +21,12 @@ import org.junit.jupiter.api.extension.ExtendWith;
 @Retention(RetentionPolicy.RUNTIME)
 @Target({ElementType.TYPE, ElementType.METHOD, ElementType.PARAMETER})
 public @interface Strongroom {
+    /**
+     * Returns the path of a seed file with the token's label, PIN, keys and certificates. If it's empty, the token has
+     * no keys.
+     */
+    String seed() default "";
+
     /** Returns the number of nodes, 1 to 28. */
     int nodes() default 2;
 

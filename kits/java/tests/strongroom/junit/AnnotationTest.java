@@ -33,6 +33,13 @@ class AnnotationTest {
     }
 
     @Test
+    @Strongroom(seed = "hsm.toml")
+    void seedFillsTheKeyStore(Cluster cluster, KeyStore store) throws Exception {
+        assertEquals("app:1234", cluster.pin());
+        assertEquals("EC", store.getKey("signer", null).getAlgorithm());
+    }
+
+    @Test
     void settingsReachTheCluster(Cluster cluster) {
         assertEquals(ofClass.daemonPid(), cluster.daemonPid());
         assertEquals(1, cluster.nodes().size());

@@ -116,7 +116,8 @@ impl Entry {
         wanted.is_some_and(|wanted| wanted != object.attributes.bool(attribute).unwrap_or_default())
     }
 
-    /// Returns how an object differs from the entry. `sibling` is an object of the entry that was found before.
+    /// Returns how an object differs from the entry. `sibling` is an object of the entry that was found
+    /// before.
     fn difference(&self, object: &StoredObject, sibling: Option<&StoredObject>) -> Option<&'static str> {
         let StoredObject { info, attributes, has_check_value } = object;
 

@@ -273,7 +273,8 @@ impl<'a> Members<'a> {
         self.get(name).map(|node| node.value(name, parse)).transpose()
     }
 
-    /// Does the same as [`Self::optional`] for a member that local-kms doesn't check. A wrong value is ignored.
+    /// Does the same as [`Self::optional`] for a member that local-kms doesn't check. A wrong value is
+    /// ignored.
     pub(super) fn lenient<T>(
         &self,
         name: &str,

@@ -127,8 +127,8 @@ impl Certificate {
         Ok((key_type, key))
     }
 
-    /// Returns the attributes of its PKCS#11 object. Java builds chains by subject and issuer, and NSS finds a
-    /// certificate by issuer and serial number.
+    /// Returns the attributes of its PKCS#11 object. Java builds chains by subject and issuer, and NSS finds
+    /// a certificate by issuer and serial number.
     pub fn attributes(&self) -> Attributes {
         const ENCODABLE: &str = "a part of a parsed certificate can be encoded";
         let signed = self.parsed.tbs_certificate();

@@ -6,6 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use strongroom_crypto::x509::Certificate;
 use strongroom_model::ObjectClass::{self, PrivateKey, PublicKey, SecretKey};
+use strongroom_model::limits::CLOUDHSM_LABEL;
 use strongroom_model::{AttributeType as A, Attributes, Blob, Handle, Library, ObjectInfo, Profile};
 use strongroom_seed::{Comparison, Entry, KeyMaterial, KeySource, KeySpec, StoredObject};
 use strongroom_wire::{AttributeResult, Extras, Request};
@@ -202,7 +203,8 @@ impl<'a> Loader<'a> {
             return Ok(());
         }
 
-        let template = issuer.attributes().with(A::TOKEN, true).with(A::LABEL, issuer.subject().as_bytes());
+        let label: String = issuer.subject().chars().take(CLOUDHSM_LABEL).collect();
+        let template = issuer.attributes().with(A::TOKEN, true).with(A::LABEL, label.as_bytes());
         self.create(template.with(A::ID, id::of_certificate(issuer)))
     }
 

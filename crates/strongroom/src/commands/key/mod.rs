@@ -63,7 +63,8 @@ pub(crate) fn run(
     }
 }
 
-/// Describes a new key with all attributes. `verb` says how it came to be, and `given` has its `--attributes`.
+/// Describes a new key with all attributes. `verb` says how it came to be, and `given` has its
+/// `--attributes`.
 fn made(verb: &str, session: &Session, key: &ObjectInfo, given: &[String]) -> Result<Output, CliError> {
     namesakes::warn_of_collisions(session, key, None);
     let view = views::key(session, key)?;

@@ -107,12 +107,6 @@ fn the_members_of_the_output_are_as_released() {
     let refused = ["login", "--username", "app", "--role", "crypto-user", "--password", "a-wrong-one"];
     run_with(&mut cluster.strongroom(&refused), b"", limit).expect_failure();
     play(&cluster, "trace errors --last 1", &mut found);
-    fs::write(cluster.folder().join("hsm.toml"), "[[token]]\n[[token]]\n").unwrap();
-    let seeded = play(&cluster, "up --seed hsm.toml --cluster seeded", &mut BTreeSet::new());
-    let mut added = BTreeSet::new();
-    members("output of strongroom up:", &seeded, &mut added);
-    // The other tokens have the members of the first one.
-    found.extend(added.into_iter().filter(|line| !line.contains("other_tokens") || line.ends_with("slot")));
     play(&cluster, "down", &mut found);
 
     for (folder, file) in [
@@ -123,7 +117,20 @@ fn the_members_of_the_output_are_as_released() {
         let text = fs::read_to_string(folder.join(file)).unwrap_or_else(|error| panic!("{file}: {error}"));
         members(&format!("output of strongroom, in {file}:"), &parsed(&text), &mut found);
     }
+    found.extend(members_with_a_seed());
     check("output of strongroom", &found);
+}
+
+/// Returns the members that `up --seed` prints. The other tokens have those of the first, so one stands for
+/// all of them.
+fn members_with_a_seed() -> BTreeSet<String> {
+    let cluster = Cluster::start();
+    fs::write(cluster.folder().join("hsm.toml"), "[[token]]\n[[token]]\n").unwrap();
+
+    let mut found = BTreeSet::new();
+    play(&cluster, "up --seed hsm.toml", &mut found);
+    found.retain(|line| !line.contains("other_tokens") || line.ends_with("slot"));
+    found
 }
 
 /// Runs a command, notes the members of what it prints, and returns the data of the first line.

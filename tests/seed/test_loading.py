@@ -174,6 +174,19 @@ class Kills(ProjectCase):
                 for file in *.crt; do openssl x509 -in $file -pubkey -noout | cmp - ${file%.crt}.pem; done
             """)
 
+    def test_up_takes_over_the_cluster_that_a_killed_one_has_requested(self):
+        self.write_seed(ENTRIES[1], header='label = "test"')
+
+        # Secure password hashes keep the daemon busy with the first request while the second one arrives.
+        line = ["strongroom", "up", "--seed", "hsm.toml"]
+        with subprocess.Popen(line, cwd=self.root, env=self.env, stdout=subprocess.DEVNULL) as up:
+            wait_until((self.home / "secrets.json").exists, lambda: "no passwords were saved")
+            time.sleep(0.01)
+            up.kill()
+
+        self.assertEqual(self.strongroom("up --seed hsm.toml")["warnings"], [])
+        self.assertEqual(self.strongroom("key list")["total_key_count"], 2)
+
     def kill_up_after(self, seconds):
         line = ["strongroom", "up", "--seed", "hsm.toml", "--insecure-fast-password-hashes"]
         with subprocess.Popen(line, cwd=self.root, env=self.env, stdout=subprocess.DEVNULL) as up:

@@ -6,7 +6,7 @@ use strongroom_daemon_home::Home;
 use super::create::create;
 use super::{DEFAULT_NODES, existing, find};
 use crate::commands::fault::FaultPlanFile;
-use crate::error::CliError;
+use crate::error::{CliError, ErrorCode};
 use crate::secrets::Secrets;
 use crate::seed::loader::Loader;
 use crate::seed::{Seed, Token};
@@ -101,10 +101,10 @@ impl<'a> Clusters<'a> {
 
         // The daemon may have been creating the cluster for an `up` that was killed. The cluster then has the
         // passwords that this earlier command has saved.
-        if let Some(earlier) = earlier
+        if error.is(ErrorCode::ClusterExists)
+            && let Some(earlier) = earlier
             && let Ok(Some(status)) = daemon::status(self.home)
             && let Some(cluster) = find(&status, name)
-            && self.secrets.of(name).is_none()
         {
             self.secrets.set(name, earlier);
             self.secrets.save(self.home)?;

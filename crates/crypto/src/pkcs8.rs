@@ -171,6 +171,7 @@ fn rsa_attributes(info: &PrivateKeyInfoRef<'_>) -> Result<(KeyType, Attributes, 
             "RSA keys of more than two primes aren't supported",
         ));
     }
+
     let attributes = Attributes::new()
         .with(AttributeType::MODULUS, key.modulus.as_bytes())
         .with(AttributeType::PUBLIC_EXPONENT, key.public_exponent.as_bytes())

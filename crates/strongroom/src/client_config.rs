@@ -21,22 +21,19 @@ pub(crate) const UNUSED: &str = "unused.";
 /// Writes the addresses of the daemon's clusters, and adds those that are for applications. The caller must
 /// hold the home directory's lock.
 pub(crate) fn update(home: &Home) -> Result<(), CliError> {
-    let slots = call(home, ControlRequest::Slots)?;
-    save(home, &updated(home, &daemon::running_status(home)?, &slots, None)?)
+    save(home, &current(home, None)?.0)
 }
 
 /// Returns the configuration that [`give_slot`] would write.
 pub(crate) fn unsaved(home: &Home, name: &str) -> Result<Config, CliError> {
-    let slots = call(home, ControlRequest::Slots)?;
-    let file = updated(home, &daemon::running_status(home)?, &slots, Some(name))?;
+    let (file, _) = current(home, Some(name))?;
     Ok(Config::check(&home.client_config(), &file.text())?)
 }
 
 /// Does the same as [`update`], and also gives the cluster `name` a slot if it's hidden or a service's.
 /// Returns that cluster's position.
 pub(crate) fn give_slot(home: &Home, name: &str) -> Result<usize, CliError> {
-    let slots: Slots = call(home, ControlRequest::Slots)?;
-    let file = updated(home, &daemon::running_status(home)?, &slots, Some(name))?;
+    let (file, slots) = current(home, Some(name))?;
     let slot = file.slot_of(name).ok_or_else(|| unusable(home, &format!("it has no cluster {name}")))?;
 
     if slots.clusters.get(name) == Some(&Slot::Hidden) {
@@ -44,6 +41,12 @@ pub(crate) fn give_slot(home: &Home, name: &str) -> Result<usize, CliError> {
     }
     save(home, &file)?;
     Ok(slot)
+}
+
+/// Asks the running daemon for its clusters and their slots. Returns the [`updated`] file, and the slots.
+fn current(home: &Home, wanted: Option<&str>) -> Result<(ClientFile, Slots), CliError> {
+    let slots = call(home, ControlRequest::Slots)?;
+    Ok((updated(home, &daemon::running_status(home)?, &slots, wanted)?, slots))
 }
 
 /// Keeps a cluster out of the file on all machines, or ends that.

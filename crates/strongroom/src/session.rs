@@ -14,8 +14,10 @@ use std::time::{Duration, Instant};
 use strongroom_client::{Client, ClusterConfig, Patience, Route, SendOptions};
 use strongroom_daemon_control::NodeState;
 use strongroom_daemon_home::Home;
-use strongroom_model::{Error, Handle, NodeId, ProfileSettings, Quirk, ReturnCode, Role, UserName};
-use strongroom_wire::{Extras, Login, Request, Response, SignedChallenge};
+use strongroom_model::{
+    AttributeType, Attributes, Error, Handle, NodeId, ProfileSettings, Quirk, ReturnCode, Role, UserName,
+};
+use strongroom_wire::{AttributeResult, Extras, Login, Request, Response, SignedChallenge};
 
 use self::identity::{Identity, Password};
 use self::remedies::Invocation;
@@ -401,6 +403,18 @@ impl Session {
     pub(crate) fn try_call_about(&self, handle: Handle, request: &Request) -> Result<Response, Error> {
         let options = SendOptions { route: Route::Of(handle), ..OPTIONS };
         self.0.client.send(request, options).map(|answer| answer.response)
+    }
+
+    /// Reads attributes of an object. The result lacks those that are sensitive, or that the object doesn't have.
+    pub(crate) fn attributes(&self, handle: Handle, types: &[AttributeType]) -> Result<Attributes, CliError> {
+        let request = Request::GetAttributes { handle, types: types.to_vec() };
+        let answers = self.call_about(handle, &request)?.into_attributes()?;
+
+        let values = types.iter().zip(answers).filter_map(|(attribute, answer)| match answer {
+            AttributeResult::Value(value) => Some((*attribute, value)),
+            AttributeResult::Sensitive | AttributeResult::Invalid => None,
+        });
+        Ok(values.collect())
     }
 
     /// Sends a request with approvals or the terms of a new key, to a node that has the object if there is one.

@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 use strongroom_model::{AttributeType, Handle};
-use strongroom_wire::{AttributeResult, Request};
 
 use crate::output::{Text, limited, plain, quoted_label};
 use crate::session::Session;
@@ -16,12 +15,10 @@ const NAMED: [&str; 3] = ["label", "class", "key-type"];
 /// Returns words such as `"web" (0x000000000000002a)`. A key whose label is empty or can't be read has only
 /// its reference, because no command should fail for the sake of a message.
 pub(crate) fn named(session: &Session, handle: Handle) -> String {
-    let request = Request::GetAttributes { handle, types: vec![AttributeType::LABEL] };
-    let answers =
-        session.try_call_about(handle, &request).ok().and_then(|answer| answer.into_attributes().ok());
+    let attributes = session.attributes(handle, &[AttributeType::LABEL]).unwrap_or_default();
 
-    match answers.as_deref() {
-        Some([AttributeResult::Value(strongroom_model::Value::Bytes(label))]) if !label.is_empty() => {
+    match attributes.bytes(AttributeType::LABEL) {
+        Some(label) if !label.is_empty() => {
             format!("{} ({})", quoted_label(&String::from_utf8_lossy(label)), handle.reference())
         }
         _ => handle.reference(),

@@ -10,7 +10,6 @@ use strongroom_daemon_home::files::PUBLIC;
 use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo, Role, Value};
 use strongroom_reference_pem::der::element;
 use strongroom_reference_pem::{Encoded, encode, with_public_key};
-use strongroom_wire::{AttributeResult, Request};
 
 use super::{find, find_half};
 use crate::args::{Encoding, OneKey};
@@ -179,13 +178,8 @@ pub(super) fn bytes<const N: usize>(
     key: &ObjectInfo,
     types: [A; N],
 ) -> Result<[Blob; N], CliError> {
-    let request = Request::GetAttributes { handle: key.handle, types: types.to_vec() };
-    let answers = session.call_about(key.handle, &request)?.into_attributes()?;
-    let mut answers = answers.into_iter();
-    Ok(std::array::from_fn(|_| match answers.next() {
-        Some(AttributeResult::Value(Value::Bytes(bytes))) => bytes,
-        _ => Blob::new(),
-    }))
+    let attributes = session.attributes(key.handle, &types)?;
+    Ok(types.map(|attribute| attributes.bytes(attribute).unwrap_or_default().into()))
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use serde_json::{Map, Value as Json, json};
 use strongroom_model::{AttributeType, Handle, ObjectInfo, Quirk, Role};
-use strongroom_wire::{AttributeResult, Request};
 
 use super::{describe, find};
 use crate::args::Access;
@@ -124,12 +123,8 @@ fn row(session: &Session, key: &ObjectInfo) -> Result<Row, CliError> {
 }
 
 fn values(session: &Session, handle: Handle, types: &[AttributeType]) -> Result<Map<String, Json>, CliError> {
-    let request = Request::GetAttributes { handle, types: types.to_vec() };
-    let answers = session.call_about(handle, &request)?.into_attributes()?;
-    let shown = types.iter().zip(&answers).filter_map(|(attribute, answer)| match answer {
-        AttributeResult::Value(value) => attributes::shown(*attribute, value),
-        AttributeResult::Sensitive | AttributeResult::Invalid => None,
-    });
+    let values = session.attributes(handle, types)?;
+    let shown = types.iter().filter_map(|attribute| attributes::shown(*attribute, values.get(*attribute)?));
     Ok(shown.map(|(name, value)| (name.to_string(), value)).collect())
 }
 

@@ -12,7 +12,18 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parents[1] / "support"))
 from daemon import BIN, FAST_HASHES, FULL, LIMIT, PASSWORD, end, free_port, is_listening, main, wait_until
 
-__all__ = ["FULL", "LIMIT", "PASSWORD", "ProjectCase", "end", "free_port", "is_listening", "main", "wait_until"]
+__all__ = [
+    "FAST_HASHES",
+    "FULL",
+    "LIMIT",
+    "PASSWORD",
+    "ProjectCase",
+    "end",
+    "free_port",
+    "is_listening",
+    "main",
+    "wait_until",
+]
 
 MODULE = BIN / "libstrongroom_pkcs11.so"
 PIN = "1234-secret"

@@ -188,6 +188,9 @@ class Commands(ProjectCase):
         key = self.keys()["data", "secret-key"]
         self.assertEqual((key["id"], key["wrap"], key["encrypt"]), ("0x0b", True, True))
 
+        again = self.strongroom("key import file --label data --path aes.bin --type aes:32 --attributes wrap=false")
+        self.assertEqual(again, {"created": [], "warnings": ['"data" exists, and keeps other values for wrap']})
+
     def test_import_pem_sends_a_secret_key_to_import_file(self):
         self.up()
         self.assertNotIn("aes,", self.shell("strongroom key import pem --help"))

@@ -4,7 +4,7 @@ import json
 import subprocess
 import time
 
-from project import FULL, LIMIT, MODULE, PASSWORD, PIN, ProjectCase, end, main, wait_until
+from project import FAST_HASHES, FULL, LIMIT, MODULE, PASSWORD, PIN, ProjectCase, end, main, wait_until
 
 ENTRIES = [
     'label = "web", id = "01", file = ["web.key", "web.crt", "issuers.crt"]',
@@ -85,6 +85,15 @@ class KeptCluster(ProjectCase):
         self.up()
         self.assertEqual(self.classes("signer"), ["certificate", "private", "public"])
         self.shell("cd home/public/default; openssl x509 -in signer.crt -pubkey -noout | cmp - signer.pem")
+
+    def test_new_cluster_of_the_same_name_keeps_only_generated_passwords(self):
+        secrets = self.home / "secrets.json"
+        before = secrets.read_text()
+        self.shell("strongroom cluster delete --cluster default --yes")
+
+        pin = self.strongroom("up --crypto-user app")["crypto_users"][0]["pin"]
+        self.assertRegex(pin, "^app:[0-9A-Za-z]{20}$")
+        self.assertEqual(secrets.read_text(), before.replace(PIN, pin.removeprefix("app:")))
 
     def test_new_cluster_of_the_same_name_has_no_old_public_files(self):
         self.shell("strongroom cluster delete --cluster default --yes")
@@ -175,21 +184,45 @@ class Kills(ProjectCase):
             """)
 
     def test_up_takes_over_the_cluster_that_a_killed_one_has_requested(self):
-        self.write_seed(ENTRIES[1], header='label = "test"')
+        # With a PIN in the seed, the officer's password is still generated.
+        self.write_seed(ENTRIES[1])
+        secrets = self.home / "secrets.json"
 
         # Secure password hashes keep the daemon busy with the first request while the second one arrives.
-        line = ["strongroom", "up", "--seed", "hsm.toml"]
-        with subprocess.Popen(line, cwd=self.root, env=self.env, stdout=subprocess.DEVNULL) as up:
-            wait_until((self.home / "secrets.json").exists, lambda: "no passwords were saved")
+        with self.start_up("--officer", "second", "--quorum", "2") as up:
+            wait_until(secrets.exists, lambda: "no passwords were saved")
             time.sleep(0.01)
             up.kill()
+        saved = secrets.read_text()
 
-        self.assertEqual(self.strongroom("up --seed hsm.toml")["warnings"], [])
+        self.assertEqual(self.strongroom("up --seed hsm.toml --officer second --quorum 2")["warnings"], [])
+        self.assertEqual(secrets.read_text(), saved)
         self.assertEqual(self.strongroom("key list")["total_key_count"], 2)
 
+    def test_up_waits_for_the_daemon_that_a_killed_one_has_started(self):
+        self.write_seed(ENTRIES[1])
+
+        # The first daemon locks the home directory, and gets its root keys only after the second has given up.
+        script = f"""cd {self.root}; touch locked
+            until grep -q 'another daemon serves' home/daemon.log; do sleep 0.02; done; echo {"12" * 32} {"34" * 32}"""
+        self.home.mkdir(mode=0o700)
+        config = self.home / "config.toml"
+        config.touch(mode=0o600)
+        config.write_text(f"[root_keys]\ncommand = {json.dumps(['sh', '-c', script])}\n")
+
+        with self.start_up(FAST_HASHES) as up:
+            wait_until((self.root / "locked").exists, lambda: "the daemon didn't ask for its root keys")
+            up.kill()
+
+        self.assertEqual(self.up()["warnings"], [])
+        self.assertEqual(self.strongroom("key list")["total_key_count"], 2)
+
+    def start_up(self, *options):
+        line = ["strongroom", "up", "--seed", "hsm.toml", *options]
+        return subprocess.Popen(line, cwd=self.root, env=self.env, stdout=subprocess.DEVNULL)
+
     def kill_up_after(self, seconds):
-        line = ["strongroom", "up", "--seed", "hsm.toml", "--insecure-fast-password-hashes"]
-        with subprocess.Popen(line, cwd=self.root, env=self.env, stdout=subprocess.DEVNULL) as up:
+        with self.start_up(FAST_HASHES) as up:
             time.sleep(seconds)
             up.kill()
 

@@ -91,9 +91,7 @@ impl PasswordArg {
 /// Generates a password of letters and digits. The user's PIN fits [`PORTABLE_PIN_LEN`], unless that would
 /// make the password weak.
 pub(crate) fn generate(user: &UserName) -> Zeroizing<String> {
-    let room = PORTABLE_PIN_LEN.saturating_sub(user.as_str().len() + 1);
-    let length =
-        if (MIN_GENERATED_LENGTH..GENERATED_LENGTH).contains(&room) { room } else { GENERATED_LENGTH };
+    let length = generated_length(user);
 
     let mut password = Zeroizing::new(String::with_capacity(length));
     while password.len() < length {
@@ -103,6 +101,16 @@ pub(crate) fn generate(user: &UserName) -> Zeroizing<String> {
         }
     }
     password
+}
+
+/// Returns whether [`generate`] could have returned this password.
+pub(crate) fn looks_generated(user: &UserName, password: &str) -> bool {
+    password.len() == generated_length(user) && password.bytes().all(|byte| ALPHABET.contains(&byte))
+}
+
+fn generated_length(user: &UserName) -> usize {
+    let room = PORTABLE_PIN_LEN.saturating_sub(user.as_str().len() + 1);
+    if (MIN_GENERATED_LENGTH..GENERATED_LENGTH).contains(&room) { room } else { GENERATED_LENGTH }
 }
 
 /// Asks for a password at the terminal, without echo.

@@ -21,6 +21,9 @@ use crate::privileges;
 const START_LIMIT: Duration = Duration::from_secs(600);
 /// The time after which the command explains why it waits.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+/// The time limit for a daemon that another command has started. A daemon that has lost its socket never
+/// answers, and looks the same.
+const OTHER_START_LIMIT: Duration = Duration::from_secs(10);
 /// The number of log lines in the message if the daemon left no other explanation.
 const SHOWN_LINES: usize = 5;
 /// The length of the part of a log that has these lines, in bytes.
@@ -112,7 +115,8 @@ pub(crate) fn launch(
     new_lines.seek(SeekFrom::End(0)).map_err(failed)?;
     let mut child = spawn(home, options, is_temporary, &log)?;
 
-    match wait(home, || child.try_wait().ok().flatten().map(|how| how.to_string()))? {
+    let started = Instant::now();
+    match wait(home, || ended_alone(&mut child, home, started))? {
         Waited::Serves(status) => Ok((child, status)),
         Waited::Died(how) => Err(why_it_died(&rest_of(new_lines), &own_log(home), &how)),
         Waited::TooLong => {
@@ -122,6 +126,16 @@ pub(crate) fn launch(
             Err(too_long(home, " and was stopped"))
         }
     }
+}
+
+/// Returns how a daemon has ended, unless another daemon may be about to serve its home directory. A killed
+/// command can leave such a daemon, which then locks the directory first.
+fn ended_alone(child: &mut Child, home: &Home, started: Instant) -> Option<String> {
+    let how = child.try_wait().ok()??;
+    if home.is_taken() && started.elapsed() < OTHER_START_LIMIT {
+        return None;
+    }
+    Some(how.to_string())
 }
 
 /// Starts the service, and waits until its daemon serves.

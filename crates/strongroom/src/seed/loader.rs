@@ -7,9 +7,9 @@ use std::time::UNIX_EPOCH;
 use strongroom_crypto::x509::Certificate;
 use strongroom_model::ObjectClass::{self, PrivateKey, PublicKey, SecretKey};
 use strongroom_model::limits::CLOUDHSM_LABEL;
-use strongroom_model::{AttributeType as A, Attributes, Blob, Handle, Library, ObjectInfo, Profile};
+use strongroom_model::{AttributeType as A, Attributes, Blob, Library, ObjectInfo, Profile};
 use strongroom_seed::{Comparison, Entry, KeyMaterial, KeySource, KeySpec, StoredObject};
-use strongroom_wire::{AttributeResult, Extras, Request};
+use strongroom_wire::{Extras, Request};
 
 use super::public_files;
 use crate::commands::key::{find_objects, id};
@@ -95,16 +95,15 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Returns a warning for each entry whose objects existed with other flags.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    /// Returns a warning for each entry whose objects existed with other flags, after the entry's place.
+    pub(crate) fn warnings(&self) -> Vec<(&str, String)> {
         let mut warnings = Vec::new();
         for ((place, entry), comparison) in self.entries.iter().zip(&self.comparisons) {
             if !comparison.different_flags.is_empty() {
                 let flags = comparison.different_flags.join(", ");
-                warnings.push(format!(
-                    "{place}: {} exists, and keeps other values for {flags}",
-                    quoted_label(&entry.label)
-                ));
+                let label = quoted_label(&entry.label);
+                warnings
+                    .push((place.as_str(), format!("{label} exists, and keeps other values for {flags}")));
             }
         }
         warnings
@@ -248,7 +247,8 @@ impl<'a> Loader<'a> {
 
         let mut objects = Vec::new();
         for info in self.own_objects(&template)? {
-            let attributes = self.read(info.handle, StoredObject::wanted_attributes(info.class))?;
+            let attributes =
+                self.session.attributes(info.handle, &StoredObject::wanted_attributes(info.class))?;
             let has_check_value = checked.iter().any(|found| found.handle == info.handle);
             objects.push(StoredObject { info, attributes, has_check_value });
         }
@@ -267,17 +267,6 @@ impl<'a> Loader<'a> {
             }
         }
         Ok(own)
-    }
-
-    fn read(&self, handle: Handle, types: Vec<A>) -> Result<Attributes, CliError> {
-        let request = Request::GetAttributes { handle, types: types.clone() };
-        let answers = self.session.call_about(handle, &request)?.into_attributes()?;
-
-        let values = types.into_iter().zip(answers).filter_map(|(attribute, answer)| match answer {
-            AttributeResult::Value(value) => Some((attribute, value)),
-            AttributeResult::Sensitive | AttributeResult::Invalid => None,
-        });
-        Ok(values.collect())
     }
 }
 

@@ -51,9 +51,9 @@ pub(super) fn run(sessions: &SessionManager, arguments: &ImportFile) -> Result<O
         let columns = [Whole("key-reference"), Label("label"), Whole("class"), Whole("id")];
         say(format!("Imported {label} {}.", session.as_whom())).table(&columns, created.iter().map(row))
     };
-    let warnings = loader.warnings();
+    let warnings: Vec<String> = loader.warnings().into_iter().map(|(_, warning)| warning).collect();
     for warning in &warnings {
-        text = text.warn(format!("Warning about {warning}."));
+        text = text.warn(format!("{warning}."));
     }
     Ok(text.with(json!({"created": created, "warnings": warnings})))
 }

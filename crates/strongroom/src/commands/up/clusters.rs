@@ -52,7 +52,9 @@ impl<'a> Clusters<'a> {
         // Dropping a loader closes its connections, which a fault plan must not see.
         for loader in std::mem::take(&mut clusters.loaders) {
             loader.write_public_files(&home.public_files(loader.session().cluster()))?;
-            clusters.warnings.extend(loader.warnings());
+            for (place, warning) in loader.warnings() {
+                clusters.warnings.push(format!("{place}: {warning}"));
+            }
         }
         Ok(clusters)
     }
@@ -91,7 +93,6 @@ impl<'a> Clusters<'a> {
 
     fn create(&mut self, token: &'a Token) -> Result<(), CliError> {
         let name = &token.new.cluster;
-        let earlier = self.secrets.of(name).cloned();
 
         let Err(error) = create(&token.new, self.home, &mut self.secrets) else {
             self.created.push(name);
@@ -99,15 +100,11 @@ impl<'a> Clusters<'a> {
             return Ok(());
         };
 
-        // The daemon may have been creating the cluster for an `up` that was killed. The cluster then has the
-        // passwords that this earlier command has saved.
+        // The daemon may have been creating the cluster for an `up` that was killed.
         if error.is(ErrorCode::ClusterExists)
-            && let Some(earlier) = earlier
             && let Ok(Some(status)) = daemon::status(self.home)
             && let Some(cluster) = find(&status, name)
         {
-            self.secrets.set(name, earlier);
-            self.secrets.save(self.home)?;
             return self.check_existing(token, cluster);
         }
         Err(error)

@@ -3,22 +3,26 @@
 use std::thread;
 
 use strongroom_daemon_control::{ControlError, ControlRequest, CreateCluster, Officers, call};
-use strongroom_daemon_home::Home;
+use strongroom_daemon_home::{ApprovalKey, Home};
 use strongroom_model::{Blob, Profile, UserName};
 
 use super::DEFAULT_NODES;
 use crate::args::{NewCluster, NewUser};
 use crate::daemon::refused;
 use crate::error::{CliError, ErrorCode};
-use crate::password::{self, PasswordArg, blob};
+use crate::password::{self, blob};
 use crate::secrets::{ClusterSecrets, Secrets, UserSecret};
 use crate::tokens::SigningKey;
 use crate::{seed, twin};
 
 /// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
+///
+/// The daemon may still be creating the cluster for an `up` that was killed. A repeated command must therefore
+/// save the same passwords and approval keys, and generates only those that aren't saved yet.
 pub(super) fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
-    let mut users = new_users(new, secrets.of(&new.cluster))?;
-    let officers = with_approval_keys(new, home, &mut users)?;
+    let earlier = secrets.of(&new.cluster).cloned().unwrap_or_default();
+    let mut users = new_users(new, &earlier)?;
+    let officers = with_approval_keys(new, home, &mut users, &earlier)?;
     secrets.set(&new.cluster, users.clone());
     secrets.save(home)?;
 
@@ -41,6 +45,7 @@ fn with_approval_keys(
     new: &NewCluster,
     home: &Home,
     users: &mut ClusterSecrets,
+    earlier: &ClusterSecrets,
 ) -> Result<Option<Officers>, CliError> {
     users.approval_keys.clear();
     if users.other_officers.is_empty() && new.quorum.is_none() {
@@ -51,7 +56,7 @@ fn with_approval_keys(
         Officers { others: logins(&users.other_officers), quorum: new.quorum, ..Officers::default() };
     let names: Vec<UserName> = users.officers().map(|officer| officer.username.clone()).collect();
     let keys: Vec<_> = thread::scope(|scope| {
-        let threads: Vec<_> = names.iter().map(|_| scope.spawn(SigningKey::generate)).collect();
+        let threads: Vec<_> = names.iter().map(|name| scope.spawn(|| approval_key(name, earlier))).collect();
         threads.into_iter().map(|thread| thread.join().expect("generating a key doesn't panic")).collect()
     });
 
@@ -61,6 +66,10 @@ fn with_approval_keys(
         users.approval_keys.insert(name, key);
     }
     Ok(Some(officers))
+}
+
+fn approval_key(officer: &UserName, earlier: &ClusterSecrets) -> Result<ApprovalKey, CliError> {
+    earlier.approval_keys.get(officer).cloned().map_or_else(SigningKey::generate, Ok)
 }
 
 fn logins(users: &[UserSecret]) -> Vec<(UserName, Blob)> {
@@ -99,32 +108,46 @@ pub(crate) fn request_cluster(
 
 /// Returns the users to create: those of the options, those that an interrupted `up` has saved, or the
 /// default ones.
-fn new_users(new: &NewCluster, earlier: Option<&ClusterSecrets>) -> Result<ClusterSecrets, CliError> {
+fn new_users(new: &NewCluster, earlier: &ClusterSecrets) -> Result<ClusterSecrets, CliError> {
     if new.uninitialized || new.own_ca {
         return Ok(ClusterSecrets::default());
     }
     let nothing_asked =
         new.officer_password.is_none() && new.officers.is_empty() && new.crypto_users.is_empty();
-    if let Some(earlier) = earlier.filter(|earlier| nothing_asked && earlier.officer.is_some()) {
+    if nothing_asked && earlier.officer.is_some() {
         return Ok(ClusterSecrets { first_crypto_user: None, ..earlier.clone() });
     }
 
-    let admin =
-        new_secret(&NewUser { name: UserName::first_officer(), password: new.officer_password.clone() })?;
-    let other_officers = new.officers.iter().map(new_secret).collect::<Result<_, _>>()?;
+    let admin = NewUser { name: UserName::first_officer(), password: new.officer_password.clone() };
+    let admin = new_secret(&admin, earlier.officers())?;
+    let other_officers =
+        new.officers.iter().map(|user| new_secret(user, earlier.officers())).collect::<Result<_, _>>()?;
 
     let usual = [NewUser { name: UserName::first_user(), password: None }];
     let asked: &[NewUser] = if new.crypto_users.is_empty() { &usual } else { &new.crypto_users };
-    let crypto_users = asked.iter().map(new_secret).collect::<Result<_, _>>()?;
+    let crypto_users =
+        asked.iter().map(|user| new_secret(user, &earlier.crypto_users)).collect::<Result<_, _>>()?;
     Ok(ClusterSecrets { other_officers, ..ClusterSecrets::new(admin, crypto_users) })
 }
 
-/// Reads or generates the password of a user.
-fn new_secret(NewUser { name, password }: &NewUser) -> Result<UserSecret, CliError> {
-    let is_unseen = password.as_ref().is_some_and(PasswordArg::is_unseen);
-    let password = match password {
-        Some(given) => given.read_new()?,
-        None => password::generate(name),
+/// Reads the password of a user, takes it from the `saved` users, or generates it.
+fn new_secret<'a>(
+    NewUser { name, password }: &NewUser,
+    saved: impl IntoIterator<Item = &'a UserSecret>,
+) -> Result<UserSecret, CliError> {
+    let username = name.clone();
+    if let Some(given) = password {
+        let password = given.read_new()?.to_string();
+        return Ok(UserSecret { username, password, is_unseen: given.is_unseen() });
+    }
+
+    // The saved password can also be one that somebody chose for a deleted cluster. It may be weak, or not
+    // meant to be printed.
+    let password = match saved.into_iter().find(|saved| saved.username == username) {
+        Some(saved) if !saved.is_unseen && password::looks_generated(name, &saved.password) => {
+            saved.password.clone()
+        }
+        _ => password::generate(name).to_string(),
     };
-    Ok(UserSecret { username: name.clone(), password: password.to_string(), is_unseen })
+    Ok(UserSecret { username, password, is_unseen: false })
 }

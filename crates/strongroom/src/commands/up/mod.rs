@@ -26,7 +26,7 @@ use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
 use super::run::kms_seed::SeedFile;
 use crate::args::{self, NewCluster};
-use crate::daemon::{self, Service, StartOptions, refused};
+use crate::daemon::{self, StartOptions, refused};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
 use crate::password::PORTABLE_PIN_LEN;
@@ -110,16 +110,6 @@ fn start(
         aws_env_credentials: arguments.aws_env_credentials,
         insecure_fast_password_hashes: arguments.insecure_fast_password_hashes,
     };
-    let fill = |status| {
-        // The keys come first, so that a health check for the cluster also waits for them.
-        let seeded = kms_seed.map(|file| file.load(home)).transpose()?;
-        let plan = arguments.new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
-        let mut described = bring_up(home, module, seed, plan.as_ref(), &status)?;
-        if let Some(seeded) = seeded {
-            described["kms_seed"] = json!(seeded);
-        }
-        Ok(described)
-    };
 
     if let Some(status) = daemon::status(home)? {
         check_options(options, &status, home)?;
@@ -127,24 +117,42 @@ fn start(
         // The user may just have freed some space.
         let status =
             if status.unserved.is_empty() { status } else { call(home, ControlRequest::RetryUnserved)? };
-        return fill(status);
+        return fill(arguments, seed, kms_seed, home, module, &status);
     }
     if let Some(address) = &arguments.store {
         use_etcd(home, &super::serve::key_source(home)?, &arguments.certificates.settings(address))
             .map_err(|error| CliError::new(ErrorCode::Store, error.to_string()))?;
     }
     let work = |status| {
-        // The service may have been starting already, or its unit may lack the options.
-        if Service::is_installed_for(home) {
-            check_options(StartOptions { aws_env_credentials: false, ..options }, &status, home)?;
-        }
-        fill(status)
+        // Another daemon may have been starting already, or the service's unit may lack the options.
+        check_options(StartOptions { aws_env_credentials: false, ..options }, &status, home)?;
+        fill(arguments, seed, kms_seed, home, module, &status)
     };
     // With --foreground, the caller manages the daemon.
     if arguments.foreground {
         return daemon::launch_for(home, options, work);
     }
     daemon::start_for(home, options, work)
+}
+
+/// Gives a running daemon the KMS keys and the clusters that it lacks, and describes how to use them.
+fn fill(
+    arguments: &args::Up,
+    seed: &Seed,
+    kms_seed: Option<&SeedFile>,
+    home: &Home,
+    module: &Path,
+    status: &Status,
+) -> Result<Value, CliError> {
+    // The keys come first, so that a health check for the cluster also waits for them.
+    let seeded = kms_seed.map(|file| file.load(home)).transpose()?;
+
+    let plan = arguments.new.faults.as_deref().map(FaultPlanFile::read).transpose()?;
+    let mut described = bring_up(home, module, seed, plan.as_ref(), status)?;
+    if let Some(seeded) = seeded {
+        described["kms_seed"] = json!(seeded);
+    }
+    Ok(described)
 }
 
 /// Makes a running daemon put new clusters into etcd, if `--store` says so.

@@ -1,10 +1,11 @@
-"""Faults of the clusters in which KMS and Private CA have their keys."""
+"""Faults of the clusters in which KMS and Private CA have their keys, and seed files for KMS."""
 
 from __future__ import annotations
 
 import json
 from contextlib import closing
 from http.client import HTTPConnection
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -75,3 +76,11 @@ def test_attempts_limits_a_fault_to_the_first_attempts(strongroom: Cluster) -> N
 def test_kms_down_without_aws_names_the_option(strongroom: Cluster) -> None:
     with pytest.raises(StrongroomError, match=r'add options=\["--aws"\]'), strongroom.kms_down():
         pass
+
+
+def test_ignored_alias_of_a_seed_file_is_reported(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    seed = tmp_path / "kms.yaml"
+    seed.write_text("Keys: []\nAliases: [{AliasName: alias/lost, TargetKeyId: other}]\n")
+
+    with Cluster(nodes=1, options=["--aws", "--kms-seed", str(seed)]):
+        assert f"Strongroom: warning: {seed}: line 2: alias/lost is ignored" in capsys.readouterr().err

@@ -97,6 +97,10 @@ impl Cluster {
             command.arg("--seed").arg(file);
         }
         let finished = run_with(&mut command, b"", UP_TIMEOUT).expect_success();
+        for line in finished.stderr().lines().filter(|line| line.starts_with("warning: ")) {
+            eprintln!("Strongroom: {line}");
+        }
+
         let mut printed: Value = serde_json::from_str(&finished.stdout())
             .unwrap_or_else(|error| panic!("this isn't JSON ({error}): {}", finished.report()));
         let officer = printed["data"]["officer"].take();

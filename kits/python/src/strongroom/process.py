@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import sys
 import tempfile
 import time
 import weakref
@@ -109,6 +110,11 @@ class Run(Process):
     def __init__(self, arguments: list[str]) -> None:
         """Starts the process, and waits for its cluster. Raises StrongroomError if that fails."""
         super().__init__(["run"], arguments)
+
+        # The command warns of what it ignores in a file. pytest shows these lines if the test fails.
+        for line in self._stderr().decode(errors="replace").splitlines():
+            if line.startswith("warning: "):
+                print(f"Strongroom: {line}", file=sys.stderr)
 
     def stop(self) -> None:
         """Removes the cluster. Raises StrongroomError if that fails."""

@@ -49,7 +49,7 @@ public final class Cluster extends Nodes implements AutoCloseable {
         ProcessBuilder command = Command.strongroom(arguments);
         // It ends when its standard input does, and thus with this JVM.
         process = Command.start(command);
-        FutureTask<String> errors = Command.inBackground(() -> Command.text(process.getErrorStream()));
+        FutureTask<String> errors = Command.inBackground(() -> Command.errorsWithWarnings(process));
         BufferedReader output =
                 new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8));
         started = Command.nextData(output, errors, process, command);

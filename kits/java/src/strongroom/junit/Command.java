@@ -4,6 +4,7 @@ import java.io.BufferedReader;
 import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
+import java.io.InputStreamReader;
 import java.io.OutputStream;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -92,6 +93,20 @@ final class Command {
 
     static String text(InputStream output) throws IOException {
         return new String(output.readAllBytes(), StandardCharsets.UTF_8);
+    }
+
+    /** Returns the standard error of a process, and prints its warnings about files as they arrive. */
+    static String errorsWithWarnings(Process process) throws IOException {
+        BufferedReader errors =
+                new BufferedReader(new InputStreamReader(process.getErrorStream(), StandardCharsets.UTF_8));
+        StringBuilder text = new StringBuilder();
+        for (String line = errors.readLine(); line != null; line = errors.readLine()) {
+            if (line.startsWith("warning: ")) {
+                System.err.println("Strongroom: " + line);
+            }
+            text.append(line).append('\n');
+        }
+        return text.toString();
     }
 
     /** Waits for output until {@link #LIMIT}, and then kills the process. */

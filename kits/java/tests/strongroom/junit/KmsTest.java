@@ -4,13 +4,18 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
+import java.io.PrintStream;
 import java.net.HttpURLConnection;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
-/** Outages of KMS. */
+/** Outages of KMS, and its seed files. */
 class KmsTest {
     @Test
     @Strongroom(nodes = 1, options = "--aws")
@@ -33,6 +38,27 @@ class KmsTest {
     @Strongroom(nodes = 1)
     void kmsDownWithoutAwsNamesTheOption(Cluster cluster) {
         assertTrue(assertThrows(StrongroomException.class, cluster::kmsDown).getMessage().contains("--aws"));
+    }
+
+    @Test
+    void ignoredAliasOfASeedFileIsReported(@TempDir Path directory) throws Exception {
+        Path seed = directory.resolve("kms.yaml");
+        Files.writeString(seed, "Keys: []\nAliases: [{AliasName: alias/lost, TargetKeyId: other}]\n");
+        String expected = "Strongroom: warning: " + seed + ": line 2: alias/lost is ignored";
+
+        ByteArrayOutputStream printed = new ByteArrayOutputStream();
+        PrintStream original = System.err;
+        System.setErr(new PrintStream(printed, true, StandardCharsets.UTF_8));
+        try {
+            Cluster.builder().nodes(1).option("--aws").option("--kms-seed=" + seed).start().close();
+            // Another thread prints the warning.
+            for (int tries = 0; tries < 1000 && !printed.toString(StandardCharsets.UTF_8).contains(expected); tries++) {
+                Thread.sleep(10);
+            }
+        } finally {
+            System.setErr(original);
+        }
+        assertTrue(printed.toString(StandardCharsets.UTF_8).contains(expected), printed::toString);
     }
 
     private static String createKey(Cluster cluster) throws IOException {

@@ -405,7 +405,7 @@ impl Session {
         self.0.client.send(request, options).map(|answer| answer.response)
     }
 
-    /// Reads attributes of an object. The result lacks those that are sensitive, or that the object doesn't have.
+    /// Reads attributes of an object. The result lacks the sensitive ones and the invalid ones.
     pub(crate) fn attributes(&self, handle: Handle, types: &[AttributeType]) -> Result<Attributes, CliError> {
         let request = Request::GetAttributes { handle, types: types.to_vec() };
         let answers = self.call_about(handle, &request)?.into_attributes()?;

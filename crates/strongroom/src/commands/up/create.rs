@@ -17,8 +17,8 @@ use crate::{seed, twin};
 
 /// Creates the cluster. It saves the passwords first, so that a crash can't lose them.
 ///
-/// The daemon may still be creating the cluster for an `up` that was killed. A repeated command must therefore
-/// save the same passwords and approval keys, and generates only those that aren't saved yet.
+/// The daemon may still be creating the cluster for an `up` that was killed. A repeated command must save the
+/// same passwords and approval keys, so this generates only those that aren't saved yet.
 pub(super) fn create(new: &NewCluster, home: &Home, secrets: &mut Secrets) -> Result<(), CliError> {
     let earlier = secrets.of(&new.cluster).cloned().unwrap_or_default();
     let mut users = new_users(new, &earlier)?;

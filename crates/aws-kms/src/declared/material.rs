@@ -2,8 +2,8 @@
 
 use strongroom_aws::hsm::Hsm;
 use strongroom_client::Route;
-use strongroom_crypto::{Encoded, Key, from_pkcs8};
-use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectClass, ObjectInfo, Result as HsmResult};
+use strongroom_crypto::{Encoded, parse_pkcs8};
+use strongroom_model::{AttributeType as A, Attributes, Blob, ObjectInfo, Result as HsmResult};
 use strongroom_wire::Request;
 
 use crate::import::{fingerprint, store, template};
@@ -31,9 +31,8 @@ impl PlainMaterial {
             return Err("is no unencrypted private key".to_owned());
         };
         let damaged = |_| "is damaged, or of an algorithm that KMS lacks".to_owned();
-        let (key_type, attributes) = from_pkcs8(&pkcs8).map_err(damaged)?;
-        let size =
-            Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes).map_err(damaged)?.size();
+        let (key_type, attributes, key) = parse_pkcs8(&pkcs8).map_err(damaged)?;
+        let size = key.size();
 
         let fits =
             |spec: &KeySpec| spec.key_type() == key_type && spec.fits(size, attributes.bytes(A::EC_PARAMS));

@@ -4,9 +4,9 @@ use std::fmt;
 use std::ops::RangeInclusive;
 
 use strongroom_crypto::x509::{Certificate, CertificateOrder, Issuer, Usage};
-use strongroom_crypto::{Key, from_pkcs8, generate_pair, to_pkcs8};
+use strongroom_crypto::{Key, generate_pair, parse_pkcs8, to_pkcs8};
 use strongroom_model::{
-    AttributeType, Attributes, Blob, Error, Mechanism, MechanismType, ObjectClass, Result, ReturnCode,
+    AttributeType, Attributes, Blob, Error, Mechanism, MechanismType, Result, ReturnCode,
 };
 
 /// The validity of the certificates that they sign, in days: ten years, as in AWS's example for customers.
@@ -178,8 +178,7 @@ pub(super) fn certify(
 }
 
 pub(super) fn read_key(pkcs8: &[u8]) -> Result<Key> {
-    let (key_type, attributes) = from_pkcs8(pkcs8)?;
-    Key::from_attributes(ObjectClass::PrivateKey, key_type, &attributes)
+    parse_pkcs8(pkcs8).map(|(_, _, key)| key)
 }
 
 pub(super) fn new_rsa_key() -> Result<Key> {

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock, RwLock};
 
 use cryptoki_sys::{CK_INFO, CK_SLOT_ID, CK_VERSION};
 use strongroom_client::ClusterConfig;
-use strongroom_model::{Error, Profile, ProfileSettings, Quirk, Result, ReturnCode};
+use strongroom_model::{Error, Function, Profile, ProfileSettings, Quirk, Result, ReturnCode};
 
 use super::cloudhsm::forecast::Forecaster;
 use super::cloudhsm::{self, CloudHsm};
@@ -95,6 +95,15 @@ pub(crate) fn cryptoki_version() -> (u8, u8) {
         return cloudhsm::identity::CRYPTOKI;
     }
     twin::cryptoki_version().unwrap_or((3, 2))
+}
+
+/// Returns whether a function must work on a device with PKCS#11 2.x, although that version lacks it.
+///
+/// A client chooses its interface before `C_Initialize`, when the module may not know its devices yet. SunPKCS11
+/// takes an interface of version 3 as the promise of `C_SessionCancel`, and has no fallback. With the real
+/// device, it would get version 2.40 and cancel in another way.
+pub(crate) fn comes_with_version_3(function: Function) -> bool {
+    function == Function::C_SessionCancel
 }
 
 /// Returns the error for a slot that doesn't exist, which says how the others are numbered.

@@ -15,7 +15,9 @@ use strongroom_model::function::Operation;
 use strongroom_model::{AttributeType, Attributes, Error, MechanismType, Result, ReturnCode};
 use strongroom_wire::{MechanismEntry, Request};
 
-pub(crate) use self::choice::{DeviceChoice, cryptoki_version, library_info, unknown_slot};
+pub(crate) use self::choice::{
+    DeviceChoice, comes_with_version_3, cryptoki_version, library_info, unknown_slot,
+};
 pub(crate) use self::cloudhsm::startup::Startup;
 pub(crate) use self::twin::Deferred;
 use crate::abi::Call;

@@ -8,13 +8,13 @@ use strongroom_model::{
 
 use super::parameters;
 use crate::abi::Call;
-use crate::device::Target;
+use crate::device::{Target, comes_with_version_3};
 use crate::operations::Uses;
 use crate::sync::lock;
 
 /// Refuses a function that the library doesn't have.
 pub(super) fn check_function(settings: ProfileSettings, function: Function) -> Result<()> {
-    if settings.has(Quirk::MissingFunctions) && !is_supported(function) {
+    if settings.has(Quirk::MissingFunctions) && !is_supported(function) && !comes_with_version_3(function) {
         return Err(unsupported(function.name()));
     }
     Ok(())

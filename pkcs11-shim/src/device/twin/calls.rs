@@ -8,7 +8,7 @@ use strongroom_twin::{Operation, Question, Refusal, Subject, Word};
 use super::TwinDevice;
 use crate::abi::params::message::{Generator, MessageParams};
 use crate::abi::{Call, RawMechanism};
-use crate::device::{Body, Target};
+use crate::device::{Body, Target, comes_with_version_3};
 use crate::operations::end_after_failure;
 use crate::session::Session;
 use crate::sync::lock;
@@ -27,6 +27,9 @@ impl CheckedCall<'_> {
     /// Runs the body of an entry point, unless the twin refuses the call.
     pub(super) fn run(&self, body: Body<'_>) -> Result<()> {
         let function = self.call.function();
+        if comes_with_version_3(function) && self.device.has_version_2() {
+            return body();
+        }
         self.enforce(self.device.twin.check_function(function, |word| self.is_in(word)))?;
 
         let body = &mut || body().map_err(|error| self.device.recode(Subject::Function(function), error));

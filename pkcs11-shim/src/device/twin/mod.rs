@@ -182,6 +182,10 @@ impl TwinDevice {
         }
     }
 
+    fn has_version_2(&self) -> bool {
+        matches!(self.fact(Word::Cryptoki), Some(Answer::Version(2, _)))
+    }
+
     fn fact(&self, word: Word) -> Option<&Answer> {
         self.twin.answers().effective(Subject::Token, word.into())
     }

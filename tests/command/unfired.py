@@ -1,4 +1,4 @@
-"""What `strongroom run` says about faults that can't fire or haven't fired, and its option --fail-on-unfired."""
+"""What `strongroom run` says about faults and options that had no effect, and its option --fail-on-unfired."""
 
 import sys
 from pathlib import Path
@@ -36,6 +36,40 @@ class UnfiredFaults(DaemonCase):
                 ended = self.cluster.run(*RUN, "--", "sh", "-ec", script, ok=code == 0)
                 self.assertEqual(ended.returncode, code, ended.stderr)
                 self.assertIn(reason, ended.stderr)
+
+
+class KitClusters(DaemonCase):
+    profile = "standard"
+
+    def said(self, outer: str, inner: str) -> str:
+        """Returns what `run` says about a command that starts a cluster, as a test kit does."""
+        return str(self.cluster.run("sh", "-c", f"strongroom run {outer} -- strongroom {inner}").stderr)
+
+    def test_options_that_an_inner_cluster_lacks_are_named(self) -> None:
+        plan = self.cluster.file(FIRING)
+        outer = f"--nodes 1 --profile cloudhsm --faults {plan}"
+        self.assertIn(": --faults, --profile had no effect", self.said(outer, "run --nodes 1"))
+
+        home = self.cluster.file()
+        self.addCleanup(self.cluster.strongroom, "down", "--home", home)
+        self.assertIn(": --nodes had no effect", self.said("--nodes 1", f"up --home {home} --uninitialized"))
+
+    def test_equal_options_are_not_named(self) -> None:
+        plan = self.cluster.file(FIRING)
+        said = self.said(f"--nodes 2 --profile standard --faults {plan}", f"run --faults {plan.name}")
+        self.assertRegex(said, r"\A.*no program has used the cluster. The tests have started their own clusters.*\n\Z")
+
+    def test_explore_names_the_options_too(self) -> None:
+        login = 'pkcs11-tool --module "$PKCS11_MODULE" --login --pin "$PKCS11_PIN" --list-objects'
+        options = ["--list", "--nodes", "1", "--out", self.cluster.file()]
+        folder = self.cluster.file()
+        folder.mkdir()
+        line = ["env", "-C", folder, "strongroom", "explore", *options, "--", "strongroom", "run", "sh", "-c", login]
+        self.assertIn("--nodes had no effect", self.cluster.run(*line).said)
+
+    def test_godebug_keeps_the_users_settings(self) -> None:
+        line = ["env", "GODEBUG=fips140=on", "strongroom", "run", "--nodes", "1", "printenv", "GODEBUG"]
+        self.assertRegex(self.cluster.run(*line).stdout, rb"\Afips140=on,strongroom=\w+\n")
 
 
 if __name__ == "__main__":

@@ -53,6 +53,12 @@ class Run(Project):
         self.assertIn("had no effect", self.sh("strongroom run --profile cloudhsm -- ./tests"))
         self.assertEqual(self.sh("strongroom run -- strongroom key list >/dev/null"), "")
 
+    def test_run_names_its_pin_if_a_suite_with_tokens_fails(self):
+        self.sh("init a")
+        self.script("tests", 'public a --login --pin "${PKCS11_PIN:-1234}" -O')
+        self.assertIn("put `env -u PKCS11_PIN` before", self.sh("strongroom run -- ./tests", ok=False))
+        self.assertEqual(self.sh("strongroom run -- env -u PKCS11_PIN ./tests"), "")
+
     def test_run_prints_the_console_of_each_token(self):
         self.script("tests", "init a; for try in $(seq 600); do grep 'of the token' errors && break; sleep 0.05; done")
         self.assertRegex(self.sh("strongroom run --console -- ./tests 2>errors"), "/tokens/.* at http://127.0.0.1:")

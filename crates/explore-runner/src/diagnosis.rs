@@ -118,7 +118,8 @@ pub(crate) fn problem(context: &Context, observed: &Observed, name: &str) -> Opt
         return Some(format!(
             "{name} makes no PKCS#11 call that can fail ({} in all, {}). It must load the module in $PKCS11_MODULE and keep the \
              variables STRONGROOM_CONFIG and STRONGROOM_TRACE, which sudo, containers and some servers remove. If it loads \
-             SoftHSM, run `strongroom softhsm on`. {aws}",
+             SoftHSM, run `strongroom softhsm on`. If a build tool reports cached or up-to-date tests, make it run them, as \
+             `gradle test --rerun` does. {aws}",
             count(run.recording.len(), "call"),
             duration(run.ended.seconds),
         ));

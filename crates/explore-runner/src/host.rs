@@ -39,8 +39,8 @@ pub trait Host: Sync {
     /// Returns the objects of a SoftHSM token.
     fn token_objects(&self, directory: &TokenDirectory) -> Vec<ObjectSummary>;
 
-    /// Returns a warning if the cluster has options that SoftHSM tokens don't get.
-    fn token_warning(&self, cluster: &ClusterStatus) -> Option<&'static str>;
+    /// Returns warnings about the cluster's options that the command's SoftHSM tokens or own clusters lack.
+    fn ignored_options(&self, cluster: &ClusterStatus, environment: &Environment) -> Vec<String>;
 
     /// Returns sentences about the calls in a recording that AWS CloudHSM would refuse.
     fn advice(&self, recording: &[u8]) -> Vec<String>;

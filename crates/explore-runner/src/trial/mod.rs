@@ -163,10 +163,8 @@ impl<'a> Run<'a> {
         tokens::replace_plans(self.context, self.job, "");
         let (state, has_written) = self.state()?;
         let cluster = control::cluster_in(call(&self.job.home, ControlRequest::Status)?, self.cluster())?;
-        if let Some(note) = self.context.host.token_warning(&cluster)
-            && !self.context.host.token_daemons(&self.job.environment).is_empty()
-        {
-            self.context.note(note);
+        for note in self.context.host.ignored_options(&cluster, &self.job.environment) {
+            self.context.note(&note);
         }
         let running_nodes = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
         let has_timed_out = matches!(run.ended.exit, Exit::Stopped(_));

@@ -43,6 +43,10 @@ The command finds the cluster through these variables:
       with --openssl, for the engine and provider cloudhsm
   HSM_USER, HSM_PASSWORD
       with --jce, for the implicit login of the Java provider CloudHSM
+  GODEBUG
+      gets a random setting, so that `go test` reports no cached result
+
+The clusters that a test kit starts have only the options that their tests name.
 
 The exit code is the command's, or 128 plus the number of the signal that ended it. It's 127 if there is no such command, 126 if it can't
 be run, and 125 if there is no cluster. With --fail-on-unfired, a command that succeeds gets 1 if a fault of any plan

@@ -2,11 +2,13 @@
 
 mod aws_client;
 pub(super) mod aws_settings;
+pub(super) mod kit_clusters;
 pub(super) mod kms_seed;
 pub(super) mod openssl;
 pub(super) mod python_path;
 pub(super) mod search_path;
 mod summary;
+mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -14,14 +16,14 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::time::{Duration, Instant};
-use std::{env, fs, thread};
+use std::{env, thread};
 
 use serde_json::{Value, json};
-use strongroom_client::{Config, STARTED_VARIABLE};
+use strongroom_client::Config;
 use strongroom_daemon_home::{Home, Setting};
 use strongroom_explore::report::count;
-use strongroom_model::{DEFAULT_PORT, slot_alias};
-use strongroom_os::files::{create_folder, remove_tree, stamp};
+use strongroom_model::slot_alias;
+use strongroom_os::files::{create_folder, remove_tree};
 use strongroom_os::places::TEMPORARY_VARIABLE;
 use strongroom_os::process::{Foreground, Process, parent_program};
 use strongroom_os::terminal::END_OF_INPUT;
@@ -34,12 +36,12 @@ use crate::commands::Tool;
 use crate::daemon::StartOptions;
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, Printer};
-use crate::secrets::Secrets;
 use crate::seed::Seed;
 use crate::{args, client_config, daemon, module_path};
-use aws_client::AwsClient;
+use kit_clusters::ClusterOptions;
 use kms_seed::SeedFile;
 use summary::Summary;
+pub(super) use variables::{environment, implicit_login};
 
 /// The exit codes of commands that run another, as of `env` (POSIX.1-2024, "env", EXIT STATUS).
 const NO_CLUSTER: u8 = 125;
@@ -82,6 +84,7 @@ struct TemporaryCluster {
     directory: TemporaryFolder,
     /// Where the daemons of SoftHSM tokens get their options.
     tokens: RunFolder,
+    options: ClusterOptions,
     /// What `up` would print.
     described: Value,
     environment: BTreeMap<&'static str, String>,
@@ -125,6 +128,7 @@ impl TemporaryCluster {
             daemon,
             directory,
             tokens,
+            options: ClusterOptions::of(seed.first(), &arguments.client),
             described: Value::Null,
             environment: BTreeMap::new(),
             fails_on_unfired: arguments.fail_on_unfired,
@@ -138,6 +142,7 @@ impl TemporaryCluster {
         for name in seed.clusters() {
             configure(&home, name, &arguments.client)?;
         }
+        cluster.options.report(&home);
         summary::forget_use(&home)?;
         trace::record_aws_calls(&home)?;
         cluster.watch(&home, arguments)?;
@@ -205,7 +210,7 @@ impl TemporaryCluster {
         };
 
         let ended = child.wait();
-        let summary = self.print_summary(true);
+        let summary = self.print_summary(Some(matches!(ended, Ok(0))));
         match ended {
             Ok(0) => self.code_after_success(summary),
             Ok(code) => code,
@@ -240,19 +245,20 @@ impl TemporaryCluster {
         }
         // An error also means that nobody writes there any more.
         let _ = io::copy(&mut io::stdin().lock(), &mut io::sink());
-        let summary = self.print_summary(false);
+        let summary = self.print_summary(None);
         Ok(self.code_after_success(summary))
     }
 
     /// Prints what may have made a test pass without testing anything. Fails if the command has stopped the
-    /// daemon.
-    fn print_summary(&self, has_command: bool) -> Result<Summary, CliError> {
+    /// daemon. `has_succeeded` is `None` without a command.
+    fn print_summary(&self, has_succeeded: Option<bool>) -> Result<Summary, CliError> {
         let scope = summary::Scope {
-            expects_use: has_command,
+            expects_use: has_succeeded.is_some(),
+            has_failed: has_succeeded == Some(false),
             // Without a command, a test kit holds the cluster, and reports the plans that it has ended.
-            has_earlier_plans: has_command || self.fails_on_unfired,
+            has_earlier_plans: has_succeeded.is_some() || self.fails_on_unfired,
         };
-        let summary = Summary::of(&self.home(), self.name(), &self.tokens, scope);
+        let summary = Summary::of(&self.home(), self.name(), &self.tokens, &self.options, scope);
         for line in summary.iter().flat_map(|summary| &summary.lines) {
             let _ = writeln!(io::stderr(), "strongroom run: {line}");
         }
@@ -383,68 +389,6 @@ fn folder() -> PathBuf {
     if is_too_long { PathBuf::from("/tmp") } else { usual }
 }
 
-/// Returns the variables by which `strongroom` and common clients find the cluster.
-pub(super) fn environment(
-    home: &Home,
-    described: &Value,
-) -> Result<BTreeMap<&'static str, String>, CliError> {
-    let text = |name: &str| described[name].as_str().unwrap_or_default().to_owned();
-    let module = text("module");
-    let mut variables = BTreeMap::from([
-        ("STRONGROOM_CONFIG", text("config")),
-        ("STRONGROOM_HOME", text("home")),
-        ("STRONGROOM_MODULE", module.clone()),
-        ("STRONGROOM_SLOT", described["slot"].to_string()),
-        ("STRONGROOM_TOKEN_LABEL", text("token_label")),
-        ("PKCS11_TOKEN_LABEL", text("token_label")),
-        // Of python-pkcs11, OpenSSL's engine and provider, and PyKCS11.
-        ("PKCS11_MODULE", module.clone()),
-        ("PKCS11_MODULE_PATH", module.clone()),
-        ("PKCS11_PROVIDER_MODULE", module.clone()),
-        ("PYKCS11LIB", module),
-    ]);
-    if let Ok(written) = stamp(&home.client_config()) {
-        variables.insert(STARTED_VARIABLE, written.changed.to_string());
-    }
-    if let Some(address) = described["nodes"][0]["address"].as_str() {
-        let address = address.strip_suffix(&format!(":{DEFAULT_PORT}")).unwrap_or(address);
-        variables.insert("STRONGROOM_HSM_IP", address.to_owned());
-        variables.insert("STRONGROOM_HSM_CA_CERT", text("hsm_ca_cert"));
-    }
-    if let Some(pin) = described["crypto_users"][0]["pin"].as_str() {
-        variables.insert("STRONGROOM_ROLE", "crypto-user".to_owned());
-        variables.insert("STRONGROOM_PIN", pin.to_owned());
-        variables.insert("PKCS11_PIN", pin.to_owned());
-    }
-    let secrets = Secrets::load(home)?;
-    let cluster = described["cluster"].as_str().unwrap_or_default();
-    if let Some(officer) = secrets.of(cluster).and_then(|users| users.officer.as_ref()) {
-        variables.insert("STRONGROOM_OFFICER_PIN", officer.pin().to_string());
-    }
-    if let Some(endpoint) = described["aws_endpoint"].as_str() {
-        let file = home.path().join("aws-profile");
-        let client = AwsClient::new(endpoint, &file, |name| env::var(name).ok());
-        fs::write(&file, client.profile).map_err(|error| not_written(&file, &error))?;
-        if endpoint.starts_with("https:") {
-            let bundle = aws_settings::ca_bundle(home, client.has_other_endpoint)?;
-            variables.insert("AWS_CA_BUNDLE", bundle.to_string_lossy().into_owned());
-        }
-        let inherited =
-            env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        variables.extend(aws_client::endpoints_at_aws(inherited).map(|name| (name, endpoint.to_owned())));
-        variables.extend(client.variables);
-    }
-    Ok(variables)
-}
-
 fn not_written(file: &Path, error: &io::Error) -> CliError {
     CliError::new(ErrorCode::File, format!("{} can't be written: {error}", file.display()))
-}
-
-/// Returns the variables with which the Java provider logs in as the first crypto user.
-pub(super) fn implicit_login(described: &Value) -> Vec<(&'static str, String)> {
-    let pin = described["crypto_users"][0]["pin"].as_str().and_then(|pin| pin.split_once(':'));
-    pin.map_or_else(Vec::new, |(user, password)| {
-        vec![("HSM_USER", user.to_owned()), ("HSM_PASSWORD", password.to_owned())]
-    })
 }

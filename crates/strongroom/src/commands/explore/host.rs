@@ -11,6 +11,7 @@ use strongroom_explore_runner::{Environment, Host, RunnerError, TokenDaemon};
 use strongroom_softhsm_files::TokenDirectory;
 use strongroom_wire::token_gate::RUN_VARIABLE;
 
+use crate::commands::run::kit_clusters::{ClusterOptions, KitClusters};
 use crate::commands::run::kms_seed::SeedFile;
 use crate::commands::softhsm::homes;
 use crate::commands::softhsm::run_folder::{Options, Report, RunFolder, ignored_options};
@@ -118,8 +119,16 @@ impl Host for Clusters {
         strongroom_daemon::token_objects(directory).unwrap_or_default()
     }
 
-    fn token_warning(&self, cluster: &ClusterStatus) -> Option<&'static str> {
-        ignored_options(cluster.profile, cluster.nodes.len())
+    fn ignored_options(&self, cluster: &ClusterStatus, environment: &Environment) -> Vec<String> {
+        let Some(folder) = environment.get(RUN_VARIABLE).map(|folder| RunFolder(folder.into())) else {
+            return Vec::new();
+        };
+
+        let of_tokens = ignored_options(cluster.profile, cluster.nodes.len());
+        let of_tokens = of_tokens.filter(|_| !folder.reports().is_empty()).map(str::to_owned);
+        let of_kits =
+            KitClusters::read(&folder).warning(&ClusterOptions::of(self.seed.first(), &self.client));
+        of_tokens.into_iter().chain(of_kits).collect()
     }
 
     fn advice(&self, recording: &[u8]) -> Vec<String> {

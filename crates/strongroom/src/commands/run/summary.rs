@@ -6,12 +6,18 @@ use strongroom_daemon_control::{
 };
 use strongroom_daemon_home::Home;
 
+use super::kit_clusters::{ClusterOptions, KitClusters};
 use crate::commands::fault;
 use crate::commands::softhsm::run_folder::{RunFolder, ignored_options};
 use crate::error::CliError;
 
-const UNUSED: &str = "no program has used the cluster. Load the module in $PKCS11_MODULE, or for tests that load SoftHSM, \
-                      run `strongroom softhsm on` (docs/guides/softhsm.md)";
+const UNUSED: &str = "no program has used the cluster. If the build tool has reported cached or up-to-date tests, make it \
+                      run them, as `gradle test --rerun` does. Otherwise load the module in $PKCS11_MODULE, or for tests \
+                      that load SoftHSM, run `strongroom softhsm on` (docs/start/testing.md)";
+const UNUSED_BY_KIT: &str = "no program has used the cluster. The tests have started their own clusters, for which they \
+                             don't need `strongroom run`";
+const FOREIGN_PIN: &str = "the command has used SoftHSM tokens, but PKCS11_PIN had the PIN of the cluster. If the tests \
+                           read that variable, put `env -u PKCS11_PIN` before the command";
 
 /// What `run` has found at its end.
 pub(super) struct Summary {
@@ -26,20 +32,30 @@ pub(super) struct Summary {
 pub(super) struct Scope {
     /// Whether a program should have used the cluster.
     pub(super) expects_use: bool,
+    /// Whether the command has failed.
+    pub(super) has_failed: bool,
     /// Whether the plans that have ended or are suspended count, too.
     pub(super) has_earlier_plans: bool,
 }
 
 impl Summary {
     /// Asks the daemon, and ends those of SoftHSM tokens if there was a plan.
-    pub(super) fn of(home: &Home, cluster: &str, tokens: &RunFolder, scope: Scope) -> Result<Self, CliError> {
+    pub(super) fn of(
+        home: &Home,
+        cluster: &str,
+        tokens: &RunFolder,
+        options: &ClusterOptions,
+        scope: Scope,
+    ) -> Result<Self, CliError> {
         // This has a short timeout, so a daemon that a test has suspended doesn't delay the end.
         let status: Status = call(home, ControlRequest::Status)?;
         let mut lines = Vec::new();
         let has_tokens = !tokens.reports().is_empty();
-        if scope.expects_use && !has_tokens && !call::<bool>(home, ControlRequest::IsUsed)? {
-            lines.push(UNUSED.to_owned());
+        let kit_clusters = KitClusters::read(tokens);
+        if scope.expects_use && !call::<bool>(home, ControlRequest::IsUsed)? {
+            lines.extend(advice_if_unused(has_tokens, &kit_clusters, scope).map(str::to_owned));
         }
+        lines.extend(kit_clusters.warning(options));
         if has_tokens && let Some(own) = status.clusters.iter().find(|own| own.name == cluster) {
             lines.extend(ignored_options(own.profile, own.nodes.len()).map(str::to_owned));
         }
@@ -58,6 +74,14 @@ impl Summary {
         let lines = lines.iter().map(|line| line.replace(char::is_control, " ")).collect();
         Ok(Self { lines, unfired })
     }
+}
+
+/// Returns what to say after a command that hasn't used the cluster.
+fn advice_if_unused(has_tokens: bool, kit_clusters: &KitClusters, scope: Scope) -> Option<&'static str> {
+    if has_tokens {
+        return scope.has_failed.then_some(FOREIGN_PIN);
+    }
+    Some(if kit_clusters.is_empty() { UNUSED } else { UNUSED_BY_KIT })
 }
 
 /// Keeps the requests that have loaded a seed from counting as a program's use of the cluster.

@@ -1,7 +1,7 @@
 //! The folder through which `run` and `explore` give their options to the tokens of their command.
 //!
 //! The module finds it in the environment, and names it to each token's daemon. That daemon reads the
-//! [`Options`], and leaves a [`Report`].
+//! [`Options`], and leaves a [`Report`]. The clusters of test kits leave their options in the folder, too.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -91,7 +91,18 @@ impl RunFolder {
 
     /// Writes this daemon's report.
     pub(super) fn write(&self, report: &Report) -> Result<(), CliError> {
-        write(&self.0.join(format!("{}.{REPORT_EXTENSION}", std::process::id())), report)
+        self.save(&format!("{}.{REPORT_EXTENSION}", std::process::id()), report)
+    }
+
+    /// Writes a JSON file that the run can read, whoever its user is.
+    pub(crate) fn save(&self, name: &str, value: &impl Serialize) -> Result<(), CliError> {
+        write(&self.0.join(name), value)
+    }
+
+    /// Returns the content of each valid JSON file with an extension.
+    pub(crate) fn files<T: DeserializeOwned>(&self, extension: &str) -> impl Iterator<Item = T> {
+        let paths = fs::read_dir(&self.0).into_iter().flatten().flatten().map(|entry| entry.path());
+        paths.filter(move |path| path.extension() == Some(extension.as_ref())).filter_map(|path| read(&path))
     }
 
     /// Keeps later daemons from joining the run.
@@ -106,10 +117,8 @@ impl RunFolder {
 
     /// Returns a report for each daemon that the command has used.
     pub(crate) fn reports(&self) -> Vec<Report> {
-        let paths = fs::read_dir(&self.0).into_iter().flatten().flatten().map(|entry| entry.path());
-        let files = paths.filter(|path| path.extension().is_some_and(|end| end == REPORT_EXTENSION));
         // Another user's report must not lead to a daemon with real keys.
-        files.filter_map(|path| read::<Report>(&path)).filter(|report| homes::is_home(&report.home)).collect()
+        self.files::<Report>(REPORT_EXTENSION).filter(|report| homes::is_home(&report.home)).collect()
     }
 }
 

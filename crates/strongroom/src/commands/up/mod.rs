@@ -24,6 +24,7 @@ use self::clusters::Clusters;
 pub(super) use self::create::request_cluster;
 use super::explore::own_clusters;
 use super::fault::FaultPlanFile;
+use super::run::kit_clusters::ClusterOptions;
 use super::run::kms_seed::SeedFile;
 use crate::args::{self, NewCluster};
 use crate::daemon::{self, StartOptions, refused};
@@ -35,7 +36,7 @@ use crate::seed::Seed;
 use crate::twin::{self, TwinFile};
 use crate::{client_config, config_choice, module_path};
 
-const DEFAULT_NODES: u16 = 2;
+pub(super) const DEFAULT_NODES: u16 = 2;
 /// How often `--foreground` looks for the daemon's end.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -47,6 +48,7 @@ pub(crate) fn run(arguments: &args::Up, printer: Printer) -> Result<Output, CliE
     let home = super::home(&arguments.home)?;
     let mut described =
         without_unseen_pins(&home, start(arguments, &seed, kms_seed.as_ref(), &home, &module)?)?;
+    ClusterOptions::of(seed.first(), &[]).report(&home);
     if arguments.console || arguments.metrics.is_some() {
         let console = arguments.console.then_some(SocketAddr::from(([127, 0, 0, 1], 0)));
         let status = super::console::start(&home, console, arguments.metrics)?;

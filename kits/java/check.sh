@@ -1,12 +1,13 @@
 #!/bin/sh
 # Usage: check.sh JAR PROVIDER WORKDIR. Tests the JAR that build.sh made, with a copy of the sample in WORKDIR and with
 # the tests in this folder. PROVIDER is the jar of kits/jce. Prints something only if a test fails. STRONGROOM_BIN_DIR
-# or PATH leads to `strongroom`. Needs Debian's packages junit5 and default-jdk-headless.
+# or PATH leads to `strongroom`. Needs Debian's packages junit5 and default-jdk-headless. JUNIT can name another jar of
+# JUnit's console launcher; JUnit 6 also needs JUNIT_COMMAND=execute.
 set -eu
 mkdir -p "$3"
 work=$(cd "$3" && pwd)
 provider=$(realpath "$2")
-path=$(realpath "$1"):/usr/share/java/junit-platform-console-standalone.jar
+path=$(realpath "$1"):${JUNIT:-/usr/share/java/junit-platform-console-standalone.jar}
 here=$(cd "$(dirname "$0")" && pwd)
 
 compile() {
@@ -18,7 +19,7 @@ compile() {
 
 run_tests() {
     # Starting takes most of the time.
-    java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$path" org.junit.platform.console.ConsoleLauncher \
+    java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$path" org.junit.platform.console.ConsoleLauncher ${JUNIT_COMMAND:-} \
         --scan-classpath "$1" --fail-if-no-tests --disable-banner --disable-ansi-colors \
         --config junit.jupiter.execution.parallel.enabled=true \
         --config junit.jupiter.execution.parallel.mode.default=concurrent
@@ -44,7 +45,7 @@ check() {
     # The exit code is 0 only if faults happened, and none had a finding.
     "${STRONGROOM_BIN_DIR:+$STRONGROOM_BIN_DIR/}strongroom" explore --out "$work/explored" \
         --calls 'C_Sign*' --failures error \
-        -- java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$path" org.junit.platform.console.ConsoleLauncher \
+        -- java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$path" org.junit.platform.console.ConsoleLauncher ${JUNIT_COMMAND:-} \
         --select-class example.DocumentSignerTest --details none --disable-banner
     grep -r '{"test":"example.DocumentSignerTest#aSignatureBelongsToItsDocument"}' "$work/explored/baseline"
     # The sample has shown that SunPKCS11 doesn't need this jar.

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Usage: build.sh OUTDIR VERSION [LIBRARY...]. Makes OUTDIR/strongroom-jce-VERSION.jar with Debian's package
-# default-jdk-headless. A LIBRARY is the libstrongroom_jce.so of one processor, or strongroom_jce.dll; the default
-# is that of `cargo build --release`. The same sources and libraries always make the same bytes.
+# Usage: build.sh OUTDIR VERSION [LIBRARY...]. Builds OUTDIR/strongroom-jce-VERSION.jar with Maven, and leaves no
+# other file. A LIBRARY is the libstrongroom_jce.so of one processor, or strongroom_jce.dll; the default is that of
+# `cargo build --release`.
 set -eu
 fail() {
     echo "build.sh: $1" >&2
@@ -20,7 +20,6 @@ shift 2
 [ $# -gt 0 ] || set -- "${CARGO_TARGET_DIR:-$here/../../target}/release/libstrongroom_jce.so"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-content=$work/content
 
 for library; do
     [ -f "$library" ] || fail "$library doesn't exist: run \`cargo build --release\` first"
@@ -37,23 +36,11 @@ for library; do
         *) fail "$library is no Linux library for x86-64 or aarch64" ;;
         esac
     fi
-    mkdir -p "$content/META-INF/native/${place%/*}"
-    cp "$library" "$content/META-INF/native/$place"
+    mkdir -p "$work/native/${place%/*}"
+    cp "$library" "$work/native/$place"
 done
 
-cd "$here"
-find src -name '*.java' > "$work/sources"
-# Newer compilers warn that Java 8 is old.
-javac --release 8 -encoding UTF-8 -Xlint:all,-options ${STRONGROOM_TEST_DENY_WARNINGS:+-Werror} -d "$content" "@$work/sources"
-# Java 15 and later prefer these classes, which implement interfaces that Java 8 lacks.
-find src15 -name '*.java' > "$work/sources"
-javac --release 15 -encoding UTF-8 -Xlint:all,-options ${STRONGROOM_TEST_DENY_WARNINGS:+-Werror} -cp "$content" -d "$content/META-INF/versions/15" "@$work/sources"
-cp ../../LICENSE "$content/META-INF"
-printf 'Automatic-Module-Name: com.amazonaws.cloudhsm.jce\nImplementation-Title: Strongroom\nImplementation-Version: %s\n' \
-    "$version" > "$work/manifest"
-echo 'Multi-Release: true' >> "$work/manifest"
-
-# The order of files in a folder and their times differ each time.
-cd "$content"
-find . -type f | sed 's,^\./,,' | LC_ALL=C sort > "$work/files"
-jar --create --file "$jar" --manifest "$work/manifest" --date 2000-01-01T00:00:00Z "@$work/files"
+# The POM's own check only knows the library of one processor.
+mvn --batch-mode --quiet --file "$here" -Doutput.directory="$work/output" -Djar.version="$version" \
+    -Dnative.directory="$work/native" -Denforcer.skip package
+cp "$work"/output/strongroom-jce-*.jar "$jar"

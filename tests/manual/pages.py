@@ -8,7 +8,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 # Blocks of any other language, or without one, have commands.
-NOT_TYPED = {"c", "go", "hcl", "ini", "java", "js", "json", "nginx", "python", "rust", "text", "toml", "xml", "yaml"}
+NOT_TYPED = {"c", "go", "groovy", "java", "js", "python", "rust"}
+NOT_TYPED |= {"hcl", "ini", "json", "nginx", "text", "toml", "xml", "yaml"}
 # In a block that begins with a prompt, the lines without one are output.
 PROMPT = re.compile(r"^(\$|strongroom>) ")
 # The site shows this much of a code block without scrolling, in a window of 1,400 pixels.

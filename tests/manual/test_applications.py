@@ -104,10 +104,9 @@ class Testing(Reader):
     def follow(self):
         # The reader's own test suite needs nothing but the variables.
         suite = "sh -c 'pkcs11-tool --module $PKCS11_MODULE --session-rw -l -p $PKCS11_PIN -O && strongroom status'"
-        self.placeholders = {"pytest": suite, "mvn test": suite}
+        self.placeholders = {"pytest": suite}
         self.type(f"PATH={os.path.dirname(sys.executable)}:$PATH")
         self.through("pytest", "standard")
-        self.through("mvn test", "cloudhsm")
         self.through("create_key", "arn:aws:kms:us-east-1:123456789012:key/")
 
 

@@ -25,6 +25,15 @@ PLAYED = {
         "tests/softhsm/test_root.py",
         "test_on_survives_the_package_and_off_restores_it",
     ),
+    ("docs/guides/go.md", ""): ("tests/kits/test_go.py", "test_new_module_passes_with_the_commands_of_the_guide"),
+    ("docs/guides/junit.md", ""): (
+        "tests/kits/test_maven.py",
+        "test_new_project_passes_with_the_commands_of_the_guide",
+    ),
+    ("docs/start/testing.md", "strongroom run --nodes 3"): (
+        "tests/kits/test_maven.py",
+        "test_options_reach_plain_tests",
+    ),
     # That test reads all blocks of the page, and has the provider's jar.
     ("docs/guides/java-provider.md", ""): ("tests/jce/test_tools.py", "test_the_commands_of_the_page_work"),
 }
@@ -34,7 +43,6 @@ EXEMPT = {
     ("README.md", "cargo "): "It builds the workspace, or runs these very tests.",
     ("docs/start/install.md", "cargo install"): "It builds the workspace.",
     ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages starts the image without that.",
-    ("docs/guides/junit.md", "mvn install:"): "Maven downloads its plugins.",
     (
         "docs/guides/windows-ksp.md",
         "",

@@ -125,18 +125,3 @@ fn node_with_a_command() {
     explore.args(["--calls", "C_GenerateKeyPair,C_FindObjects,C_Sign", "--", "node", "signer.test.js"]);
     expect_no_findings(&run_in(sample.path(), explore.env("NODE_PATH", node_modules())));
 }
-
-#[test]
-fn go_with_a_command() {
-    let sample = sample("go");
-    // Debian's package of the client is a folder of sources, not a module.
-    let mut run = Command::new("strongroom");
-    // `-o` keeps the test's program, so that no run of the exploration links it again.
-    let out = temporary();
-    let program = out.path().join("signer.test");
-    run.args(["run", "--", "go", "test", "-o"]).arg(&program);
-    run.env("GO111MODULE", "off").env("GOPATH", "/usr/share/gocode");
-    run_in(sample.path(), run.env("GOCACHE", target().join("go")));
-
-    expect_no_findings(&run_in(sample.path(), explore(&out).arg("--").arg(&program)));
-}

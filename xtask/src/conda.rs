@@ -1,5 +1,5 @@
-//! Programs from conda-forge: the test runner, linters, Docker Compose, mdBook, MongoDB, the AWS CLI, the
-//! versions of OpenSSL, Java and Terraform that Debian lacks, and Java and Python for Windows.
+//! Programs from conda-forge: the test runner, linters, Docker Compose, mdBook, MongoDB, Gradle, the AWS
+//! CLI, the versions of OpenSSL, Java and Terraform that Debian lacks, and Java and Python for Windows.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -61,12 +61,12 @@ pub(crate) const OPENSSL_3_5: Package = openssl("openssl/3.5", "3.5.9");
 pub(crate) const OTHER_OPENSSLS: &[Package] =
     &[openssl("openssl/1.1.1", "1.1.1w"), openssl("openssl/3.2", "3.2.6"), openssl("openssl/4.0", "4.0.1")];
 
-pub(crate) const OTHER_JDKS: &[Package] = &[
-    jdk("java/8", "8.0.472"),
-    jdk("java/11", "11.0.30"),
-    jdk("java/21", "21.0.10"),
-    jdk("java/25", "25.0.2"),
-];
+pub(crate) const GRADLE: Package =
+    Package { name: "gradle", release: "9.3.1", folder: "gradle", program: "bin/gradle" };
+
+pub(crate) const JDK_25: Package = jdk("java/25", "25.0.2");
+pub(crate) const OTHER_JDKS: &[Package] =
+    &[jdk("java/8", "8.0.472"), jdk("java/11", "11.0.30"), jdk("java/21", "21.0.10"), JDK_25];
 
 /// Terraform and two versions of its provider for AWS, 2.5 GB in all.
 pub(crate) const TERRAFORM: &[Package] = &[

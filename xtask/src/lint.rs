@@ -1,4 +1,4 @@
-//! `cargo xtask lint`: checks Python files, shell scripts and workflows. The builds check Rust and Java.
+//! `cargo xtask lint`: checks Python, Go, shell scripts and workflows. The builds check Rust and Java.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,12 +7,12 @@ use std::process::Command;
 
 use crate::conda::{ACTIONLINT, DOCKER_COMPOSE, RATTLER, SHELLCHECK};
 use crate::step::{TaskError, cannot, output, step};
-use crate::{packages, target};
+use crate::{go, packages, target};
 
 /// The files that are older than these checks, one in each line.
 const EXEMPT: &str = "xtask/unlinted.txt";
 /// The tools from Debian.
-pub(crate) const TOOLS: &[&str] = &["git", "python3-venv"];
+pub(crate) const TOOLS: &[&str] = &["git", "golang-go", "python3-venv"];
 /// The tools from PyPI. `pytest` and the client of conda-forge have types that the files use.
 const PYTHON_TOOLS: &[&str] = &["mypy==2.5.0", RATTLER, "pytest==9.2.0", "ruff==0.17.8"];
 /// The tools from PyPI that bring the schemas of GitLab CI and Kubernetes, and so need no network.
@@ -35,6 +35,7 @@ pub(crate) fn install_for_guides() -> Result<(), TaskError> {
 /// Returns whether a change of a file can change the result.
 pub(crate) fn is_checked(file: &str) -> bool {
     file.ends_with(".py")
+        || file.ends_with(".go")
         || is_script(file)
         || is_workflow(file)
         || [EXEMPT, "pyproject.toml"].contains(&file)
@@ -57,6 +58,7 @@ pub(crate) fn run() -> Result<(), TaskError> {
     if !scripts.is_empty() {
         step("shellcheck", Command::new(SHELLCHECK.program()).arg("--").args(&scripts))?;
     }
+    go::lint(&files.iter().filter(|file| file.ends_with(".go")).collect::<Vec<_>>())?;
     let mut actionlint = Command::new(ACTIONLINT.program());
     actionlint.arg("-shellcheck").arg(SHELLCHECK.program());
     step("actionlint", actionlint.args(files.iter().filter(|file| is_workflow(file))))

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::step::TaskError;
-use crate::{conda, dist, lint, nextest, packages, suites, system, target, windows};
+use crate::{conda, dist, go, lint, maven, nextest, packages, suites, system, target, windows};
 
 /// Something that tests need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +18,12 @@ pub(crate) enum Need {
     Wheels,
     /// Node with its client of PKCS#11.
     Node,
+    /// Go, with the modules that `kits/go` needs.
+    Go,
+    /// Maven, with all that the Java kits and their sample need.
+    Maven,
+    /// JUnit's console launchers in several versions.
+    JunitLaunchers,
     /// The AWS CLI, in any version.
     AwsCli,
     /// OpenSSL, libp11, pkcs11-provider and the servers that load them, of Debian 13.
@@ -44,7 +50,7 @@ pub(crate) enum Need {
     WindowsLints,
     /// The packages for macOS, of such a build.
     MacosPackage,
-    /// ruff, mypy and shellcheck.
+    /// ruff, mypy, shellcheck, actionlint and Go.
     Linters,
     /// The linters for files of GitHub Actions, GitLab CI, Docker Compose and Kubernetes.
     YamlLinters,
@@ -57,7 +63,8 @@ impl Need {
             Self::Node => &["g++", "make"],
             Self::Conda(_) | Self::Python => &["python3-venv"],
             Self::System | Self::Debian13 => &["mmdebstrap"],
-            Self::Jar => &[system::JDK],
+            Self::Go => go::TOOLS,
+            Self::Maven | Self::JunitLaunchers | Self::Jar => maven::TOOLS,
             Self::Packages => dist::TOOLS,
             Self::Wine => &["wine", "wine64"],
             Self::WindowsPackage => dist::WINDOWS_TOOLS,
@@ -82,21 +89,25 @@ impl Need {
             Self::Python => packages::install_python(),
             Self::Wheels => packages::download_wheels(),
             Self::Node => packages::install_node(),
+            Self::Go => go::install(),
+            Self::Maven | Self::Jar => maven::install(),
+            Self::JunitLaunchers => maven::install_launchers(),
             Self::AwsCli => install_aws_cli(),
             Self::Debian13 => packages::unpack_debian_13(),
             Self::PythonSuite => suites::install_python(),
             Self::RustSuite => suites::install_rust(),
             Self::System => packages::make_system(),
-            Self::Packages => dist::install_packers(),
+            Self::Packages => dist::install_packers().and_then(|()| maven::install()),
             Self::Wine => windows::install_clients(),
             Self::WindowsPackage => {
-                windows::toolchain::install().and_then(|()| dist::install_windows_packers())
+                windows::toolchain::install()?;
+                dist::install_windows_packers().and_then(|()| maven::install())
             }
             Self::MacosPackage => dist::macos::install_tools(),
             Self::Linters => lint::install(),
             Self::YamlLinters => lint::install_for_guides(),
             Self::WindowsLints => windows::toolchain::install(),
-            Self::Debian(_) | Self::Jar | Self::SdkTests | Self::Benchmarks => Ok(()),
+            Self::Debian(_) | Self::SdkTests | Self::Benchmarks => Ok(()),
         }
     }
 }

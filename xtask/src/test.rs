@@ -29,7 +29,7 @@ const REPETITION: Pass = Pass { what: "measure unexpectedly slow tests again", f
 /// What a run does.
 struct Plan {
     selection: Selection,
-    /// Whether it lints Python files and shell scripts.
+    /// Whether it lints Python, Go and shell scripts.
     lint: bool,
     /// Whether it runs the examples in the documentation.
     examples: bool,

@@ -19,46 +19,70 @@ type Signer struct {
 	publicKey, privateKey pkcs11.ObjectHandle
 }
 
-// New logs in and finds the key. The first signer creates it.
+// New logs in and finds the key. The first signer creates it. A module serves one signer at a time.
 func New(module, pin string) (*Signer, error) {
 	hsm := pkcs11.New(module)
 	if hsm == nil {
 		return nil, errors.New("the PKCS#11 module can't be loaded")
 	}
 	if err := hsm.Initialize(); err != nil {
+		hsm.Destroy()
 		return nil, err
 	}
-	slots, err := hsm.GetSlotList(true)
+
+	s := &Signer{hsm: hsm}
+	err := s.logIn(pin)
+	if err == nil {
+		err = s.findOrCreateKey()
+	}
 	if err != nil {
+		s.Close()
 		return nil, err
+	}
+	return s, nil
+}
+
+// Close ends the session and unloads the module.
+func (s *Signer) Close() {
+	// The signer has nothing to save, so a failure changes nothing.
+	_ = s.hsm.Finalize()
+	s.hsm.Destroy()
+}
+
+func (s *Signer) logIn(pin string) error {
+	slots, err := s.hsm.GetSlotList(true)
+	if err != nil {
+		return err
 	}
 	if len(slots) == 0 {
-		return nil, errors.New("there is no token")
+		return errors.New("there is no token")
 	}
-	session, err := hsm.OpenSession(slots[0], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
+
+	s.session, err = s.hsm.OpenSession(slots[0], pkcs11.CKF_SERIAL_SESSION|pkcs11.CKF_RW_SESSION)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := hsm.Login(session, pkcs11.CKU_USER, pin); err != nil {
-		return nil, err
-	}
-	s := &Signer{hsm: hsm, session: session}
+	return s.hsm.Login(s.session, pkcs11.CKU_USER, pin)
+}
+
+func (s *Signer) findOrCreateKey() (err error) {
 	if s.publicKey, err = s.find(pkcs11.CKO_PUBLIC_KEY); err != nil {
-		return nil, err
+		return err
 	}
 	if s.privateKey, err = s.find(pkcs11.CKO_PRIVATE_KEY); err != nil {
-		return nil, err
+		return err
 	}
 	if s.publicKey != 0 && s.privateKey != 0 {
-		return s, nil
+		return nil
 	}
+
 	token := pkcs11.NewAttribute(pkcs11.CKA_TOKEN, true)
 	curve := pkcs11.NewAttribute(pkcs11.CKA_EC_PARAMS, p256)
-	s.publicKey, s.privateKey, err = hsm.GenerateKeyPair(session,
+	s.publicKey, s.privateKey, err = s.hsm.GenerateKeyPair(s.session,
 		[]*pkcs11.Mechanism{pkcs11.NewMechanism(pkcs11.CKM_EC_KEY_PAIR_GEN, nil)},
 		[]*pkcs11.Attribute{label, token, curve, pkcs11.NewAttribute(pkcs11.CKA_VERIFY, true)},
 		[]*pkcs11.Attribute{label, token, pkcs11.NewAttribute(pkcs11.CKA_SIGN, true)})
-	return s, err
+	return err
 }
 
 // find returns the key of a class, or 0 if there is none.

@@ -1,18 +1,28 @@
 package signer
 
 import (
-	"os"
-	"os/exec"
 	"testing"
+
+	"github.com/miekg/pkcs11"
+	"strongroom/strongroomtest"
 )
 
-// Run it with a cluster of its own: strongroom run -- go test
-func TestDocumentsAreSignedWhileAnHSMFails(t *testing.T) {
-	signer, err := New(os.Getenv("PKCS11_MODULE"), os.Getenv("PKCS11_PIN"))
+var document = []byte("a contract")
+
+func newSigner(t *testing.T, cluster *strongroomtest.Cluster) *Signer {
+	t.Helper()
+	signer, err := New(cluster.Module, cluster.PIN)
 	if err != nil {
 		t.Fatal(err)
 	}
-	document := []byte("a contract")
+	t.Cleanup(signer.Close)
+	return signer
+}
+
+func TestSignatureBelongsToItsDocument(t *testing.T) {
+	t.Parallel()
+	signer := newSigner(t, strongroomtest.Start(t))
+
 	signature, err := signer.Sign(document)
 	if err != nil {
 		t.Fatal(err)
@@ -23,13 +33,31 @@ func TestDocumentsAreSignedWhileAnHSMFails(t *testing.T) {
 	if valid, err := signer.Verify([]byte("another contract"), signature); err != nil || valid {
 		t.Fatalf("for another document: valid %v, error %v", valid, err)
 	}
+}
 
-	if said, err := exec.Command("strongroom", "fault", "node", "stop", "0").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, said)
-	}
+func TestSigningContinuesWhenANodeFails(t *testing.T) {
+	t.Parallel()
+	cluster := strongroomtest.Start(t, "--nodes=3")
+	signer := newSigner(t, cluster)
+
+	cluster.Run("fault", "node", "stop", "0")
 	for i := 0; i < 20; i++ {
 		if _, err := signer.Sign(document); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestSigningWorksAgainAfterAnError(t *testing.T) {
+	t.Parallel()
+	cluster := strongroomtest.Start(t, "--fail-on-unfired")
+	signer := newSigner(t, cluster)
+
+	cluster.LoadPlan(`fault = [{ function = "C_Sign", nth = 1, return = "CKR_DEVICE_ERROR" }]`)
+	if _, err := signer.Sign(document); err != pkcs11.Error(pkcs11.CKR_DEVICE_ERROR) {
+		t.Fatalf("the first signature: error %v", err)
+	}
+	if _, err := signer.Sign(document); err != nil {
+		t.Fatalf("the second signature: error %v", err)
 	}
 }

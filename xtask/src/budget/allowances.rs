@@ -20,7 +20,7 @@ pub(super) const PORTABLE: &str = "portable";
 /// The last one has all tests that no other has.
 pub(super) const ALLOWANCES: &[Allowance] = &[
     Allowance { name: "aws", seconds: 170, tests: &["aws"] },
-    Allowance { name: "clients", seconds: 162, tests: &["clients", "jce", "openssl", "softhsm"] },
+    Allowance { name: "clients", seconds: 162, tests: &["clients", "jce", "kits", "openssl", "softhsm"] },
     Allowance { name: "cloudhsm", seconds: 34, tests: &["cloudhsm"] },
     Allowance { name: "cluster", seconds: 272, tests: &["cluster"] },
     Allowance { name: "command", seconds: 132, tests: &["command", "manual", "workspace"] },
@@ -49,6 +49,7 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("command::team::Officers", 9),
     ("explore::mistaken::Mistaken", 46),
     ("jce::services::Services", 17),
+    ("kits::maven::Guide", 10),
     ("manual::readme::Readme", 26),
     ("manual::team::Team", 8),
     ("pkcs11::functions::client::a_client_in_c_calls_every_function_well_and_badly", 6),

@@ -94,6 +94,15 @@ pub(crate) const FOLDERS: &[Row] = &[
         paths: &["crates/jce/", "docs/guides/java-provider.md", "kits/jce/"],
     },
     Row {
+        tests: &["kits"],
+        needs: &[BASICS, Go, Maven, Python],
+        paths: &[
+            "Cargo.toml", "crates/strongroom/src/commands/run", "docs/guides/go.md", "docs/guides/junit.md",
+            "docs/start/testing.md", "kits/go/", "kits/java/", "kits/jce/", "kits/pom.xml",
+            "pkcs11-shim/src/device/",
+        ],
+    },
+    Row {
         tests: &["manual"],
         needs: &[BASICS, CLIENTS, ETCD, JAVA, NGINX, Python, SOFTHSM, Wheels, Debian(&["bubblewrap", "make"])],
         paths: &[

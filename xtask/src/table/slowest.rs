@@ -1,12 +1,12 @@
 //! The tests beyond the default level that have tools or paths of their own, beside those of their folder.
 
 use super::{DOCS, Row};
-use crate::conda::{MDBOOK, MONGODB, OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
+use crate::conda::{GRADLE, JDK_25, MDBOOK, MONGODB, OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
 use crate::needs::Need::{self, *};
 use crate::system::JDK;
 
 const CHROMIUM: Need = Debian(&["chromium", "chromium-driver"]);
-const GO: Need = Debian(&["golang-github-miekg-pkcs11-dev", "golang-go", "golang-golang-x-crypto-dev"]);
+const GO: Need = Debian(&["golang-go", "golang-golang-x-crypto-dev"]);
 
 /// Code that the default level doesn't compile, and the paths whose change has it linted. The full level
 /// lints all.
@@ -32,6 +32,8 @@ pub(super) const SLOW: &[Row] = &[
         paths: &[],
     },
     Row { tests: &["harness::console"], needs: &[CHROMIUM], paths: &[] },
+    Row { tests: &["kits::maven::Builds"], needs: &[Debian(&["git"])], paths: &[] },
+    Row { tests: &["kits::sunpkcs11"], needs: &[Conda(&[JDK_25]), Debian(&["softhsm2"])], paths: &[] },
     Row { tests: &["manual::site"], needs: &[CHROMIUM, Conda(&[MDBOOK])], paths: &["xtask/src/docs.rs"] },
     Row {
         tests: &["openssl::servers"],
@@ -47,7 +49,7 @@ pub(super) const SLOW: &[Row] = &[
     },
     Row {
         tests: &["packages::kits"],
-        needs: &[GO, Node],
+        needs: &[Node, Debian(&["junit5"])],
         paths: &[
             "crates/strongroom/src/commands/run", "docs/guides/junit.md", "docs/guides/pytest.md", "kits/",
         ],
@@ -177,6 +179,16 @@ pub(super) const ONLY_FULL: &[Row] = &[
         paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
     },
     Row {
+        tests: &["kits::maven::Gradle"],
+        needs: &[Conda(&[GRADLE])],
+        paths: &["kits/java/pom.xml", "kits/java/sample/", "*/run/summary.rs", "tests/kits/"],
+    },
+    Row {
+        tests: &["kits::maven::Versions"],
+        needs: &[Conda(&[JDK_25]), JunitLaunchers],
+        paths: &["kits/java/", "tests/kits/"],
+    },
+    Row {
         tests: &["manual::cloudhsm", "manual::kms", "manual::private_ca"],
         needs: &[AwsCli],
         paths: &[
@@ -208,7 +220,7 @@ pub(super) const ONLY_FULL: &[Row] = &[
     },
     Row {
         tests: &["manual::testing_for_cloudhsm"],
-        needs: &[Packages],
+        needs: &[Packages, Debian(&["junit5"])],
         paths: &["docs/guides/testing-for-cloudhsm.md", "kits/java/", "kits/python/", "pkcs11-shim/src/device/cloudhsm/"],
     },
     Row {
@@ -251,7 +263,7 @@ pub(super) const ONLY_FULL: &[Row] = &[
         tests: &["windows"],
         needs: &[PythonSuite, WindowsPackage, Wine, Debian(&["junit5", "libbcpkix-java"])],
         paths: &[
-            "crates/ksp/", "crates/os/", "kits/jce/build.sh", "pkcs11-shim/src/abi/",
+            "crates/ksp/", "crates/os/", "kits/jce/build.sh", "kits/jce/pom.xml", "pkcs11-shim/src/abi/",
             "pkcs11-shim/src/handles", "tests/support/wine.py", "tests/windows/", "xtask/release/",
             "xtask/src/dist/windows.rs", "xtask/src/windows/",
         ],

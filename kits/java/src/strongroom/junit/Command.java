@@ -1,17 +1,13 @@
 package strongroom.junit;
 
 import java.io.BufferedReader;
-import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.io.OutputStream;
 import java.nio.charset.StandardCharsets;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
@@ -20,13 +16,11 @@ import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
-/** Finds and runs {@code strongroom}. */
+/** Runs {@code strongroom}. */
 final class Command {
     /** How long a command may take. */
     static final Duration LIMIT = Duration.ofSeconds(60);
 
-    private static final String NAME = "strongroom";
-    private static final String FOLDER = "STRONGROOM_BIN_DIR";
     /** Variables that would lead a command to another cluster. */
     private static final List<String> FOREIGN = List.of(
             "STRONGROOM_HOME", "STRONGROOM_CONFIG", "STRONGROOM_ROLE", "STRONGROOM_PIN", "CLOUDHSM_ROLE",
@@ -36,7 +30,7 @@ final class Command {
 
     /** Prepares {@code strongroom} with arguments. */
     static ProcessBuilder strongroom(List<String> arguments) {
-        List<String> words = new ArrayList<>(List.of(find().toString()));
+        List<String> words = new ArrayList<>(List.of(Installation.program().toString()));
         words.addAll(arguments);
         ProcessBuilder command = new ProcessBuilder(words);
         command.environment().keySet().removeAll(FOREIGN);
@@ -180,27 +174,8 @@ final class Command {
     /** Returns the command without the folder, and without passwords. */
     private static String describe(ProcessBuilder command) {
         List<String> words = new ArrayList<>(command.command());
-        words.set(0, NAME);
+        words.set(0, Installation.NAME);
         words.replaceAll(word -> word.replaceFirst("^(--officer-password=|--crypto-user=[^:]*:).*", "$1..."));
         return String.join(" ", words);
-    }
-
-    private static Path find() {
-        String folder = System.getProperty(FOLDER, System.getenv().getOrDefault(FOLDER, ""));
-        if (!folder.isEmpty()) {
-            Path named = Path.of(folder, NAME);
-            if (Files.isExecutable(named)) {
-                return named;
-            }
-            throw new StrongroomException(FOLDER + " is " + folder + ", and there is no program " + NAME
-                    + " in it; set it to the directory that contains it");
-        }
-        String path = System.getenv().getOrDefault("PATH", "");
-        return Arrays.stream(path.split(File.pathSeparator))
-                .map(entry -> Path.of(entry, NAME))
-                .filter(file -> Files.isRegularFile(file) && Files.isExecutable(file))
-                .findFirst()
-                .orElseThrow(() -> new StrongroomException("there is no program " + NAME
-                        + " in PATH; install Strongroom, or set " + FOLDER + " to the directory that contains it"));
     }
 }

@@ -19,8 +19,7 @@ import org.junit.jupiter.api.io.TempDir;
 class JvmTest {
     @Test
     void aFailedTestPrintsTheLogOfItsCluster() throws Exception {
-        String selected = "--select-class=" + Fails.class.getName();
-        Process process = java("org.junit.platform.console.ConsoleLauncher", selected).start();
+        Process process = launcher(Fails.class).start();
         String printed = Command.text(process.getInputStream());
         assertEquals(1, process.waitFor(), printed);
         String title = "--- last lines of the log of cluster failing, used by fails(Cluster), which failed\n";
@@ -47,8 +46,7 @@ class JvmTest {
 
     @Test
     void unfiredFaultFailsOnlyItsOwnTest() throws Exception {
-        String selected = "--select-class=" + Unfired.class.getName();
-        Process process = java("org.junit.platform.console.ConsoleLauncher", selected).start();
+        Process process = launcher(Unfired.class).start();
         String printed = Command.text(process.getInputStream());
 
         assertEquals(1, process.waitFor(), printed);
@@ -108,6 +106,16 @@ class JvmTest {
         assertTrue(printed.contains("install Strongroom, or set STRONGROOM_BIN_DIR"), printed);
     }
 
+    @Test
+    void anOldProgramIsRefused(@TempDir Path folder) throws Exception {
+        Path program = Files.writeString(folder.resolve("strongroom"), "#!/bin/sh\necho strongroom 0.5.0\n");
+        assertTrue(program.toFile().setExecutable(true));
+
+        ProcessBuilder command = java("-DSTRONGROOM_BIN_DIR=" + folder, Holds.class.getName());
+        String printed = Command.text(command.start().getInputStream());
+        assertTrue(printed.contains("0.5.0\", but this kit needs at least 0.6; install Strongroom"), printed);
+    }
+
     /** The sample, as it's used without tests. */
     @Test
     @Strongroom
@@ -120,6 +128,16 @@ class JvmTest {
         assertEquals("", Command.text(command.start().getInputStream()));
         byte[] signed = Files.readAllBytes(folder.resolve("letter.sig"));
         assertTrue(new example.DocumentSigner(cluster.keyStore(), "documents").verify("content".getBytes(), signed));
+    }
+
+    /** Prepares JUnit's console launcher. check.sh names the subcommand if this version of JUnit needs one. */
+    private static ProcessBuilder launcher(Class<?> tests) {
+        ProcessBuilder command = java("org.junit.platform.console.ConsoleLauncher");
+        if (System.getenv("JUNIT_COMMAND") != null) {
+            command.command().add(System.getenv("JUNIT_COMMAND"));
+        }
+        command.command().add("--select-class=" + tests.getName());
+        return command;
     }
 
     private static ProcessBuilder java(String... arguments) {

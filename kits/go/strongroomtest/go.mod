@@ -1,0 +1,3 @@
+module strongroom/strongroomtest
+
+go 1.19

@@ -37,6 +37,9 @@ class UnfiredFaults(DaemonCase):
                 self.assertEqual(ended.returncode, code, ended.stderr)
                 self.assertIn(reason, ended.stderr)
 
+    def test_unused_aws_endpoint_is_reported(self) -> None:
+        self.assertIn("calls the real AWS", self.cluster.run(*RUN, "--aws", "--", "true").stderr)
+
 
 class KitClusters(DaemonCase):
     profile = "standard"

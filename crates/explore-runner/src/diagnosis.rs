@@ -96,6 +96,7 @@ pub(crate) fn problem(context: &Context, observed: &Observed, name: &str) -> Opt
     {
         return Some(server_problem(server, &run.ended));
     }
+
     if !run.ended.is_success() {
         let twin =
             run.recording.last_twin_refusal().map(|line| format!(". This is what the twin refuses: {line}"));
@@ -109,6 +110,7 @@ pub(crate) fn problem(context: &Context, observed: &Observed, name: &str) -> Opt
         };
         return Some(failed(context, name, &run.ended) + &call.unwrap_or(aws));
     }
+
     if !run.recording.has_targets() {
         let name = if run.server.is_some() { "the server" } else { name };
         let aws = match context.options.aws {

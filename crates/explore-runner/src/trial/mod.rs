@@ -162,10 +162,12 @@ impl<'a> Run<'a> {
         control::fault_plan(&self.job.home, self.cluster(), FaultPlanCommand::Clear)?;
         tokens::replace_plans(self.context, self.job, "");
         let (state, has_written) = self.state()?;
+
         let cluster = control::cluster_in(call(&self.job.home, ControlRequest::Status)?, self.cluster())?;
         for note in self.context.host.ignored_options(&cluster, &self.job.environment) {
             self.context.note(&note);
         }
+
         let running_nodes = cluster.nodes.iter().filter(|node| node.state == NodeState::Running).count();
         let has_timed_out = matches!(run.ended.exit, Exit::Stopped(_));
         let run = Observation { state, ..run };

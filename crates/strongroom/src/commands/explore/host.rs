@@ -124,11 +124,12 @@ impl Host for Clusters {
             return Vec::new();
         };
 
-        let of_tokens = ignored_options(cluster.profile, cluster.nodes.len());
-        let of_tokens = of_tokens.filter(|_| !folder.reports().is_empty()).map(str::to_owned);
-        let of_kits =
-            KitClusters::read(&folder).warning(&ClusterOptions::of(self.seed.first(), &self.client));
-        of_tokens.into_iter().chain(of_kits).collect()
+        let options = ClusterOptions::of(self.seed.first(), &self.client);
+        let mut warnings = Vec::from_iter(KitClusters::read(&folder).warning(&options));
+        if !folder.reports().is_empty() {
+            warnings.extend(ignored_options(cluster.profile, cluster.nodes.len()).map(str::to_owned));
+        }
+        warnings
     }
 
     fn advice(&self, recording: &[u8]) -> Vec<String> {

@@ -33,7 +33,7 @@ impl ClusterOptions {
             ("--nodes", new.nodes.filter(|nodes| *nodes != DEFAULT_NODES).map(|nodes| nodes.to_string())),
             ("--hsm-type", new.hsm_type.map(|kind| kind.to_string())),
             ("--mode", new.mode.map(|mode| mode.to_string())),
-            ("--weak-defaults", new.weak_defaults.then(String::new)),
+            ("--weak-defaults", if new.weak_defaults { Some(String::new()) } else { None }),
             ("--capacity", new.capacity.map(|kind| kind.to_string())),
             ("--quorum", new.quorum.map(|quorum| quorum.to_string())),
             ("--faults", new.faults.as_deref().map(absolute)),

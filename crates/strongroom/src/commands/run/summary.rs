@@ -16,6 +16,8 @@ const UNUSED: &str = "no program has used the cluster. If the build tool has rep
                       that load SoftHSM, run `strongroom softhsm on` (docs/start/testing.md)";
 const UNUSED_BY_KIT: &str = "no program has used the cluster. The tests have started their own clusters, for which they \
                              don't need `strongroom run`";
+const OLD_SDK: &str = "no call has reached the AWS APIs either. An old SDK ignores $AWS_ENDPOINT_URL_KMS and calls the \
+                       real AWS: upgrade it, or pass it that endpoint";
 const FOREIGN_PIN: &str = "the command has used SoftHSM tokens, but PKCS11_PIN had the PIN of the cluster. If the tests \
                            read that variable, put `env -u PKCS11_PIN` before the command";
 
@@ -49,12 +51,23 @@ impl Summary {
     ) -> Result<Self, CliError> {
         // This has a short timeout, so a daemon that a test has suspended doesn't delay the end.
         let status: Status = call(home, ControlRequest::Status)?;
-        let mut lines = Vec::new();
         let has_tokens = !tokens.reports().is_empty();
         let kit_clusters = KitClusters::read(tokens);
+
+        let mut lines = Vec::new();
         if scope.expects_use && !call::<bool>(home, ControlRequest::IsUsed)? {
-            lines.extend(advice_if_unused(has_tokens, &kit_clusters, scope).map(str::to_owned));
+            let advice: &[&str] = if has_tokens {
+                if scope.has_failed { &[FOREIGN_PIN] } else { &[] }
+            } else if !kit_clusters.is_empty() {
+                &[UNUSED_BY_KIT]
+            } else if status.aws.is_some() {
+                &[UNUSED, OLD_SDK]
+            } else {
+                &[UNUSED]
+            };
+            lines.extend(advice.iter().map(|line| line.to_string()));
         }
+
         lines.extend(kit_clusters.warning(options));
         if has_tokens && let Some(own) = status.clusters.iter().find(|own| own.name == cluster) {
             lines.extend(ignored_options(own.profile, own.nodes.len()).map(str::to_owned));
@@ -74,14 +87,6 @@ impl Summary {
         let lines = lines.iter().map(|line| line.replace(char::is_control, " ")).collect();
         Ok(Self { lines, unfired })
     }
-}
-
-/// Returns what to say after a command that hasn't used the cluster.
-fn advice_if_unused(has_tokens: bool, kit_clusters: &KitClusters, scope: Scope) -> Option<&'static str> {
-    if has_tokens {
-        return scope.has_failed.then_some(FOREIGN_PIN);
-    }
-    Some(if kit_clusters.is_empty() { UNUSED } else { UNUSED_BY_KIT })
 }
 
 /// Keeps the requests that have loaded a seed from counting as a program's use of the cluster.

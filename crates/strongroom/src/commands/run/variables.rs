@@ -36,6 +36,7 @@ pub(crate) fn environment(
         ("PYKCS11LIB", module),
         ("GODEBUG", go_debug()),
     ]);
+
     if let Ok(written) = stamp(&home.client_config()) {
         variables.insert(STARTED_VARIABLE, written.changed.to_string());
     }
@@ -44,6 +45,7 @@ pub(crate) fn environment(
         variables.insert("STRONGROOM_HSM_IP", address.to_owned());
         variables.insert("STRONGROOM_HSM_CA_CERT", text("hsm_ca_cert"));
     }
+
     if let Some(pin) = described["crypto_users"][0]["pin"].as_str() {
         variables.insert("STRONGROOM_ROLE", "crypto-user".to_owned());
         variables.insert("STRONGROOM_PIN", pin.to_owned());
@@ -54,19 +56,29 @@ pub(crate) fn environment(
     if let Some(officer) = secrets.of(cluster).and_then(|users| users.officer.as_ref()) {
         variables.insert("STRONGROOM_OFFICER_PIN", officer.pin().to_string());
     }
+
     if let Some(endpoint) = described["aws_endpoint"].as_str() {
-        let file = home.path().join("aws-profile");
-        let client = AwsClient::new(endpoint, &file, |name| env::var(name).ok());
-        fs::write(&file, client.profile).map_err(|error| not_written(&file, &error))?;
-        if endpoint.starts_with("https:") {
-            let bundle = aws_settings::ca_bundle(home, client.has_other_endpoint)?;
-            variables.insert("AWS_CA_BUNDLE", bundle.to_string_lossy().into_owned());
-        }
-        let inherited =
-            env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        variables.extend(aws_client::endpoints_at_aws(inherited).map(|name| (name, endpoint.to_owned())));
-        variables.extend(client.variables);
+        variables.extend(aws_variables(home, endpoint)?);
     }
+    Ok(variables)
+}
+
+/// Writes the files that AWS clients need, and returns the variables that lead those clients to an endpoint.
+fn aws_variables(home: &Home, endpoint: &str) -> Result<BTreeMap<&'static str, String>, CliError> {
+    let file = home.path().join("aws-profile");
+    let client = AwsClient::new(endpoint, &file, |name| env::var(name).ok());
+    fs::write(&file, client.profile).map_err(|error| not_written(&file, &error))?;
+
+    let mut variables = BTreeMap::new();
+    if endpoint.starts_with("https:") {
+        let bundle = aws_settings::ca_bundle(home, client.has_other_endpoint)?;
+        variables.insert("AWS_CA_BUNDLE", bundle.to_string_lossy().into_owned());
+    }
+
+    let inherited =
+        env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    variables.extend(aws_client::endpoints_at_aws(inherited).map(|name| (name, endpoint.to_owned())));
+    variables.extend(client.variables);
     Ok(variables)
 }
 

@@ -32,7 +32,8 @@ pub(crate) fn install() -> Result<(), TaskError> {
 
     fill_once(&repository(), &source, |repository| {
         let copy = create_folder(repository.join("checkout"))?;
-        output(Command::new("cp").args(["-r", "LICENSE", "kits"]).arg(&copy))?;
+        let sources = ["LICENSE", "kits/pom.xml", "kits/java", "kits/jce"];
+        output(Command::new("cp").args(["-r", "--parents"]).args(sources).arg(&copy))?;
 
         let mut kits = mvn(&["install", "-Denforcer.skip", "--file"]);
         step("download the plugins for the Java kits", kits.arg(copy.join("kits")))?;

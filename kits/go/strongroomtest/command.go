@@ -133,12 +133,13 @@ func startRun(program string, options []string, description any) (*runProcess, e
 func (p *runProcess) stop() (messages []string, err error) {
 	err = p.wait()
 	for _, line := range strings.Split(p.stderr.String(), "\n") {
-		if line != "" && (p.isStrict || !strings.Contains(line, failOnUnfired)) {
+		isVerdict := strings.Contains(line, failOnUnfired+" fails the run")
+		if line != "" && (p.isStrict || !isVerdict) {
 			messages = append(messages, line)
 		}
 	}
 
-	// An exit code is the verdict of --fail-on-unfired.
+	// Only --fail-on-unfired makes `run` exit with an error, and the test may not have asked for that.
 	if err == nil || (!p.isStrict && p.command.ProcessState.Exited()) {
 		return messages, nil
 	}

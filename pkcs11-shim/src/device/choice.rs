@@ -99,9 +99,9 @@ pub(crate) fn cryptoki_version() -> (u8, u8) {
 
 /// Returns whether a function must work on a device with PKCS#11 2.x, although that version lacks it.
 ///
-/// A client chooses its interface before `C_Initialize`, when the module may not know its devices yet. SunPKCS11
-/// takes an interface of version 3 as the promise of `C_SessionCancel`, and has no fallback. With the real
-/// device, it would get version 2.40 and cancel in another way.
+/// A client chooses its interface before `C_Initialize`, when the module may not know its devices yet.
+/// SunPKCS11 takes an interface of version 3 as the promise of `C_SessionCancel`, and has no fallback. With
+/// the real device, SunPKCS11 would get version 2.40 and cancel in another way.
 pub(crate) fn comes_with_version_3(function: Function) -> bool {
     function == Function::C_SessionCancel
 }

@@ -49,7 +49,7 @@ pub(super) const SLOW_TESTS: &[(&str, u16)] = &[
     ("command::team::Officers", 9),
     ("explore::mistaken::Mistaken", 46),
     ("jce::services::Services", 17),
-    ("kits::maven::Guide", 10),
+    ("kits::maven::Guide", 14),
     ("manual::readme::Readme", 26),
     ("manual::team::Team", 8),
     ("pkcs11::functions::client::a_client_in_c_calls_every_function_well_and_badly", 6),

@@ -2,7 +2,7 @@ use std::io::Write;
 use std::process::Command;
 
 use super::*;
-use crate::conda::{MDBOOK, OTHER_JDKS, TERRAFORM};
+use crate::conda::{GRADLE, JDK_25, MDBOOK, OTHER_JDKS, TERRAFORM};
 use crate::step::output;
 use crate::{changes, needs, root};
 
@@ -99,10 +99,13 @@ fn changed_file_selects_tests_of_the_full_level() {
 #[test]
 fn default_level_needs_no_large_tool() {
     let needs = Selection::level(false).needs();
-    for need in [Need::System, Need::Packages, Need::Node, Need::SdkTests, Need::Conda(&[MDBOOK])] {
+    for need in [Need::System, Need::Packages, Need::Node, Need::SdkTests, Need::JunitLaunchers] {
         assert!(!needs.contains(&need), "{need:?}");
     }
-    for package in ["chromium", "golang-go", "mmdebstrap"] {
+    for package in [&[GRADLE], &[JDK_25], &[MDBOOK]] {
+        assert!(!needs.contains(&Need::Conda(package)), "{package:?}");
+    }
+    for package in ["chromium", "mmdebstrap"] {
         assert!(!needs::debian(&needs).contains(&package), "{package}");
     }
 }

@@ -57,9 +57,10 @@ const PROBES: &[(&str, &str)] = &[
 
 const HAS: &str = r#"has() { for one; do case $one in /*) [ -e "$one" ] ;; *) command -v "$one" ;; esac || return; done; }"#;
 
-/// Fedora's names for the packages that are unpacked, where they differ.
+/// Fedora's names for Go and for the packages that are unpacked, where they differ.
 const FEDORA: &[(&str, &str)] = &[
     ("etcd-server", "etcd"),
+    ("golang-go", "golang"),
     ("libengine-pkcs11-openssl", "openssl-pkcs11"),
     (PROTOC, "protobuf-compiler protobuf-devel"),
 ];

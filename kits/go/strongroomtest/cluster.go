@@ -15,6 +15,7 @@ package strongroomtest
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"sort"
@@ -159,11 +160,7 @@ func (c *Cluster) logFailedCalls() {
 // cluster needs its own. Under this name, the module reads the client.toml beside it.
 func copyModule(module, home string) (string, error) {
 	path := filepath.Join(home, "strongroom-bound"+filepath.Ext(module))
-	content, err := os.ReadFile(module)
-	if err == nil {
-		err = os.WriteFile(path, content, 0o755)
-	}
-	if err != nil {
+	if err := copyFile(module, path); err != nil {
 		return "", fmt.Errorf("the module can't be copied: %w", err)
 	}
 
@@ -173,6 +170,24 @@ func copyModule(module, home string) (string, error) {
 			"set TMPDIR to another directory", filepath.Dir(home))
 	}
 	return path, nil
+}
+
+func copyFile(from, to string) error {
+	source, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+
+	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
+	if err != nil {
+		return err
+	}
+	if _, err := io.Copy(target, source); err != nil {
+		target.Close()
+		return err
+	}
+	return target.Close()
 }
 
 // announce tells `strongroom explore`, if that runs this process, which test makes the next calls.

@@ -198,7 +198,15 @@ impl Ciphering {
         if (out.is_query()? || size.exact) && !out.size(size.max)? {
             return Ok(After::GoesOn);
         }
-        let result = if self.is_fresh() && size.max == 0 { Blob::new() } else { self.finish(nodes)? };
+
+        let result = if self.is_fresh() && size.max == 0 { Ok(Blob::new()) } else { self.finish(nodes) };
+        let result = match result {
+            // A garbage collector can end an operation after the application has destroyed the key.
+            Err(error) if error.code == ReturnCode::KEY_HANDLE_INVALID && self.cipher.ends_without_key() => {
+                Blob::new()
+            }
+            other => other?,
+        };
         self.state = State::Done { of: None, result };
         self.deliver(out)
     }

@@ -163,6 +163,11 @@ impl Cipher {
         }
     }
 
+    /// Returns whether the end of a multi-part message has neither output nor a tag or padding to check.
+    pub(super) fn ends_without_key(self) -> bool {
+        matches!(self, Self::Blocks(_) | Self::Bytes | Self::Counted { .. })
+    }
+
     /// Reports whether a node accepts the data in parts.
     pub(super) fn streams(self) -> bool {
         let whole = matches!(self, Self::Rsa { .. } | Self::KeyWrap | Self::KeyWrapPkcs7 | Self::KeyWrapPad);

@@ -175,3 +175,24 @@ fn an_end_without_parts_encrypts_nothing() {
         assert_eq!(run.whole(|running, nodes, out| running.last(nodes, out)), encrypted);
     }
 }
+
+#[test]
+fn final_call_needs_the_key_only_for_padding_or_a_tag() {
+    let world = World::new();
+    for (how, _) in aes_mechanisms() {
+        let needs_key = [MechanismType::AES_CBC_PAD, MechanismType::AES_GCM].contains(&how.mechanism.kind);
+        let expected = if needs_key { ReturnCode::KEY_HANDLE_INVALID } else { ReturnCode::OK };
+
+        for direction in [Direction::Encrypt, Direction::Decrypt] {
+            let key = world.aes();
+            let mut run = open(&world, direction, &how, key);
+            run.whole(|running, nodes, out| running.update(nodes, input(&[1; 32]), out));
+            world.destroy(key);
+
+            let mut buffer = Buffer::of(64);
+            let ended = run.step(|running, nodes| running.last(nodes, &buffer.out()));
+            assert_eq!(code(ended), expected, "{how:?} {direction:?}");
+            assert!(run.is_over());
+        }
+    }
+}

@@ -100,6 +100,10 @@ impl World {
         }
     }
 
+    pub(super) fn destroy(&self, handle: Handle) {
+        self.call(Route::Node(NodeId(0)), &Request::Destroy { handle }).unwrap();
+    }
+
     pub(super) fn aes(&self) -> Handle {
         let template = Attributes::new().with(AttributeType::VALUE_LEN, 32).with(AttributeType::TOKEN, true);
         self.make(MechanismType::AES_KEY_GEN, template)

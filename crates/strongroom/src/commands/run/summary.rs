@@ -53,11 +53,14 @@ impl Summary {
         let status: Status = call(home, ControlRequest::Status)?;
         let has_tokens = !tokens.reports().is_empty();
         let kit_clusters = KitClusters::read(tokens);
+        let UnfiredFaults { listed, omitted, problems } = unfired_faults(home, &status, tokens, scope)?;
+        let unfired = listed.len() + omitted as usize;
 
         let mut lines = Vec::new();
         if scope.expects_use && !call::<bool>(home, ControlRequest::IsUsed)? {
             let advice: &[&str] = if has_tokens {
-                if scope.has_failed { &[FOREIGN_PIN] } else { &[] }
+                // A fault that has fired is the likelier cause of a failure.
+                if scope.has_failed && !has_fired_in_token(tokens) { &[FOREIGN_PIN] } else { &[] }
             } else if !kit_clusters.is_empty() {
                 &[UNUSED_BY_KIT]
             } else if status.aws.is_some() {
@@ -73,8 +76,6 @@ impl Summary {
             lines.extend(ignored_options(own.profile, own.nodes.len()).map(str::to_owned));
         }
 
-        let UnfiredFaults { listed, omitted, problems } = unfired_faults(home, &status, tokens, scope)?;
-        let unfired = listed.len() + omitted as usize;
         lines.extend(listed.iter().map(|fault| describe(fault, cluster)));
         if omitted > 0 {
             lines.push(format!("{omitted} more never fired"));
@@ -142,6 +143,12 @@ fn plans_of(tokens: &RunFolder) -> impl Iterator<Item = FaultPlanStatus> {
         let _ = crate::daemon::end(&Home::new(report.home));
     }
     tokens.reports().into_iter().filter_map(|report| report.plan)
+}
+
+/// Returns whether a token's daemon has reported a fault that fired. It does so when [`plans_of`] ends it.
+fn has_fired_in_token(tokens: &RunFolder) -> bool {
+    let plans = tokens.reports().into_iter().filter_map(|report| report.plan);
+    plans.flat_map(|plan| plan.faults).any(|fault| fault.happened > 0)
 }
 
 /// Takes the counts of a token with the same plan if they are higher. Each token counts for itself, so a sum

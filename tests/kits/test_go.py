@@ -66,6 +66,7 @@ class Package(Case):
         self.sh(f"strongroom explore --json --out {self.root}/out {arguments} > {self.root}/report", folder)
         report = json.loads((self.root / "report").read_text())["data"]
         self.assertTrue(report["complete"], report)
+        self.assertEqual(report["counts"]["findings"], 0, report)
         return report["runs"]
 
     def test_own_tests_and_the_sample_pass_with_the_race_detector(self):

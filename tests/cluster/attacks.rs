@@ -4,6 +4,9 @@
 use std::time::{Duration, Instant};
 
 use cryptoki_sys::*;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
 use serde_json::Value;
 use strongroom_model::{Profile, ReturnCode};
 use strongroom_testkit::Cluster;
@@ -187,16 +190,18 @@ const ASKED: usize = 1500;
 /// How many rounds there are; one is enough that shows no difference, since a real one would show in each.
 const ROUNDS: usize = 6;
 
-/// The median time of a call with one handle, and with another, asked for in turn.
+/// The median time of a call with one handle, and with another, asked for in random order.
 fn medians(
     handles: [CK_OBJECT_HANDLE; 2],
     ask: impl Fn(CK_OBJECT_HANDLE) -> Rv<()>,
     refused: ReturnCode,
 ) -> [Duration; 2] {
     let mut times = [Vec::with_capacity(ASKED), Vec::with_capacity(ASKED)];
-    for turn in 0..2 * ASKED {
-        // Not always the same one first.
-        let which = (turn ^ (turn >> 1)) & 1;
+    // A regular order can coincide with a rhythm of the scheduler, which then delays only one of the handles.
+    let mut order = [0, 1].repeat(ASKED);
+    order.shuffle(&mut StdRng::seed_from_u64(strongroom_tests::seed()));
+
+    for which in order {
         let begun = Instant::now();
         let outcome = ask(handles[which]);
         times[which].push(begun.elapsed());
@@ -208,9 +213,9 @@ fn medians(
     })
 }
 
-/// A28: to a stranger, a handle that is somebody's takes as long as one that's nobody's. The medians of 1,500 calls each, made in
-/// turn, differ by at most 2 us and a twentieth in some of six rounds; what a node does for a key that it finds, from unsealing
-/// it to an EC operation, takes ten times that.
+/// A28: to a stranger, a handle that is somebody's takes as long as one that's nobody's. The medians of 1,500
+/// calls each differ by at most 2 us and a twentieth in at least one of six rounds. A node's work for a key
+/// that it finds, from unsealing the key to an EC operation, takes ten times that.
 #[test]
 fn a_hidden_handle_takes_as_long_as_none() {
     alone(|| {

@@ -34,6 +34,7 @@ TYPED_BY = {
     "daemon/src/recovery/rotation.rs": "rotation_is_finished_after_a_failed_backup",
     "node/src/users/reset.rs": "locked_sole_officer",
     "store/src/error.rs": "stores_without_markers",
+    "store/src/etcd/history.rs": "running_machine_names_the_snapshot new_cluster_of_that_name",
     "strongroom/src/client_config.rs": "damaged_files",
     "strongroom/src/commands/backup.rs": "new_keys_are_in_the_advised_backup",
     "strongroom/src/commands/backup/text.rs": "damaged_and_incomplete_backups",

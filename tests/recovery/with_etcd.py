@@ -1,42 +1,13 @@
 """Backups, restores and new root keys of an installation whose state is in etcd."""
 
-import contextlib
-import json
 import re
-import subprocess
 from pathlib import Path
 
-from installation import LIMIT, OPENER, PIN, Case, advised, encode, end, free_port, main, wait_until
-
-
-class EtcdCase(Case):
-    def setUp(self):
-        super().setUp()
-        self.etcd, self.peer = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
-        self.start_etcd()
-
-    def start_etcd(self):
-        peer = self.peer
-        line = ["etcd", f"--data-dir={self.folder}/etcd", f"--initial-cluster=default={peer}"]
-        line += [f"--{name}-client-urls=http://{self.etcd}" for name in ("listen", "advertise")]
-        line += [f"--{name}-peer-urls={peer}" for name in ("listen", "initial-advertise")]
-        log = self.folder / "etcd.log"
-        with log.open("w") as output:
-            self.process = subprocess.Popen(line, stdout=output, stderr=output)
-            self.addCleanup(end, self.process)
-
-        def is_healthy():
-            with contextlib.suppress(OSError), OPENER.open(f"http://{self.etcd}/health", timeout=LIMIT) as answer:
-                return b"true" in answer.read()
-
-        wait_until(is_healthy, log.read_text)
+from etcd_server import EtcdCase
+from installation import PIN, advised, encode, end, main, wait_until
 
 
 class WithEtcd(EtcdCase):
-    def kv(self, operation, **members):
-        with OPENER.open(f"http://{self.etcd}/v3/kv/{operation}", json.dumps(members).encode(), LIMIT) as answer:
-            return json.load(answer)
-
     def record_of(self, store):
         """Returns the key of a store's largest record, in Base64."""
         found = self.kv("range", key=encode(f"/own/r/{store}/r"), range_end=encode(f"/own/r/{store}/s"))["kvs"]

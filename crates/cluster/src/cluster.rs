@@ -176,6 +176,14 @@ impl Cluster {
         }
     }
 
+    /// Returns the key with which an officer approves, as SubjectPublicKeyInfo in DER.
+    pub fn approval_key(&self, officer: &UserName) -> Option<Vec<u8>> {
+        match self.coordinator.read(|state| state.get(&RecordKey::User(Role::Admin, officer.clone())))? {
+            (_, Record::User(user)) => user.public_key.as_deref().map(<[u8]>::to_vec),
+            _ => None,
+        }
+    }
+
     /// Returns the epoch of a user, which a new password changes, or `None` if there is no such user.
     pub fn user_epoch(&self, role: Role, user: &UserName) -> Option<u64> {
         match self.coordinator.read(|state| state.get(&RecordKey::User(role, user.clone())))? {

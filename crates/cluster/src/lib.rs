@@ -40,7 +40,6 @@ mod replication_link;
 mod sealed_store;
 #[cfg(any(test, feature = "simulator"))]
 pub mod simulator;
-mod slot;
 mod slow_commits;
 mod stale_records;
 mod stored;
@@ -48,6 +47,7 @@ mod system_clock;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod visibility;
 
 pub use backup::{
     Backup, BackupRoots, Header as BackupHeader, Image, ImageCluster, ImageWriter, Lineage, MAX_IMAGE,
@@ -64,6 +64,5 @@ pub use key_cipher::RecordKeyCipher;
 pub use keys::is_bookkeeping;
 pub use nodes::{NodeStatus, OtherNode};
 pub use sealed_store::SealedStore;
-pub use slot::Slot;
 pub use slow_commits::SlowCommit;
 pub use system_clock::SystemClock;

@@ -2,8 +2,8 @@
 
 use strongroom_model::{Handle, NodeId, limits};
 
+use crate::ClusterError;
 use crate::meta::Meta;
-use crate::{ClusterError, Slot};
 
 /// The highest number of a node. Handles of session objects have no room for a higher one.
 const MAX_NUMBER: u16 = Handle::MAX_NODE_ID;
@@ -28,15 +28,15 @@ pub(crate) struct Members {
     pub(crate) next: u16,
     /// The epoch of the list.
     pub(crate) epoch: u64,
-    /// The cluster's slot, if one was recorded.
-    pub(crate) slot: Option<Slot>,
+    /// Whether the cluster gets no slot.
+    pub(crate) is_hidden: bool,
 }
 
 impl Members {
     /// Returns the nodes that a cluster was created with.
     pub(crate) fn as_made(meta: &Meta) -> Self {
         let next = meta.nodes.iter().map(|node| node.0 + 1).max().unwrap_or(0);
-        Self { nodes: meta.nodes.clone(), next, epoch: meta.epoch, slot: None }
+        Self { nodes: meta.nodes.clone(), next, epoch: meta.epoch, is_hidden: false }
     }
 
     /// Returns the number of the next node.
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn numbers_never_come_back_and_end() {
-        let mut members = Members { nodes: vec![NodeId(0), NodeId(1)], next: 2, epoch: 1, slot: None };
+        let mut members = Members { nodes: vec![NodeId(0), NodeId(1)], next: 2, epoch: 1, is_hidden: false };
         members = members.without("c", NodeId(1)).unwrap();
         let last = members.without("c", NodeId(0)).unwrap_err().to_string();
         assert!(last.contains("node 0 is the last of cluster c"), "{last}");

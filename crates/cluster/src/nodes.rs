@@ -8,6 +8,7 @@ use strongroom_crypto::password::HashCost;
 use strongroom_model::{Handle, NodeId};
 use strongroom_node::state::{Change, Expect, MaskingKeys, RecordKey, Replica, Revision};
 use strongroom_node::{Clock, Node, NodeParts};
+use strongroom_store::etcd::DaemonId;
 use strongroom_wire::Member;
 
 use crate::cluster_handle::NodeClusterHandle;
@@ -38,6 +39,8 @@ pub struct NodeStatus {
 pub struct OtherNode {
     /// Its number.
     pub node: NodeId,
+    /// The daemon that serves it.
+    pub daemon: DaemonId,
     /// The host name of its machine.
     pub machine: String,
     /// Its TCP address.
@@ -130,9 +133,10 @@ impl Cluster {
         let own = self.coordinator.store().shared().map(|shared| shared.daemon());
         let registers = self.coordinator.registers.read().clone();
         let others = registers.machines.iter().filter(|(id, _)| own.is_some_and(|own| own != **id));
-        let nodes = others.flat_map(|(_, machine)| {
+        let nodes = others.flat_map(|(id, machine)| {
             machine.nodes.iter().map(|(node, address)| OtherNode {
                 node: *node,
+                daemon: *id,
                 machine: machine.name.clone(),
                 address: address.clone(),
                 connected: !self.coordinator.is_disconnected_elsewhere(*node),

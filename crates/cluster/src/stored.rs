@@ -77,13 +77,14 @@ impl Persistent for Meta {
 
 impl Persistent for Members {
     fn encode(&self) -> Blob {
-        let Self { nodes, next, epoch, slot } = self;
-        write(&v2::Members { nodes: numbers(nodes), next: *next, epoch: *epoch, slot: slot.map(Into::into) })
+        let Self { nodes, next, epoch, is_hidden } = self;
+        let slot = if *is_hidden { Some(v2::Slot::Hidden) } else { None };
+        write(&v2::Members { nodes: numbers(nodes), next: *next, epoch: *epoch, slot })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
         let v2::Members { nodes, next, epoch, slot } = read(format, bytes)?;
-        Ok(Self { nodes: ids(nodes), next, epoch, slot: slot.map(Into::into) })
+        Ok(Self { nodes: ids(nodes), next, epoch, is_hidden: slot == Some(v2::Slot::Hidden) })
     }
 }
 

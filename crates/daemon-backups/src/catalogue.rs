@@ -18,8 +18,6 @@ use super::{BackupError, ImageFile};
 /// The characters of ids, as in AWS's.
 const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 const ID_LEN: usize = 16;
-/// The size of the largest images that machines copy from each other through etcd, in bytes.
-const MAX_COPIED: u64 = 64 * 1024 * 1024;
 
 /// The backups of a home directory.
 pub(super) struct Catalogue {
@@ -58,6 +56,11 @@ impl Catalogue {
         shared.change_unsettled(|list| {
             list.lacking().into_iter().try_for_each(|info| commit(list, Change::Put(Box::new(info))))
         })?
+    }
+
+    /// Returns whether the list certainly has the changes of other machines.
+    pub(super) fn is_current(&self) -> bool {
+        self.shared.get().is_none_or(|shared| shared.check_current().is_ok())
     }
 
     /// Makes the change that `plan` decides on, here and for other machines, and returns its result.
@@ -150,10 +153,10 @@ impl Catalogue {
         self.images().open(id)
     }
 
-    /// Returns the backups whose images aren't here, although they could be.
+    /// Returns the backups whose images only other machines can have.
     pub(super) fn without_image(&self) -> Vec<Arc<BackupInfo>> {
         let mut all = self.list();
-        all.retain(|info| info.bytes <= MAX_COPIED && self.images().is_missing(&info.id));
+        all.retain(|info| self.images().is_missing(&info.id));
         all
     }
 

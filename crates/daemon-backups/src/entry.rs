@@ -7,6 +7,9 @@ use strongroom_daemon_control::{BackupInfo, BackupOrigin, BackupReason, BackupSt
 use strongroom_formats::HOME;
 use strongroom_model::{BackupParts, CloudHsmOptions};
 
+/// The first format of home directories that has all members of an entry.
+const UNCHANGED_SINCE: u32 = 5;
+
 /// The file's content.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Entry {
@@ -70,6 +73,12 @@ impl Entry {
             return Err(EntryError::LaterFormat(entry.format));
         }
         Ok(entry.info)
+    }
+
+    /// Returns the entry of a backup for the list in etcd, which machines of different versions share.
+    pub(super) fn encode_shared(info: &BackupInfo) -> Vec<u8> {
+        let entry = Self { format: UNCHANGED_SINCE, info: info.clone() };
+        serde_json::to_vec(&entry).expect("the keys of all maps in it are text")
     }
 
     /// Returns the entry of a backup as one line.

@@ -74,7 +74,10 @@ pub enum BackupError {
         path: PathBuf,
     },
     /// The machine with the image is unreachable.
-    #[error("{id} is on another machine, which doesn't answer: start the daemon there")]
+    #[error(
+        "no running machine has the image of {id}: start the daemon on the machine that made it. If that machine \
+         is lost, use another backup"
+    )]
     MachineUnreachable {
         /// The backup's ID.
         id: String,

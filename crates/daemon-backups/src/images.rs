@@ -4,6 +4,7 @@
 //! a service that doesn't answer; it leaves the folder when the bucket has it. Other machines can have
 //! further images.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -13,6 +14,7 @@ use strongroom_cluster::SealedImage;
 use strongroom_daemon_home::files::{self, FileError};
 use strongroom_daemon_home::{KeyRing, make_directory};
 use strongroom_os::files::{IfExists, PRIVATE, PRIVATE_FOLDER, create, flush, flush_parent};
+use strongroom_store::etcd::DaemonId;
 
 use super::bucket::Bucket;
 use super::catalogue::new_id;
@@ -33,6 +35,16 @@ pub trait OtherMachines: Send + Sync {
     ///
     /// [`BackupError::MachineUnreachable`] if no machine that has it answers.
     fn fetch(&self, id: &str, to: &mut dyn Write) -> Result<(), BackupError>;
+
+    /// Checks that one of them has an image.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::fetch`].
+    fn probe(&self, id: &str) -> Result<(), BackupError>;
+
+    /// Returns those whose daemons run.
+    fn running(&self) -> BTreeSet<DaemonId>;
 
     /// Returns whether one of them has replaced these root keys. It asks etcd, if that answers.
     fn have_replaced(&self, keys: &KeyRing) -> bool;

@@ -79,6 +79,13 @@ impl Backups {
         });
     }
 
+    /// Returns whether the newest backup with a cluster is that of its deletion.
+    pub fn shows_deletion(&self, name: &str) -> bool {
+        let mut all = self.list(None);
+        all.retain(|info| info.source.is_none());
+        was_deleted(&all, name)
+    }
+
     /// Notes the newest backup in the inventory, unless its deletion is scheduled.
     pub fn note_newest_backup(&self) {
         self.inventory.change(|inventory| {

@@ -8,6 +8,7 @@
 
 mod bucket;
 mod catalogue;
+mod copying;
 mod creation;
 mod entry;
 mod error;
@@ -28,7 +29,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_cluster::{Cluster, SystemClock};
@@ -49,9 +50,6 @@ pub use inventory::lacking_parts;
 pub use opened_image::{OpenedImage, open_file, verify_file, wiping_stack};
 pub use policy::{BackupPolicy, RetentionError};
 
-/// How long an image that no other machine could send isn't requested again.
-const REQUEST_AGAIN: Duration = Duration::from_secs(60);
-
 /// The backups of a home directory.
 pub struct Backups {
     home: Home,
@@ -64,8 +62,8 @@ pub struct Backups {
     policy: BackupPolicy,
     /// The clusters whose backups the AWS API expires.
     left: Mutex<BTreeSet<String>>,
-    /// When images that no other machine could send are requested again.
-    next_request: Mutex<BTreeMap<String, Instant>>,
+    /// The last request for each image that only other machines can have, by the id of its backup.
+    requests: Mutex<BTreeMap<String, copying::Request>>,
 }
 
 impl Backups {
@@ -82,7 +80,7 @@ impl Backups {
             catalogue,
             policy,
             left: Mutex::default(),
-            next_request: Mutex::default(),
+            requests: Mutex::default(),
         })
     }
 
@@ -146,28 +144,6 @@ impl Backups {
     /// Opens an image that is on this machine.
     pub fn image_here(&self, id: &str) -> Option<ImageFile> {
         self.catalogue.images().open_here(id)
-    }
-
-    /// Copies one image that only other machines have, so that a backup outlives the machine that made it.
-    pub fn copy_from_others(&self) {
-        let now = Instant::now();
-        let is_due =
-            |info: &Arc<BackupInfo>| self.next_request.lock().get(&info.id).is_none_or(|next| now >= *next);
-        let Some(info) = self.catalogue.without_image().into_iter().find(is_due) else { return };
-        let copied = self.catalogue.image(&info.id).and_then(|mut image| {
-            self.authenticate(&mut image)?;
-            self.catalogue.add_copy(&info.id, image)
-        });
-        match copied {
-            Ok(()) => {
-                self.next_request.lock().remove(&info.id);
-                tracing::info!("copied {} from another machine", info.id);
-            }
-            Err(problem) => {
-                self.next_request.lock().insert(info.id.clone(), now + REQUEST_AGAIN);
-                tracing::info!("{} isn't on this machine yet: {problem}", info.id);
-            }
-        }
     }
 
     /// Returns the backups of all clusters or of one, the oldest first.

@@ -49,7 +49,7 @@ impl RecordSet for SharedList {
 
     fn encode(change: &Change) -> Write {
         let (id, value) = match change {
-            Change::Put(info) => (&info.id, Entry::encode(info)),
+            Change::Put(info) => (&info.id, Entry::encode_shared(info)),
             Change::Deleted(id) => (id, Vec::new()),
         };
         Write { key: id.as_bytes().to_vec(), value: Some(value) }

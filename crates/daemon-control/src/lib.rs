@@ -31,13 +31,13 @@ pub use fault_plan::{
 pub use machines::{Invited, StoreSettings};
 pub use message::{
     AuditHead, ClusterCertificates, ControlRequest, ControlResponse, CreateCluster, Fault, Officers,
-    PasswordCheck, RENEWAL_PERIOD, Renewal, RequestError, ResetPassword, Slot,
+    PasswordCheck, RENEWAL_PERIOD, Renewal, RequestError, ResetPassword,
 };
 pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;
 pub use restore::{ClusterSelection, PlanSummary, PlannedCluster, RestoreRequest, Restored, Selection};
 pub use seed::{SeedKms, SeededKms};
 pub use server::{ControlServer, Handler};
-pub use status::{ClusterStatus, NodeState, NodeStatus, Slots, Status, ambiguous_label};
+pub use status::{ClusterStatus, NodeState, NodeStatus, Slot, Slots, Status, ambiguous_label};
 pub use trouble::{About, ClusterTroubles, Severity, Trouble};
 pub use unfired::{UnfiredFault, UnfiredFaults};

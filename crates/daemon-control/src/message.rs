@@ -21,7 +21,7 @@ use super::trouble::ClusterTroubles;
 use super::trouble::Trouble;
 use super::unfired::UnfiredFaults;
 
-pub use strongroom_cluster::{Certificates as ClusterCertificates, Officers, RENEWAL_PERIOD, Renewal, Slot};
+pub use strongroom_cluster::{Certificates as ClusterCertificates, Officers, RENEWAL_PERIOD, Renewal};
 
 /// The version of these messages. A command and a daemon with different versions return an error.
 pub(crate) const VERSION: u16 = 13;
@@ -286,6 +286,13 @@ pub enum ControlRequest {
         /// The most calls.
         limit: u16,
     },
+    /// Returns the key that an officer has registered for approvals: [`ControlResponse::ApprovalKey`].
+    ApprovalKey {
+        /// The cluster's name.
+        cluster: String,
+        /// The officer's name.
+        officer: UserName,
+    },
 }
 
 /// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
@@ -455,6 +462,8 @@ pub enum ControlResponse {
     Apis(Vec<AwsApi>),
     /// Failed calls, each with its origin.
     FailedCallsWithOrigins(Vec<(FailedCall, CallOrigin)>),
+    /// A public key, as SubjectPublicKeyInfo in DER; `None` if the officer has none, or doesn't exist.
+    ApprovalKey(Option<Vec<u8>>),
 }
 
 /// The result of comparing a password with a user's hash.

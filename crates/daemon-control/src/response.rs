@@ -55,6 +55,7 @@ from_response! {
     Slots: Slots(slots) => slots,
     Vec<AwsApi>: Apis(apis) => apis,
     SeededKms: SeededKms(seeded) => seeded,
+    Option<Vec<u8>>: ApprovalKey(key) => key,
     PasswordCheck: PasswordCheck(result) => result,
     QuorumSettings: QuorumSettings(settings) => settings,
     Vec<ObjectSummary>: Objects(objects) => objects,

@@ -10,8 +10,6 @@ use strongroom_model::{CloudHsmOptions, NodeId, Profile};
 
 use super::backup::UnservedCluster;
 
-use super::Slot;
-
 /// The status of a daemon.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Status {
@@ -40,6 +38,17 @@ pub struct Slots {
     pub clusters: BTreeMap<String, Slot>,
     /// Whether several clusters had slots in a lost file, and no record says which.
     pub is_unknown: bool,
+    /// The first slot that no machine uses, if the clusters are in etcd.
+    pub next: usize,
+}
+
+/// Where applications find a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Slot {
+    /// Nowhere: only commands reach the cluster.
+    Hidden,
+    /// At this position of `client.toml`.
+    At(usize),
 }
 
 /// The status of a cluster.

@@ -91,6 +91,11 @@ impl Trouble {
     /// The text of the daemon's trouble while it can't reach etcd, which disconnects all its nodes.
     pub const ETCD_UNREACHABLE: &str = "The daemon can't reach etcd";
 
+    /// Returns the text of the daemon's trouble while a name means another cluster on another machine.
+    pub fn name_conflict_text(cluster: &str) -> String {
+        format!("The name {cluster} means different clusters on different machines")
+    }
+
     /// Creates a trouble without a cause and a time.
     pub const fn new(severity: Severity, text: String, about: About) -> Self {
         Self { severity, text, cause: None, since_ms: None, about }

@@ -41,6 +41,9 @@ pub enum ClientFileError {
 }
 
 impl ClientFile {
+    /// How the name of a table starts that only fills a slot. No cluster's name has a period.
+    pub const UNUSED: &str = "unused.";
+
     /// Parses a file. The settings aren't checked, because an edit may complete them.
     ///
     /// # Errors

@@ -71,6 +71,10 @@ pub struct ListedCluster {
     /// Whether `secrets.json` must have an entry for it.
     #[serde(skip_serializing_if = "is_default")]
     pub has_saved_passwords: bool,
+    /// Whether etcd has lost changes of it, and the daemon hasn't served it since. Then etcd's record of a
+    /// deletion, or its cluster with this name, may be of another cluster.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_lost: bool,
 }
 
 /// A file that the daemon can't recreate with the same content.

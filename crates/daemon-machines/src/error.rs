@@ -38,6 +38,9 @@ pub enum MachinesError {
         /// The cluster's name.
         cluster: String,
     },
+    /// Stores lack acknowledged changes. Each text names some, and says what to do.
+    #[error("{}", .0.join(". Also "))]
+    Stopped(Vec<String>),
     /// A cluster in etcd can't be opened.
     #[error("cluster {name} at {etcd}: {error}")]
     Cluster {

@@ -2,6 +2,7 @@
 //!
 //! A machine writes a request, and any other that has the image answers with the next part.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::time::{Duration, Instant};
 
@@ -9,10 +10,11 @@ use strongroom_cluster::MAX_IMAGE;
 use strongroom_daemon_backups::{BackupError, Backups, OtherMachines};
 use strongroom_daemon_home::KeyRing;
 use strongroom_formats::v2::{ImagePart, ImageRequest};
-use strongroom_store::etcd::{EtcdRecord, Operation, Transaction};
+use strongroom_store::SharedStore;
+use strongroom_store::etcd::{DaemonId, EtcdRecord, Operation, Transaction};
 
 use super::invitation::{decode, encode};
-use super::{MachinesError, SharedStores};
+use super::{BACKUPS, MachinesError, SharedStores};
 
 /// The length of a part, in bytes. It fits into a transaction of etcd.
 const PART: u64 = 1024 * 1024;
@@ -37,6 +39,7 @@ impl SharedStores {
             image.take(PART).read_to_end(&mut content).ok().map(|_| (len, content))
         };
         let Some((len, content)) = read() else { return Ok(false) };
+
         let part = ImagePart { request: wanted, len, content };
         let transaction = Transaction {
             when: vec![(request.key.clone(), request.changed)],
@@ -46,7 +49,14 @@ impl SharedStores {
             ],
             ..Transaction::default()
         };
-        self.transact(transaction).map(|answer| answer.succeeded)
+        Ok(self.transact(transaction)?.succeeded)
+    }
+
+    /// Returns the part of an image that begins at `from`.
+    fn part(&self, id: &str, from: u64) -> Result<ImagePart, BackupError> {
+        let part = self.request(&ImageRequest { id: id.to_owned(), from });
+        let part = part.map_err(|error| BackupError::OtherMachines(error.into()))?;
+        part.ok_or_else(|| BackupError::MachineUnreachable { id: id.to_owned() })
     }
 
     /// Requests a part of an image, and waits for it. Returns `None` if no machine sends it.
@@ -60,7 +70,7 @@ impl SharedStores {
             let answer = self.transact(Transaction { then, ..Transaction::default() })?;
             let found =
                 answer.records.first().map(|record| decode::<ImagePart>(&record.value)).transpose()?;
-            let is_over = Instant::now() >= deadline;
+            let is_over = Instant::now() >= deadline || self.running().is_empty();
             if found.is_some() || is_over {
                 let then = vec![Operation::Delete(wish), Operation::Delete(part)];
                 self.transact(Transaction { then, ..Transaction::default() })?;
@@ -77,9 +87,7 @@ impl OtherMachines for SharedStores {
         let _requesting = self.requesting.lock();
         let mut from = 0;
         loop {
-            let part = self.request(&ImageRequest { id: id.to_owned(), from });
-            let part = part.map_err(|error| BackupError::OtherMachines(error.into()))?;
-            let part = part.ok_or_else(|| BackupError::MachineUnreachable { id: id.to_owned() })?;
+            let part = self.part(id, from)?;
             to.write_all(&part.content).map_err(|error| BackupError::OtherMachines(error.into()))?;
             from += part.content.len() as u64;
             if from >= part.len {
@@ -89,6 +97,19 @@ impl OtherMachines for SharedStores {
                 return Err(BackupError::ChangedWhileCopied { id: id.to_owned() });
             }
         }
+    }
+
+    fn probe(&self, id: &str) -> Result<(), BackupError> {
+        let _requesting = self.requesting.lock();
+        // The part after the end is empty.
+        self.part(id, u64::MAX).map(drop)
+    }
+
+    fn running(&self) -> BTreeSet<DaemonId> {
+        // Every daemon opens the list of backups.
+        let lists = self.open_records().into_iter().filter(|(name, _)| *name == BACKUPS);
+        let others = lists.flat_map(|(_, store)| store.others());
+        others.filter(|other| other.is_reachable).map(|other| other.id).collect()
     }
 
     fn have_replaced(&self, keys: &KeyRing) -> bool {

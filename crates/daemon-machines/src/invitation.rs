@@ -127,9 +127,8 @@ impl SharedStores {
         let delete = Operation::Delete(message.key.clone());
         let when = vec![(message.key.clone(), message.changed)];
         let Some(invitation) = answer.records.first() else {
-            return self
-                .transact(Transaction { when, then: vec![delete], ..Transaction::default() })
-                .map(drop);
+            self.transact(Transaction { when, then: vec![delete], ..Transaction::default() })?;
+            return Ok(());
         };
         let when = [when, vec![(invitation_key.clone(), invitation.changed)]].concat();
         let (state, sealed) = invitation.value.split_first().unwrap_or((&0, &[]));
@@ -138,6 +137,7 @@ impl SharedStores {
         let wish: v2::Acceptance = decode(&message.value)?;
         let mark =
             |state: State| Operation::Put(invitation_key.clone(), [&[state as u8][..], sealed].concat());
+
         let is_right = mac::compare(&proof(&known.secret, &wish.public_key), &wish.proof).is_ok();
         let then = if *state != State::Open as u8 || !is_right {
             vec![delete]
@@ -150,7 +150,8 @@ impl SharedStores {
             tracing::info!("a machine joins with an invitation");
             vec![delete, mark(State::Used), Operation::Put(self.key("k/", &id), sealed)]
         };
-        self.transact(Transaction { when, then, ..Transaction::default() }).map(drop)
+        self.transact(Transaction { when, then, ..Transaction::default() })?;
+        Ok(())
     }
 
     /// Deletes old invitations.
@@ -169,7 +170,8 @@ impl SharedStores {
         if then.is_empty() {
             return Ok(());
         }
-        self.transact(Transaction { then, ..Transaction::default() }).map(drop)
+        self.transact(Transaction { then, ..Transaction::default() })?;
+        Ok(())
     }
 }
 

@@ -10,7 +10,7 @@ use strongroom_daemon_home::{AwsApi, Home, HomeError};
 use strongroom_store::SledStore;
 use strongroom_store::etcd::{Operation, Transaction};
 
-use super::records::copy_missing;
+use super::records::{copy_missing, forget_acknowledged};
 use super::{MachinesError, SetupError, SharedStores};
 
 /// Exists while the next start is to leave etcd.
@@ -41,6 +41,7 @@ pub fn leave(home: &Home, root: &SealingKey) -> Result<(), SetupError> {
                 copy_missing(&*store, &local).map_err(failed)?;
             }
         }
+        forget_acknowledged(home)?;
         let settings = home.store_settings();
         fs::remove_file(&settings).map_err(|error| HomeError::io("remove", &settings, error))?;
         // Nobody needs what is left there.

@@ -5,10 +5,13 @@
 
 #![forbid(unsafe_code)]
 
+mod clusters;
 mod error;
+mod history;
 mod images;
 mod invitation;
 mod joining;
+mod layout;
 mod leaving;
 mod offline;
 mod records;
@@ -16,10 +19,13 @@ mod root_keys;
 mod settings;
 mod stores;
 
+pub use clusters::Fate;
 pub use error::{MachinesError, SetupError};
+pub use history::StoppedStores;
 pub use joining::{JoinError, join};
+pub use layout::{Layout, MachineLayout};
 pub use leaving::{leave, leave_at_next_start};
 pub use offline::{accept_older, accepted_clusters, accepted_marker, acknowledged_clusters, use_etcd};
-pub use records::{AdoptError, DamagedRecords};
+pub use records::{AdoptError, BACKUPS, DamagedRecords};
 pub use root_keys::published_keys;
 pub use stores::{Messages, SharedStores, own_address};

@@ -8,11 +8,13 @@ use std::sync::Arc;
 
 use strongroom_cluster::SealedStore;
 use strongroom_daemon_home::{AwsApi, Home, HomeError};
-use strongroom_store::etcd::{AcknowledgedFile, EtcdRecord, EtcdStore};
+use strongroom_store::etcd::{AcknowledgedFile, EtcdParts, EtcdRecord, EtcdStore};
 use strongroom_store::{SharedStore, SledStore, Snapshot, Store, StoreError, Write};
 
 use super::{SetupError, SharedStores};
 
+/// The name of the list of backups.
+pub const BACKUPS: &str = "backups";
 /// The extension of the files that say what this daemon has acknowledged.
 const MEMO: &str = "records";
 
@@ -49,10 +51,22 @@ impl SharedStores {
         }
     }
 
-    fn raw_records(&self, name: &str) -> Result<Arc<EtcdStore>, StoreError> {
-        let prefix = self.key("r/", &[name.as_bytes(), b"/"].concat());
+    /// Returns the records that are in use, with their names.
+    pub(super) fn open_records(&self) -> Vec<(&'static str, Arc<EtcdStore>)> {
+        let opened = self.opened_records.lock();
+        opened.iter().filter_map(|(name, store)| Some((*name, store.upgrade()?))).collect()
+    }
+
+    pub(super) fn records_parts(&self, name: &str) -> EtcdParts {
+        let key = |kind| self.key(kind, &[name.as_bytes(), b"/"].concat());
         let memo = AcknowledgedFile::new(&self.home.shared().join(name).with_extension(MEMO));
-        self.open_at(prefix, memo).map(Arc::new)
+        self.parts(key("r/"), key("a/r/"), memo)
+    }
+
+    fn raw_records(&self, name: &'static str) -> Result<Arc<EtcdStore>, StoreError> {
+        let store = Arc::new(EtcdStore::open(self.records_parts(name))?);
+        self.opened_records.lock().insert(name, Arc::downgrade(&store));
+        Ok(store)
     }
 
     /// Opens the records of an AWS API. Those that are in the home directory move to etcd.
@@ -107,8 +121,7 @@ fn remove(local: &Path) -> io::Result<()> {
     gone(fs::remove_dir_all(&moved))
 }
 
-/// Forgets what this daemon has acknowledged of all records, after somebody has accepted an older state of
-/// etcd.
+/// Forgets what this daemon has acknowledged of all records.
 pub(crate) fn forget_acknowledged(home: &Home) -> Result<(), HomeError> {
     let folder = home.shared();
     let unreadable = |error| HomeError::io("read", &folder, error);

@@ -7,6 +7,9 @@
 //! | `/g` | identifies the installation |
 //! | `/e` | the key ring ([`root_keys`](super::root_keys)) |
 //! | `/n/` + name | a cluster exists, or is being created. Its revision tells namesakes apart |
+//! | `/d/` + name | the cluster was deleted ([`clusters`](super::clusters)) |
+//! | `/s` | the slots and names of all machines ([`layout`](super::layout)) |
+//! | `/a/c/` + tag + `/`, `/a/r/` + name + `/` | the beginning of a store's checkpoints |
 //! | `/c/` + tag + `/` | the beginning of a cluster's keys |
 //! | `/r/` + name + `/` | the beginning of the keys of other records ([`records`](super::records)) |
 //! | `/i/`, `/j/`, `/k/` + id | invitations, and the messages between the machines |
@@ -14,10 +17,10 @@
 //!
 //! Names of clusters are encrypted. A tag is the beginning of an encrypted name.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use strongroom_cluster::RecordKeyCipher;
@@ -27,17 +30,16 @@ use strongroom_daemon_home as home;
 use strongroom_daemon_home::Home;
 use strongroom_os::files::PRIVATE_FOLDER;
 use strongroom_os::process::host_name;
+use strongroom_store::StoreError;
 use strongroom_store::etcd::{
-    AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdRevision, EtcdStore, KeyCipher, Memo,
-    Operation, Transaction, TxnResponse,
+    AcknowledgedFile, DaemonId, EtcdClient, EtcdParts, EtcdRecord, EtcdStore, KeyCipher, Operation,
+    Transaction, TxnResponse,
 };
-use strongroom_store::{Store, StoreError};
 
+use super::clusters::Creation;
+use super::layout::{KnownLayout, LAYOUT};
 use super::root_keys::KEY_RING;
 use super::{MachinesError, SetupError, settings};
-
-/// The length of a tag.
-const TAG: usize = 25;
 
 /// The stores of an installation.
 pub struct SharedStores {
@@ -46,15 +48,20 @@ pub struct SharedStores {
     client: Arc<dyn EtcdClient>,
     prefix: String,
     pub(super) daemon: DaemonId,
-    cipher: Arc<RecordKeyCipher>,
+    pub(super) cipher: Arc<RecordKeyCipher>,
     pub(super) invitations: SealingKey,
     pub(super) records: SealingKey,
     /// Held while this machine requests an image.
     pub(super) requesting: Mutex<()>,
     /// The key ring when etcd last answered.
     pub(super) key_ring: Mutex<Option<EtcdRecord>>,
-    /// When each cluster that this daemon has opened was created.
-    opened: Mutex<HashMap<String, EtcdRevision>>,
+    /// The names of the clusters when etcd last answered.
+    pub(super) names: Mutex<Vec<String>>,
+    pub(super) layout: Mutex<KnownLayout>,
+    /// The creation of each cluster that this daemon has opened.
+    pub(super) opened: Mutex<HashMap<String, Creation>>,
+    /// The stores of other records that this daemon has opened last, by their names.
+    pub(super) opened_records: Mutex<BTreeMap<&'static str, Weak<EtcdStore>>>,
 }
 
 /// What other machines have written for this one.
@@ -107,14 +114,19 @@ impl SharedStores {
             records: root.derive("records in etcd"),
             requesting: Mutex::default(),
             key_ring: Mutex::default(),
+            names: Mutex::default(),
+            layout: Mutex::default(),
             opened: Mutex::default(),
+            opened_records: Mutex::default(),
         };
+
         let own = root.derive("installation in etcd").to_bytes()[..16].to_vec();
         let key = stores.key("g", &[]);
         let answer = stores.transact(Transaction {
             when: vec![(key.clone(), 0)],
             then: vec![Operation::Put(key.clone(), own.clone())],
             otherwise: vec![Operation::Get(key)],
+            ..Transaction::default()
         })?;
         if !answer.succeeded && answer.records.first().is_none_or(|found| found.value != own) {
             return Err(MachinesError::OtherInstallation { etcd: stores.settings.etcd });
@@ -128,24 +140,31 @@ impl SharedStores {
         &self.settings
     }
 
+    /// Returns the ID of this machine's daemon.
+    pub const fn daemon(&self) -> DaemonId {
+        self.daemon
+    }
+
     /// Returns what is new on other machines.
     pub fn look(&self) -> Result<Messages, MachinesError> {
         let [names, joining, images] = ["n/", "j/", "w/"].map(|kind| self.key(kind, &[]));
         let key_ring = self.key(KEY_RING, &[]);
         let mut then = [&names, &joining, &images].map(|prefix| Operation::GetAll(prefix.clone())).to_vec();
-        then.push(Operation::Get(key_ring.clone()));
+        then.extend([Operation::Get(key_ring.clone()), Operation::Get(self.key(LAYOUT, &[]))]);
         let answer = self.transact(Transaction { then, ..Transaction::default() })?;
-        *self.key_ring.lock() = answer.records.iter().find(|record| record.key == key_ring).cloned();
+        *self.key_ring.lock() = answer.record(&key_ring).cloned();
+        self.note_layout(&answer);
+
         let name = |record: &EtcdRecord| {
             let name = self.cipher.decrypt(record.key.strip_prefix(&names[..])?)?;
             String::from_utf8(name).ok()
         };
         let mut clusters: Vec<_> = answer.records.iter().filter_map(name).collect();
         clusters.sort();
-        let is_replaced = |record: &EtcdRecord| {
-            name(record)
-                .filter(|name| self.opened.lock().get(name).is_some_and(|created| *created < record.changed))
-        };
+        self.names.lock().clone_from(&clusters);
+
+        let is_replaced =
+            |record: &EtcdRecord| name(record).filter(|name| self.is_replaced(name, record.changed));
         let replaced = answer.records.iter().filter_map(is_replaced).collect();
         let under = |prefix: &[u8]| {
             answer.records.iter().filter(|record| record.key.starts_with(prefix)).cloned().collect()
@@ -153,71 +172,18 @@ impl SharedStores {
         Ok(Messages { clusters, replaced, joining: under(&joining), images: under(&images) })
     }
 
-    /// Opens the store of a cluster. `is_new` also adds its name.
-    pub fn store(&self, name: &str, is_new: bool) -> Result<Arc<dyn Store>, StoreError> {
-        let key = self.key("n/", &self.cipher.encrypt(name.as_bytes()));
-        let put = is_new.then(|| Operation::Put(key.clone(), vec![1]));
-        let transaction = Transaction {
-            when: vec![(key.clone(), 0)],
-            then: put.into_iter().chain([Operation::Get(key.clone())]).collect(),
-            otherwise: vec![Operation::Get(key)],
-        };
-        let answer = self.client.transact(&transaction).map_err(|error| StoreError::from(&error))?;
-        if let Some(created) = answer.records.first().map(|record| record.changed) {
-            // What this daemon acknowledged before the creation was of a deleted cluster with the same name.
-            let mut memo = self.memo(name);
-            if memo.read()?.is_some_and(|last| last.cluster == answer.cluster && last.etcd < created) {
-                memo.write(None)?;
-            }
-            self.opened.lock().insert(name.to_owned(), created);
-        }
-        Ok(Arc::new(self.store_of(name)?))
-    }
-
-    /// Opens the store of a cluster that etcd has.
-    pub fn store_of(&self, name: &str) -> Result<EtcdStore, StoreError> {
-        self.open_at(self.cluster_prefix(&self.cipher.encrypt(name.as_bytes())), self.memo(name))
-    }
-
-    /// Opens the store whose keys begin so.
-    pub(super) fn open_at(&self, prefix: Vec<u8>, memo: AcknowledgedFile) -> Result<EtcdStore, StoreError> {
-        EtcdStore::open(EtcdParts {
+    /// Returns the parts of the store whose keys and checkpoints begin so.
+    pub(super) fn parts(&self, prefix: Vec<u8>, checkpoints: Vec<u8>, memo: AcknowledgedFile) -> EtcdParts {
+        EtcdParts {
             client: Arc::clone(&self.client),
             prefix,
+            checkpoints,
             cipher: Arc::<RecordKeyCipher>::clone(&self.cipher),
             daemon: self.daemon,
             machine: host_name(),
             place: self.place(),
             memo: Box::new(memo),
-        })
-    }
-
-    /// Deletes a cluster with all of its records.
-    pub fn remove(&self, name: &str) -> Result<(), MachinesError> {
-        let name_key = self.cipher.encrypt(name.as_bytes());
-        let then = vec![
-            Operation::DeleteAll(self.cluster_prefix(&name_key)),
-            Operation::Delete(self.key("n/", &name_key)),
-        ];
-        self.transact(Transaction { then, ..Transaction::default() })?;
-        self.opened.lock().remove(name);
-        Ok(self.memo(name).write(None)?)
-    }
-
-    /// Forgets what this daemon has acknowledged of a cluster that was removed.
-    pub fn forget(&self, name: &str) {
-        self.opened.lock().remove(name);
-        if let Err(error) = self.memo(name).write(None) {
-            tracing::warn!("{error}");
         }
-    }
-
-    fn memo(&self, name: &str) -> AcknowledgedFile {
-        AcknowledgedFile::new(&self.home.shared_commit_marker(name))
-    }
-
-    fn cluster_prefix(&self, name_key: &[u8]) -> Vec<u8> {
-        [self.key("c/", &name_key[..TAG]), b"/".to_vec()].concat()
     }
 
     /// Returns a key of the installation.
@@ -225,8 +191,8 @@ impl SharedStores {
         [self.prefix.as_bytes(), b"/", kind.as_bytes(), rest].concat()
     }
 
-    pub(super) fn transact(&self, transaction: Transaction) -> Result<TxnResponse, MachinesError> {
-        self.client.transact(&transaction).map_err(|error| StoreError::from(&error).into())
+    pub(super) fn transact(&self, transaction: Transaction) -> Result<TxnResponse, StoreError> {
+        self.client.transact(&transaction).map_err(|error| StoreError::from(&error))
     }
 
     /// Returns the time in seconds since 1970.

@@ -64,7 +64,8 @@ impl AuditedRequest {
             | R::FailedCallsWithOrigins { .. }
             | R::ReportRefusals | R::ServesHttps | R::RecordAwsCalls { .. } | R::AwsResources
             | R::IsUsed | R::UnfiredFaults | R::CheckPassword { .. } | R::QuorumSettings { .. }
-            | R::NoteWriting(_) | R::Slots | R::SetHidden { .. } | R::InactiveApis => return None,
+            | R::NoteWriting(_) | R::Slots | R::SetHidden { .. } | R::InactiveApis
+            | R::ApprovalKey { .. } => return None,
         })
     }
 

@@ -115,11 +115,14 @@ impl RequestHandler {
             ControlRequest::QuorumSettings { cluster } => {
                 self.manager.quorum_settings(&cluster).map(ControlResponse::QuorumSettings)
             }
+            ControlRequest::ApprovalKey { cluster, officer } => {
+                self.manager.approval_key(&cluster, &officer).map(ControlResponse::ApprovalKey)
+            }
             ControlRequest::NoteWriting(file) => {
                 self.manager.note_writing(file);
                 Ok(ControlResponse::Done)
             }
-            ControlRequest::Slots => Ok(ControlResponse::Slots(self.manager.record_slots())),
+            ControlRequest::Slots => Ok(ControlResponse::Slots(self.manager.record_slots(true))),
             ControlRequest::SetHidden { cluster, is_hidden } => {
                 self.manager.set_hidden(&cluster, is_hidden).map(|()| ControlResponse::Done)
             }

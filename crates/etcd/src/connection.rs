@@ -328,6 +328,12 @@ fn request(transaction: &Transaction) -> Txn {
     let unchanged = |(key, changed): &(Vec<u8>, EtcdRevision)| {
         Compare::mod_revision(key.clone(), CompareOp::Equal, *changed)
     };
+    let not_before = |(key, earliest): &(Vec<u8>, EtcdRevision)| {
+        Compare::mod_revision(key.clone(), CompareOp::Greater, earliest - 1)
+    };
+    let conditions =
+        transaction.when.iter().map(unchanged).chain(transaction.not_before.iter().map(not_before));
+
     let all = |prefix: &[u8]| end_of(prefix);
     let operation = |operation: &Operation| match operation {
         Operation::Put(key, value) => TxnOp::put(key.clone(), value.clone(), None::<PutOptions>),
@@ -341,7 +347,7 @@ fn request(transaction: &Transaction) -> Txn {
         }
     };
     Txn::new()
-        .when(transaction.when.iter().map(unchanged).collect::<Vec<_>>())
+        .when(conditions.collect::<Vec<_>>())
         .and_then(transaction.then.iter().map(operation).collect::<Vec<_>>())
         .or_else(transaction.otherwise.iter().map(operation).collect::<Vec<_>>())
 }

@@ -56,6 +56,7 @@ macro_rules! later {
 
 // Format 1 had none of them.
 later!(Head Fence Presence LargeCommit Part Machine NodeStates Invitation Acceptance JoiningFiles ImageRequest ImagePart Image);
+later!(Layout);
 
 /// The reason why stored bytes can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -20,7 +20,7 @@ pub use image::{
 pub use policy::{HsmType, Mode, Policy, Profile, Quirks, QuorumSettings};
 pub use shared::{
     Acceptance, Fence, Head, ImagePart, ImageRequest, Invitation, JoiningFile, JoiningFiles, LargeCommit,
-    LoggedIn, Machine, MachineNode, NodeStates, Part, PartWrite, Presence,
+    Layout, LoggedIn, Machine, MachineLayout, MachineNode, NodeStates, Part, PartWrite, Presence,
 };
 
 use crate::cbor::attributes;

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 
 use strongroom_formats::v2::{
-    Fence, Head, ImagePart, ImageRequest, LargeCommit, LoggedIn, Machine, MachineNode, NodeStates, Part,
-    PartWrite, Presence, Role,
+    Fence, Head, ImagePart, ImageRequest, LargeCommit, Layout, LoggedIn, Machine, MachineLayout, MachineNode,
+    NodeStates, Part, PartWrite, Presence, Role,
 };
 use strongroom_formats::{Stored, read, write};
 
@@ -53,4 +53,18 @@ fn machines() {
     check(&Machine { name: "one".to_owned(), nodes }, "82636f6e658282006d31302e302e302e313a323232338101");
     let logged_in = vec![LoggedIn { role: Role::CryptoUser, user: "bob".to_owned() }];
     check(&NodeStates { disconnected: vec![2], logged_in }, "82810281820163626f62");
+}
+
+#[test]
+fn layout_keeps_its_bytes() {
+    let machine = MachineLayout {
+        daemon: [1; 16],
+        host: "h".to_owned(),
+        slots: [(0, "a".to_owned())].into(),
+        local_clusters: ["b".to_owned()].into(),
+    };
+    check(
+        &Layout { slots: [(2, "a".to_owned())].into(), machines: vec![machine] },
+        "82a1026161818450010101010101010101010101010101016168a1006161816162",
+    );
 }

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_store::etcd::{
-    CURRENT_FOR, DaemonId, EtcdClient, EtcdError, EtcdRecord, EtcdRevision, EtcdStore, MemoryEtcd,
-    MemoryMemo, Operation, ProgramId, Signal, Transaction, TxnResponse, Watch, Watcher,
+    CURRENT_FOR, DaemonId, EtcdClient, EtcdContent, EtcdError, EtcdRecord, EtcdRevision, EtcdStore,
+    MemoryEtcd, MemoryMemo, Operation, ProgramId, Signal, Transaction, TxnResponse, Watch, Watcher,
 };
 use strongroom_store::{Commit, MAX_VALUE, News, SharedStore, Store, StoreError, Write};
 
@@ -15,6 +15,8 @@ use strongroom_store::{Commit, MAX_VALUE, News, SharedStore, Store, StoreError, 
 mod in_etcd;
 #[path = "several_daemons/logouts.rs"]
 mod logouts;
+#[path = "several_daemons/snapshots.rs"]
+mod snapshots;
 
 use in_etcd::open_at;
 
@@ -236,6 +238,8 @@ struct Altered {
     /// Whether requests get no answer, and those that reach etcd later.
     is_late: AtomicBool,
     late: Mutex<Vec<Transaction>>,
+    /// The content from which reads are served instead of the present one.
+    outdated: Mutex<Option<EtcdContent>>,
     calls: AtomicUsize,
     /// Whether waiting only advances the time.
     skips_waits: bool,
@@ -267,7 +271,11 @@ impl EtcdClient for Altered {
             self.late.lock().push(transaction.clone());
             return Err(EtcdError::NoAnswer("late".to_owned()));
         }
-        self.etcd.transact(transaction)
+        let is_read = |operation: &Operation| matches!(operation, Operation::Get(_) | Operation::GetAll(_));
+        match &mut *self.outdated.lock() {
+            Some(outdated) if transaction.then.iter().all(is_read) => outdated.transact(transaction),
+            _ => self.etcd.transact(transaction),
+        }
     }
 
     fn page(
@@ -384,6 +392,7 @@ fn etcd_restore_stops_daemons_with_unknown_losses() {
     drop((one, two));
     let refused = open_at(&client, 2, &[2], &two_remembers).map(drop).unwrap_err().to_string();
     assert!(refused.contains("another machine has acknowledged"), "{refused}");
+    EtcdStore::accept_history(in_etcd::parts_at(&client, 1, &[1], &MemoryMemo::default())).unwrap();
     let accepted = open(&client, 1);
     assert_eq!(accepted.load().unwrap().revision, 1);
     open_at(&client, 2, &[2], &two_remembers).unwrap();

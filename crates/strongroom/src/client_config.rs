@@ -15,9 +15,6 @@ use strongroom_model::{NodeId, ProfileSettings, is_managed_cluster, is_service_c
 use crate::error::{CliError, ErrorCode};
 use crate::{daemon, files, secrets};
 
-/// How the name of a table starts that only fills a slot. No cluster's name has a period.
-pub(crate) const UNUSED: &str = "unused.";
-
 /// Writes the addresses of the daemon's clusters, and adds those that are for applications. The caller must
 /// hold the home directory's lock.
 pub(crate) fn update(home: &Home) -> Result<(), CliError> {
@@ -183,18 +180,22 @@ fn add_tables(file: &mut ClientFile, home: &Home, slots: &Slots, names: &[&str])
     missing.sort_by_key(|name| recorded_slot(name, slots).unwrap_or(usize::MAX));
 
     for name in missing {
-        let Some(slot) = recorded_slot(name, slots) else {
-            push_table(file, home, name);
-            continue;
-        };
-        for unused in file.slots().len()..=slot {
-            push_table(file, home, &format!("{UNUSED}{unused}"));
+        if let Some(slot) = recorded_slot(name, slots) {
+            fill_slots(file, home, slot + 1);
+            if file.slots()[slot].starts_with(ClientFile::UNUSED) {
+                file.set(slot, "name", *name);
+                continue;
+            }
         }
-        if file.slots()[slot].starts_with(UNUSED) {
-            file.set(slot, "name", *name);
-        } else {
-            push_table(file, home, name);
-        }
+        fill_slots(file, home, slots.next);
+        push_table(file, home, name);
+    }
+}
+
+/// Appends tables without a cluster until the file has `count` slots.
+fn fill_slots(file: &mut ClientFile, home: &Home, count: usize) {
+    for unused in file.slots().len()..count {
+        push_table(file, home, &format!("{}{unused}", ClientFile::UNUSED));
     }
 }
 
@@ -206,7 +207,7 @@ fn push_table(file: &mut ClientFile, home: &Home, name: &str) {
 
 fn recorded_slot(name: &str, slots: &Slots) -> Option<usize> {
     match slots.clusters.get(name) {
-        Some(Slot::At(slot)) => Some(*slot as usize),
+        Some(Slot::At(slot)) => Some(*slot),
         _ => None,
     }
 }

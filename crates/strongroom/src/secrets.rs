@@ -10,11 +10,13 @@ use std::path::PathBuf;
 use strongroom_daemon_control::{ControlRequest, call};
 pub(crate) use strongroom_daemon_home::{ApprovalKey, ClusterSecrets, UserSecret};
 use strongroom_daemon_home::{Home, ListedFile, SavedPasswords};
+use strongroom_model::UserName;
 use strongroom_os::files::{IfExists, PRIVATE, access, command_to_restrict, create};
 use strongroom_wire::QuorumSettings;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, ErrorCode};
+use crate::tokens::SigningKey;
 use crate::{daemon, files};
 
 /// Locks the secrets of a home directory until the file is closed.
@@ -44,11 +46,29 @@ pub(crate) fn quorum_settings(home: &Home, cluster: &str) -> Result<QuorumSettin
     Ok(call(home, ControlRequest::QuorumSettings { cluster: cluster.to_owned() })?)
 }
 
+/// Returns whether an officer has replaced or removed a saved approval key, such as on another machine.
+/// Without a daemon that can tell, this returns false, because approving needs no cluster.
+pub(crate) fn is_replaced(home: &Home, cluster: &str, officer: &UserName, saved: &ApprovalKey) -> bool {
+    let request = ControlRequest::ApprovalKey { cluster: cluster.to_owned(), officer: officer.clone() };
+    let Ok(registered) = call::<Option<Vec<u8>>>(home, request) else { return false };
+
+    // Signing reports a damaged key.
+    let Ok(public_key) = SigningKey::saved(home, saved).and_then(|key| key.public_key()) else {
+        return false;
+    };
+    registered.as_deref() != Some(&*public_key)
+}
+
 /// Returns whether the saved secrets of a cluster are enough to approve an operation. A password counts,
 /// because it can replace the officer's approval key.
 pub(crate) fn is_quorum(home: &Home, cluster: &str, saved: &ClusterSecrets) -> bool {
     let with_password = saved.officers().map(|officer| &officer.username);
-    let officers: BTreeSet<_> = with_password.chain(saved.approval_keys.keys()).collect();
+    let mut officers: BTreeSet<_> = with_password.collect();
+    for (officer, key) in &saved.approval_keys {
+        if !officers.contains(officer) && !is_replaced(home, cluster, officer, key) {
+            officers.insert(officer);
+        }
+    }
     if officers.len() < 2 {
         return false;
     }

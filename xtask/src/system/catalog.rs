@@ -13,6 +13,7 @@ pub(crate) const FIND_PYTHON: &str = "for python in /usr/bin/python3 python3; do
 /// start a service.
 const UNPACKED: &[(&str, &str)] = &[
     ("docker-registry", "docker-registry"),
+    ("etcd-client", "etcdctl"),
     ("etcd-server", "etcd"),
     ("haproxy", "haproxy"),
     ("nginx", "nginx"),
@@ -59,6 +60,7 @@ const HAS: &str = r#"has() { for one; do case $one in /*) [ -e "$one" ] ;; *) co
 
 /// Fedora's names for Go and for the packages that are unpacked, where they differ.
 const FEDORA: &[(&str, &str)] = &[
+    ("etcd-client", "etcd"),
     ("etcd-server", "etcd"),
     ("golang-go", "golang"),
     ("libengine-pkcs11-openssl", "openssl-pkcs11"),

@@ -122,6 +122,14 @@ pub(super) const LARGER: &[Row] = &[
         paths: &["crates/daemon/src/recovery/", "*/histories.py"],
     },
     Row {
+        tests: &["recovery::machine_facts", "recovery::machine_histories"],
+        needs: &[Debian(&["etcd-client"])],
+        paths: &[
+            "crates/daemon/src/manager/", "crates/daemon-machines/", "crates/store/src/etcd/",
+            "tests/recovery/etcd_server.py", "tests/recovery/machine_",
+        ],
+    },
+    Row {
         tests: &["released::kits"],
         needs: &[Debian(&[JDK, "git", "junit5"])],
         paths: &["crates/strongroom/src/commands/run", "crates/strongroom/src/commands/up/", "tests/released/"],

@@ -22,7 +22,7 @@ use crate::meta::Meta;
 use crate::record_sealer::{Fingerprint, OVERHEAD, RecordSealer};
 use crate::registers::Machine;
 use crate::stored::Persistent;
-use crate::{Cluster, ClusterError, Slot};
+use crate::{Cluster, ClusterError};
 
 /// More handles than any cluster uses. So the clock yields a handle above all earlier ones, without a record of
 /// them. It stays below 2^53, the limit of JSON's numbers, for a thousand years.
@@ -86,8 +86,7 @@ impl RestoreOptions {
         let mut nodes: Vec<_> = self.nodes.iter().copied().map(NodeId).collect();
         nodes.sort_unstable();
         nodes.dedup();
-        let slot = if self.is_hidden { Some(Slot::Hidden) } else { None };
-        Members { nodes, next: self.next_node.max(self.last_node() + 1), epoch: 1, slot }
+        Members { nodes, next: self.next_node.max(self.last_node() + 1), epoch: 1, is_hidden: self.is_hidden }
     }
 }
 

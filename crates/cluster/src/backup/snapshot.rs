@@ -7,7 +7,7 @@ use strongroom_formats::v2;
 use strongroom_model::{Hash, Role, UserName};
 use strongroom_node::state::{Record, RecordKey};
 
-use crate::{Cluster, Slot, keys};
+use crate::{Cluster, keys};
 
 /// A cluster's state. It shares its records with the cluster, so it needs little memory.
 pub struct Backup {
@@ -43,7 +43,7 @@ impl Cluster {
         let revision = self.info().revision;
         let members = self.coordinator.registers.read().members.clone();
         let nodes = members.nodes.iter().map(|node| (node.0, None)).collect();
-        let is_hidden = if members.slot == Some(Slot::Hidden) { Some(true) } else { None };
+        let is_hidden = if members.is_hidden { Some(true) } else { None };
         let layout = v2::ClusterLayout {
             name: self.name().to_owned(),
             nodes,

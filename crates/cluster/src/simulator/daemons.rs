@@ -208,7 +208,7 @@ impl World {
             self.kill();
             self.disk.recover();
             if let Some(several) = &self.several {
-                several.link.accept();
+                several.link.accept().map_err(|error| error.to_string())?;
             }
             self.open()?;
             self.go_to_any(at);

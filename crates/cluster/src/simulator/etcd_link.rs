@@ -84,8 +84,22 @@ impl EtcdLink {
     }
 
     /// Has the daemon rely on the present etcd, as `strongroom store accept` does.
-    pub(super) fn accept(&self) {
-        *self.memo.0.lock() = None;
+    pub(super) fn accept(self: &Arc<Self>) -> Result<(), StoreError> {
+        EtcdStore::accept_history(self.parts())
+    }
+
+    fn parts(self: &Arc<Self>) -> EtcdParts {
+        EtcdParts {
+            client: Arc::<Self>::clone(self),
+            prefix: PREFIX.to_vec(),
+            checkpoints: b"/checkpoints/".to_vec(),
+            // Records are encrypted anyway. With plain keys the simulator can read which ones there are.
+            cipher: Arc::new(PlainKeys),
+            daemon: DaemonId([self.daemon; 16]),
+            machine: format!("machine-{}", self.daemon),
+            place: vec![self.daemon],
+            memo: Box::new(self.memo.clone()),
+        }
     }
 
     /// Slows the daemon's clock, and cuts its connection.
@@ -217,17 +231,7 @@ impl EtcdClient for EtcdLink {
 
 impl SimStore for EtcdLink {
     fn open(self: Arc<Self>) -> Result<Arc<dyn Store>, StoreError> {
-        let store = EtcdStore::open(EtcdParts {
-            client: Arc::<Self>::clone(&self),
-            prefix: PREFIX.to_vec(),
-            // Records are encrypted anyway. With plain keys the simulator can read which ones there are.
-            cipher: Arc::new(PlainKeys),
-            daemon: DaemonId([self.daemon; 16]),
-            machine: format!("machine-{}", self.daemon),
-            place: vec![self.daemon],
-            memo: Box::new(self.memo.clone()),
-        })?;
-        Ok(Arc::new(store))
+        Ok(Arc::new(EtcdStore::open(self.parts())?))
     }
 
     fn trouble(&self, rng: &mut SeededRng) -> String {

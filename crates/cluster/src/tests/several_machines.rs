@@ -32,6 +32,7 @@ impl Machines {
 
     fn store(&self, machine: u8) -> Arc<dyn Store> {
         let parts = EtcdParts {
+            checkpoints: b"/checkpoints/".to_vec(),
             client: Arc::<MemoryEtcd>::clone(&self.etcd),
             prefix: b"/strongroom/c/".to_vec(),
             cipher: Arc::new(RecordKeyCipher::new(&Self::root())),

@@ -100,6 +100,7 @@ impl ClusterService {
             status.machine.is_none() && status.state != NodeState::Stopped && !self.hangs(status.node);
         let NodeStatus { mut state, mut faults, machine, .. } = status;
         faults.retain(|fault| fault != STOPPED && fault != DISCONNECTED);
+
         let cause = match machine {
             Some(machine) if state != NodeState::Running => {
                 Some(format!("Its machine {machine} has stopped it, or can't reach etcd"))
@@ -111,7 +112,11 @@ impl ClusterService {
             }
             None if lacks_etcd => {
                 state = NodeState::Disconnected;
-                Some("This machine can't reach etcd".to_owned())
+                let cause = match self.cluster.stopped() {
+                    Some(_) => "The daemon has stopped serving the cluster",
+                    None => "This machine can't reach etcd",
+                };
+                Some(cause.to_owned())
             }
             None => cause.map(str::to_owned),
         };
@@ -123,8 +128,11 @@ impl ClusterService {
         injected.is_some_and(|injected| injected.hangs)
     }
 
-    /// Returns whether a node of this machine is disconnected without a fault that says so.
+    /// Returns whether a node of this machine is disconnected because etcd is unreachable or unusable.
     fn lacks_etcd(&self, status: &NodeStatus) -> bool {
+        if self.cluster.stopped().is_some() {
+            return status.machine.is_none();
+        }
         status.state == NodeState::Running
             && self.cluster.is_shared()
             && self.cluster.nodes().iter().any(|own| own.id() == status.node && !own.is_connected())

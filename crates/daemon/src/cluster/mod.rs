@@ -264,6 +264,12 @@ impl ClusterService {
     fn node_statuses(&self) -> Vec<NodeStatus> {
         let own = |(id, node_entry): (&NodeId, &NodeEntry)| self.node_status(*id, node_entry);
         let mut nodes: Vec<_> = self.node_entries.lock().iter().map(own).collect();
+        if self.cluster.stopped().is_some() {
+            for node in nodes.iter_mut().filter(|node| node.state == NodeState::Running) {
+                node.state = NodeState::Disconnected;
+            }
+        }
+
         nodes.extend(self.cluster.other_nodes().into_iter().map(|other| NodeStatus {
             node: other.node,
             socket: PathBuf::new(),

@@ -1,7 +1,6 @@
 //! Lists in the inventory the stores that the daemon creates, and finds those that are lost.
 
 use strongroom_daemon_home::{AwsApi, InventoryFile, ListedCluster, ListedFile};
-use strongroom_model::is_service_cluster;
 
 use super::ClusterManager;
 use super::opening::OpenError;
@@ -26,6 +25,7 @@ impl ClusterManager {
             }
             listed.nodes = nodes;
             listed.is_shared = is_shared;
+            listed.is_lost = false;
         });
     }
 
@@ -48,21 +48,20 @@ impl ClusterManager {
         self.inventory().change(|inventory| inventory.clusters.remove(name));
     }
 
-    /// Notes that a cluster is gone from etcd. Only a service's cluster counts as lost then, because another
-    /// machine can delete any other.
-    pub(super) fn note_removal_from_etcd(&self, name: &str) {
-        if !is_service_cluster(name) {
-            self.unlist_cluster(name);
-        }
-    }
-
     /// Registers each listed cluster that the daemon doesn't have as unserved. That keeps its name taken,
     /// and makes `status` and backups report it.
     pub(crate) fn register_lost_clusters(&self) {
         self.clusters.add_unserved(
             || self.inventory().get().clusters.into_keys().collect(),
             |name| {
-                Unserved::cluster(name.to_owned(), &OpenError::Lost(self.home.cluster(name)), &self.backups)
+                let was_shared =
+                    self.inventory().get().clusters.get(name).is_some_and(|listed| listed.is_shared);
+                let error = if was_shared && self.stores().is_some() {
+                    OpenError::LostInEtcd
+                } else {
+                    OpenError::Lost(self.home.cluster(name))
+                };
+                Unserved::cluster(name.to_owned(), &error, &self.backups)
             },
         );
     }

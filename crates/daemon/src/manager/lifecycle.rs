@@ -152,6 +152,15 @@ impl ClusterManager {
         Ok(if is_right { PasswordCheck::Right } else { PasswordCheck::Wrong })
     }
 
+    /// Returns the public key with which an officer approves.
+    pub(crate) fn approval_key(
+        &self,
+        cluster: &str,
+        officer: &UserName,
+    ) -> Result<Option<Vec<u8>>, ManagerError> {
+        Ok(self.clusters.get(cluster)?.cluster().approval_key(officer))
+    }
+
     /// Returns a cluster's quorum values.
     pub(crate) fn quorum_settings(&self, cluster: &str) -> Result<QuorumSettings, ManagerError> {
         let settings = self.clusters.get(cluster)?.cluster().read(|state| Some(state.policy()?.quorum));

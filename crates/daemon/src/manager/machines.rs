@@ -1,43 +1,27 @@
 //! Clusters in etcd, which other machines serve, too.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use strongroom_cluster::{Cluster, ClusterError};
 use strongroom_crypto::password::HashCost;
-use strongroom_daemon_backups::Backups;
+use strongroom_daemon_backups::{Backups, OtherMachines};
 use strongroom_daemon_control::{ClusterStatus, Invited, StoreSettings};
-use strongroom_daemon_home::{Home, HomeError, KeyRing};
+use strongroom_daemon_home::{Home, HomeError, InventoryFile, KeyRing};
 use strongroom_daemon_machines::{
-    MachinesError, Messages, SharedStores, accepted_marker, leave_at_next_start, own_address,
+    BACKUPS, MachinesError, SharedStores, accepted_clusters, accepted_marker, leave_at_next_start,
+    own_address,
 };
 use strongroom_model::{is_managed_cluster, is_service_cluster};
+use strongroom_store::etcd::DaemonId;
 use strongroom_store::{SledStore, Snapshot, Store, StoreError, StoreFollower};
 
 use super::opening::{OpenError, Opened, cluster_names, open_cluster};
 use super::{ClusterManager, ManagerError, StartError, ending};
 use crate::cluster::{ClusterService, ServiceError};
 use crate::manager::clock::HsmClocks;
-
-/// The name of the list of backups in etcd.
-const BACKUPS: &str = "backups";
-/// How long opening a cluster isn't tried again after it failed, or while another machine creates it.
-const RETRY: Duration = Duration::from_secs(5);
-/// The interval at which old invitations are deleted.
-const TIDY_EVERY: Duration = Duration::from_secs(3600);
-
-/// What a thread remembers that follows other machines.
-#[derive(Default)]
-pub(crate) struct Followed {
-    /// When clusters that can't be opened are tried again.
-    later: BTreeMap<String, Instant>,
-    next_tidying: Option<Instant>,
-    /// The clusters that this daemon has stopped serving, because they need somebody's attention.
-    stopped: Vec<String>,
-}
 
 /// Why a cluster can't move to another store.
 #[derive(Debug, thiserror::Error)]
@@ -59,10 +43,30 @@ pub enum MoveError {
     Machines(#[from] MachinesError),
 }
 
+/// Carries out `store accept`, and checks that etcd has all other changes that were acknowledged.
+pub(super) fn check_histories(
+    home: &Home,
+    stores: &SharedStores,
+    inventory: &InventoryFile,
+) -> Result<(), MachinesError> {
+    for name in accepted_clusters(home) {
+        if !stores.has_checkpoint(&name)? {
+            inventory.change(|inventory| {
+                if let Some(listed) = inventory.clusters.get_mut(&name) {
+                    listed.is_lost = listed.is_shared;
+                }
+            });
+        }
+        stores.accept_history(&name)?;
+    }
+    stores.check_histories()
+}
+
 /// Opens a cluster in etcd.
 pub(crate) fn open_shared(
     home: &Home,
     stores: &SharedStores,
+    inventory: &InventoryFile,
     name: &str,
     keys: &KeyRing,
     clocks: &HsmClocks,
@@ -93,7 +97,16 @@ pub(crate) fn open_shared(
         cluster.skip_numbers().map_err(problem)?;
         fs::remove_file(&accepted).map_err(|error| HomeError::io("remove", &accepted, error))?;
     }
+
     let info = cluster.info();
+    // The ID of a cluster of the CloudHSM API is never used twice.
+    if let Some(listed) = inventory.get().clusters.get(name)
+        && (listed.is_lost || !listed.is_shared)
+        && listed.serial.as_ref().is_some_and(|serial| *serial != info.serial)
+        && !is_managed_cluster(name)
+    {
+        return Ok(Opened::Unserved(OpenError::OtherClusterInEtcd));
+    }
     tracing::info!(
         "opened cluster {name} in etcd: {} nodes here, {} in all, {} token objects, revision {}",
         cluster.own_nodes().len(),
@@ -290,91 +303,12 @@ impl ClusterManager {
         Ok(())
     }
 
-    /// Does what the work of other machines requires here. To be called every second, and more often after
-    /// this has returned true.
-    pub(crate) fn follow_machines(&self, followed: &mut Followed) -> bool {
-        let Some(stores) = self.stores() else { return false };
-        let mut is_copied = false;
-        match stores.look() {
-            Ok(Messages { clusters, replaced, joining, images }) => {
-                // A machine with the present keys answers instead.
-                for message in joining.into_iter().filter(|_| !self.has_outdated_keys()) {
-                    if let Err(problem) = stores.answer(&self.home, &self.keys(), &message) {
-                        tracing::warn!("a machine can't join: {problem}");
-                    }
-                }
-                for request in images {
-                    match stores.send_part(&self.backups, &request) {
-                        Ok(was_sent) => is_copied |= was_sent,
-                        Err(problem) => tracing::warn!("another machine can't copy a backup: {problem}"),
-                    }
-                }
-                self.follow_clusters(&stores, &clusters, &replaced, followed);
-            }
-            // The nodes notice that by themselves.
-            Err(problem) => tracing::debug!("{problem}"),
-        }
-        for service in self.clusters.all().iter().filter(|service| service.cluster().is_shared()) {
-            service.end_removed();
-            let name = service.cluster().name();
-            if let Some(why) = service.cluster().stopped()
-                && !followed.stopped.iter().any(|stopped| stopped == name)
-            {
-                tracing::error!("cluster {name} isn't served here any more: {why}");
-                service.stop();
-                followed.stopped.push(name.to_owned());
-            }
-        }
-        if followed.next_tidying.is_none_or(|next| Instant::now() >= next) {
-            followed.next_tidying = Some(Instant::now() + TIDY_EVERY);
-            let _ = stores.delete_old_invitations();
-        }
-        is_copied
-    }
-
-    /// Serves clusters that other machines have created, and ends those that they have removed.
-    fn follow_clusters(
-        &self,
-        stores: &SharedStores,
-        names: &[String],
-        replaced: &[String],
-        followed: &mut Followed,
-    ) {
+    /// Returns the other machines that run, or have nodes. A lost machine counts until its nodes are removed.
+    pub(crate) fn other_machines(&self, stores: &SharedStores) -> BTreeSet<DaemonId> {
+        let mut machines = stores.running();
         for service in self.clusters.all() {
-            let name = service.cluster().name().to_owned();
-            if service.cluster().is_shared() && (!names.contains(&name) || replaced.contains(&name)) {
-                tracing::info!("another machine has removed cluster {name}");
-                // A move or a removal by this daemon may just have done the same.
-                if service.end_at_once().is_ok() {
-                    drop(service);
-                    self.clusters.clear_away(&name, || {
-                        stores.forget(&name);
-                        self.note_removal_from_etcd(&name);
-                    });
-                    self.register_lost_clusters();
-                    followed.stopped.retain(|stopped| *stopped != name);
-                }
-            }
+            machines.extend(service.cluster().other_nodes().iter().map(|node| node.daemon));
         }
-        for name in names {
-            let is_later = followed.later.get(name).is_some_and(|later| Instant::now() < *later);
-            if is_later || self.clusters.served(name).is_some() {
-                continue;
-            }
-            if let Err(problem) = self.serve_shared(stores, name) {
-                tracing::warn!("{problem}");
-                followed.later.insert(name.clone(), Instant::now() + RETRY);
-            }
-        }
-    }
-
-    fn serve_shared(&self, stores: &SharedStores, name: &str) -> Result<(), OpenError> {
-        // One that couldn't be served may have been repaired.
-        let Ok(reservation) = self.clusters.reserve_again(name) else { return Ok(()) };
-        if reservation.is_of_unserved() && self.home.cluster(name).exists() {
-            return Ok(());
-        }
-        let opened = open_shared(&self.home, stores, name, &self.keys(), &self.clocks, self.hash_cost)?;
-        self.serve(reservation, opened)
+        machines
     }
 }

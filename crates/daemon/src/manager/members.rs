@@ -28,6 +28,7 @@ impl ClusterManager {
         cluster: &str,
         address: Option<Ipv4Addr>,
     ) -> Result<(NodeId, ClusterStatus), ManagerError> {
+        self.follow_creation(cluster);
         self.change_nodes(cluster, |service| {
             let node = service.add_node(address, Some(&self.backups))?;
             Ok((node, service.status()))

@@ -11,6 +11,7 @@ pub(crate) mod ending;
 mod error;
 pub(crate) mod expiry;
 pub(crate) mod fault_plans;
+mod following;
 pub(crate) mod inspection;
 pub(crate) mod inventory;
 mod lifecycle;
@@ -63,7 +64,7 @@ use registry::{NameReservation, Registry};
 use root_keys::KeyFiles;
 
 pub use error::{ManagerError, StartError};
-pub(crate) use machines::Followed;
+pub(crate) use following::Followed;
 
 /// How long calls may take when the daemon stops.
 const GRACE: Duration = Duration::from_secs(2);

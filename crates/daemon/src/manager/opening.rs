@@ -46,6 +46,15 @@ pub(crate) enum OpenError {
         path = .0.display()
     )]
     Lost(PathBuf),
+    #[error(
+        "etcd has neither the cluster nor a record of its deletion, so etcd was probably restored from a snapshot \
+         that lacks the cluster"
+    )]
+    LostInEtcd,
+    #[error(
+        "etcd has another cluster of that name than the one that was served last, which nobody has deleted"
+    )]
+    OtherClusterInEtcd,
     #[error("{} holds another cluster of that name than the one that was served last", .0.display())]
     OtherCluster(PathBuf),
     #[error("{}{error}", place(path, error))]

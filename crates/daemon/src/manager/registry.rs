@@ -77,13 +77,6 @@ impl Registry {
         problems.collect()
     }
 
-    /// Replaces the reason why a cluster can't be served.
-    pub(crate) fn update_problem(&self, name: &str, problem: Unserved) {
-        if let Some(Entry::Unserved(known)) = self.list.lock().entries.get_mut(name) {
-            *known = Arc::new(problem);
-        }
-    }
-
     /// Takes those of the names that are free for clusters that can't be served. `names` is called under the
     /// lock, so that no deletion can end in between.
     pub(crate) fn add_unserved(
@@ -100,6 +93,11 @@ impl Registry {
     /// Returns whether there is a cluster that works.
     pub(crate) fn has_any_served(&self) -> bool {
         self.list.lock().entries.values().any(|entry| !matches!(entry, Entry::Unserved(_)))
+    }
+
+    /// Returns whether there is a cluster with this name, in any state.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.list.lock().entries.contains_key(name)
     }
 
     /// Returns whether there is no cluster in any state.
@@ -242,9 +240,14 @@ impl<'a> NameReservation<'a> {
         self.unserved = None;
     }
 
+    /// Keeps the name when this is dropped, for a cluster that can't be served.
+    pub(crate) fn set_unserved(&mut self, problem: Unserved) {
+        self.unserved = Some(Arc::new(problem));
+    }
+
     /// Puts the cluster on the list. If the daemon has stopped meanwhile, the cluster is dropped, which stops
     /// its nodes.
-    pub(crate) fn fill(self, service: ClusterService) {
+    pub(crate) fn fill(&self, service: ClusterService) {
         let mut list = self.clusters.list.lock();
         if !list.is_closed {
             list.entries.insert(self.name.to_owned(), Entry::Served(Arc::new(service)));

@@ -39,7 +39,7 @@ impl ClusterManager {
 
     /// Opens a cluster in the home directory again.
     pub(crate) fn reopen(&self, name: &str) -> Result<(), ManagerError> {
-        let reservation = self.clusters.reserve_again(name)?;
+        let mut reservation = self.clusters.reserve_again(name)?;
         let opened = open(
             &self.home,
             name,
@@ -49,10 +49,12 @@ impl ClusterManager {
             &self.clocks,
             self.hash_cost,
         );
-        if let Err(error) = opened.map_err(OpenError::from).and_then(|opened| self.serve(reservation, opened))
+        if let Err(error) =
+            opened.map_err(OpenError::from).and_then(|opened| self.serve(&mut reservation, opened))
         {
-            self.clusters.update_problem(name, Unserved::cluster(name.to_owned(), &error, &self.backups));
+            reservation.set_unserved(Unserved::cluster(name.to_owned(), &error, &self.backups));
         }
+        drop(reservation);
         self.register_lost_clusters();
         Ok(())
     }
@@ -77,7 +79,7 @@ impl ClusterManager {
     /// Serves a cluster that was opened after the daemon's start.
     pub(super) fn serve(
         &self,
-        mut reservation: NameReservation<'_>,
+        reservation: &mut NameReservation<'_>,
         opened: Opened,
     ) -> Result<(), OpenError> {
         let cluster = match opened {

@@ -1,14 +1,17 @@
 //! Records the slots, so that no command has to guess them when it writes a new `client.toml`.
 //!
-//! The inventory has this machine's order, including the slots of deleted clusters. A cluster's own record
-//! says whether the cluster is hidden, and in etcd also which slot it has on all machines.
+//! The inventory has this machine's order, including the slots of deleted clusters. With etcd, the
+//! installation's layout has the slots of all machines. A cluster's own record says whether it's hidden.
 
+use std::collections::BTreeMap;
 use std::fs;
 
-use strongroom_cluster::{Cluster, ClusterError};
+use strongroom_cluster::Cluster;
 use strongroom_daemon_control::{Slot, Slots};
 use strongroom_daemon_home::{ClientFile, ListedFile};
+use strongroom_daemon_machines::{Layout, MachineLayout, SharedStores};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
+use strongroom_os::process::host_name;
 
 use super::listed_files::read_intact;
 use super::{ClusterManager, ManagerError};
@@ -26,27 +29,25 @@ impl ClusterManager {
         });
     }
 
-    /// Brings both records up to date with `client.toml`, and returns them.
-    pub(crate) fn record_slots(&self) -> Slots {
+    /// Brings the records up to date with `client.toml`, and returns them. `allocates` says that a command is
+    /// about to write the file, so new clusters get their slots in etcd.
+    pub(crate) fn record_slots(&self, allocates: bool) -> Slots {
         self.list_slots();
         let inventory = self.inventory().get();
-
         let mut slots = Slots { order: inventory.slots, ..Slots::default() };
-        for service in self.clusters.all() {
-            let cluster = service.cluster();
-            let name = cluster.name();
-            if let Err(error) = self.record_slot(cluster, &slots.order) {
-                tracing::warn!("the slot of cluster {name} can't be recorded yet: {error}");
-            }
 
-            // A full disk must not reveal a hidden cluster.
-            if self.home.legacy_slot_marker(name).exists() {
-                slots.clusters.insert(name.to_owned(), Slot::Hidden);
-            } else if let Some(slot) =
-                cluster.slot().filter(|slot| *slot == Slot::Hidden || cluster.is_shared())
-            {
-                slots.clusters.insert(name.to_owned(), slot);
+        let mut visible = Vec::new();
+        for service in self.clusters.all() {
+            let name = service.cluster().name().to_owned();
+            if self.is_hidden(service.cluster()) {
+                slots.clusters.insert(name, Slot::Hidden);
+            } else {
+                visible.push(name);
             }
+        }
+        let stores = self.stores();
+        if let Some(stores) = &stores {
+            add_shared_slots(&mut slots, &self.share_layout(stores, &[]), &visible);
         }
 
         let unrecorded: Vec<_> =
@@ -57,12 +58,58 @@ impl ClusterManager {
             unrecorded.iter().filter(|(name, listed)| !is_managed_cluster(name) && !listed.is_shared);
         let had_file = inventory.files.contains(&ListedFile::ClientConfig) || from_commands.count() > 1;
         slots.is_unknown = had_file && slots.order.is_empty() && unrecorded.len() > 1;
+
+        if let Some(stores) = stores
+            && allocates
+            && !slots.is_unknown
+        {
+            visible.retain(|name| needs_slot(name, &slots));
+            add_shared_slots(&mut slots, &self.share_layout(&stores, &visible), &visible);
+        }
         slots
+    }
+
+    /// Tells the other machines this one's slots and names, and gives the clusters `new` the next slots.
+    pub(super) fn share_layout(&self, stores: &SharedStores, new: &[String]) -> Layout {
+        let order = self.inventory().get().slots;
+        let update = self.layout_update(stores, &order);
+        let changed = stores.change_layout(|layout| {
+            update(layout);
+            for name in new {
+                layout.allocate(name, order.len());
+            }
+        });
+
+        changed.unwrap_or_else(|error| {
+            tracing::debug!("the slots can't be shared yet: {error}");
+            stores.layout()
+        })
+    }
+
+    /// Returns the change that puts this machine into the layout, with this order of slots.
+    pub(crate) fn layout_update(
+        &self,
+        stores: &SharedStores,
+        order: &[String],
+    ) -> impl Fn(&mut Layout) + use<> {
+        let slots =
+            order.iter().cloned().enumerate().filter(|(_, name)| !name.starts_with(ClientFile::UNUSED));
+        let mut clusters = self.inventory().get().clusters;
+        clusters.retain(|name, listed| !listed.is_shared && self.has_local_store(name));
+        let own = MachineLayout {
+            host: host_name(),
+            slots: BTreeMap::from_iter(slots),
+            local_clusters: clusters.into_keys().collect(),
+        };
+
+        let id = stores.daemon();
+        let others = self.other_machines(stores);
+        move |layout| layout.update(id, own.clone(), &others)
     }
 
     /// Puts the clusters into alphabetical order if their slots are unknown, and returns whether they were.
     pub(crate) fn give_up_unknown_slots(&self) -> bool {
-        let slots = self.record_slots();
+        let slots = self.record_slots(false);
         if !slots.is_unknown {
             return false;
         }
@@ -77,40 +124,37 @@ impl ClusterManager {
 
     /// Hides a cluster from applications, or lets it get a slot again.
     pub(crate) fn set_hidden(&self, name: &str, is_hidden: bool) -> Result<(), ManagerError> {
-        let slot = if is_hidden { Some(Slot::Hidden) } else { None };
-        Ok(self.clusters.get(name)?.cluster().set_slot(slot)?)
+        Ok(self.clusters.get(name)?.cluster().set_hidden(is_hidden)?)
     }
 
-    fn record_slot(&self, cluster: &Cluster, order: &[String]) -> Result<(), ClusterError> {
+    /// Returns whether a cluster is hidden. This moves the marker of version 0.5 into the cluster's record.
+    fn is_hidden(&self, cluster: &Cluster) -> bool {
         let marker = self.home.legacy_slot_marker(cluster.name());
-        if marker.exists() {
-            cluster.set_slot(Some(Slot::Hidden))?;
-            let _ = fs::remove_file(marker);
+        if !marker.exists() {
+            return cluster.is_hidden();
         }
 
-        let position = order.iter().position(|name| name == cluster.name());
-        let Some(position) = position.and_then(|position| u32::try_from(position).ok()) else {
-            return Ok(());
-        };
-        let follows_file = match cluster.slot() {
-            None => true,
-            Some(Slot::Hidden) => false,
-            Some(Slot::At(_)) => !is_slot_shared(cluster),
-        };
-        if follows_file && cluster.is_shared() {
-            cluster.set_slot(Some(Slot::At(position)))?;
+        match cluster.set_hidden(true) {
+            Ok(()) => drop(fs::remove_file(marker)),
+            Err(error) => {
+                tracing::warn!("cluster {} can't be recorded as hidden yet: {error}", cluster.name())
+            }
         }
-        Ok(())
+        true
     }
 }
 
-/// Returns whether another machine has nodes of a cluster, so that its applications may rely on the recorded
-/// slot.
-pub(crate) fn is_slot_shared(cluster: &Cluster) -> bool {
-    cluster.own_nodes().len() < cluster.members().len()
+/// Adds the slots that the installation has given these clusters.
+fn add_shared_slots(slots: &mut Slots, layout: &Layout, names: &[String]) {
+    for name in names {
+        if let Some(slot) = layout.slot_of(name) {
+            slots.clusters.insert(name.clone(), Slot::At(slot));
+        }
+    }
+    slots.next = layout.next_slot();
 }
 
-/// Returns whether a cluster is for applications, and its own record says nothing about its slot.
+/// Returns whether a cluster is for applications, and is neither hidden nor in the layout.
 fn needs_slot(name: &str, slots: &Slots) -> bool {
     !is_service_cluster(name) && !slots.clusters.contains_key(name)
 }

@@ -19,7 +19,7 @@ use super::confirmed_time::ConfirmedTime;
 use super::early_stores::EarlyStores;
 use super::expiry::ServiceCertificates;
 use super::local_stores::LocalStores;
-use super::machines::{finish_moves, open_shared, share_backups};
+use super::machines::{check_histories, finish_moves, open_shared, share_backups};
 use super::opening::{OpenError, Opened, cluster_names, open, start_service};
 use super::registry::Registry;
 use super::unserved::Unserved;
@@ -84,13 +84,15 @@ impl ClusterManager {
         let service_certificates = ServiceCertificates::default();
         if let Some(stores) = &stores {
             service_certificates.add_etcd(stores.settings());
+            check_histories(home, stores, backups.inventory())?;
             // This finishes a rotation that a crash has interrupted, before any cluster is sealed again.
             if keys.changed().is_none() {
                 stores.publish_keys(&keys, false)?;
             }
             backup_follower = share_backups(&backups, stores)?;
             for name in finish_moves(home, stores, &keys)? {
-                let cluster = open_shared(home, stores, &name, &keys, &clocks, hash_cost)?;
+                let cluster =
+                    open_shared(home, stores, backups.inventory(), &name, &keys, &clocks, hash_cost)?;
                 opened.push((name, cluster));
             }
         }
@@ -184,14 +186,12 @@ impl ClusterManager {
             self.list_cluster(&service);
         }
 
-        for (name, cluster) in self.inventory().get().clusters {
-            if cluster.is_shared && self.stores().is_some() && !found.contains(&name) {
-                self.note_removal_from_etcd(&name);
-            }
+        self.register_lost_clusters();
+        if let Some(stores) = self.stores() {
+            self.forget_deleted(&stores, found);
         }
 
-        self.register_lost_clusters();
-        self.record_slots();
+        self.record_slots(false);
         for problem in self.clusters.problems().values() {
             problem.log();
         }

@@ -13,6 +13,7 @@ use strongroom_os::files::is_device_error;
 use strongroom_store::{StoreError, StoreErrorKind};
 use strongroom_text::CommandTarget;
 
+use super::StartError;
 use super::opening::OpenError;
 use crate::cluster::ServiceError;
 
@@ -42,6 +43,8 @@ pub(crate) enum Remedy {
     Restore,
     /// The store is gone, and an empty one would hide that.
     RestoreOrGiveUp,
+    /// The cluster is gone, and another one in etcd has its name.
+    AcceptOtherCluster,
 }
 
 impl Unserved {
@@ -85,7 +88,8 @@ impl Unserved {
                 );
                 return Self::new(part, cause, Remedy::Restore, backups);
             }
-            OpenError::Lost(_) => Remedy::RestoreOrGiveUp,
+            OpenError::Lost(_) | OpenError::LostInEtcd => Remedy::RestoreOrGiveUp,
+            OpenError::OtherClusterInEtcd => Remedy::AcceptOtherCluster,
             OpenError::OtherCluster(_) => Remedy::RestoreOrAccept,
             OpenError::InEtcd(_) => Remedy::Restore,
             // Each attempt counts as a start of the cluster, so only a lack of space is retried.
@@ -101,6 +105,11 @@ impl Unserved {
                     Remedy::InCause,
                     backups,
                 );
+            }
+            OpenError::Start(StartError::Etcd(MachinesError::Cluster { error: cause, .. }))
+                if matches!(**cause, ClusterError::Store(StoreError::Stopped(_))) =>
+            {
+                Remedy::InCause
             }
             OpenError::Start(_) => Remedy::Retry,
             OpenError::Renamed { .. } => Remedy::InCause,
@@ -161,6 +170,14 @@ impl fmt::Display for Unserved {
                 accept_command(&self.part)
             ),
             Remedy::RestoreOrGiveUp => write!(f, ". {}", restore_or_give_up(&self.part, &restore())),
+            Remedy::AcceptOtherCluster => {
+                if let Part::Cluster(name) = &self.part {
+                    let selection = format!("--cluster {name} --name NAME");
+                    let restore = restore_from(self.backups.newest_with(&self.part), &selection);
+                    write!(f, ". {restore} restores the former under another name")?;
+                }
+                write!(f, ". Then {} serves the one in etcd", accept_command(&self.part))
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use strongroom_store::etcd::EtcdRecord;
 use super::{Recovery, RecoveryError};
 use crate::manager::StartError;
 use crate::manager::machines::open_shared;
-use crate::manager::opening::Opened;
+use crate::manager::opening::{OpenError, Opened};
 use crate::manager::set_aside::SetAside;
 
 impl Recovery<'_> {
@@ -32,9 +32,16 @@ impl Recovery<'_> {
         let records = store.read_abandoned().map_err(MachinesError::Store)?;
         // Another machine may have repaired it. A repair after this look makes the deletion fail.
         let manager = self.manager;
-        let opened =
-            open_shared(manager.home(), stores, name, &manager.keys(), manager.clocks(), manager.hash_cost);
-        if !matches!(opened?, Opened::Unserved(_)) {
+        let opened = open_shared(
+            manager.home(),
+            stores,
+            manager.inventory(),
+            name,
+            &manager.keys(),
+            manager.clocks(),
+            manager.hash_cost,
+        );
+        if !matches!(opened?, Opened::Unserved(OpenError::InEtcd(_))) {
             return Ok(());
         }
         keep_raw(files, name, &records)?;

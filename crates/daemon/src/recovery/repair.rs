@@ -60,11 +60,20 @@ impl Recovery<'_> {
     }
 
     fn accept_cluster(&self, name: &str, problem: Arc<Unserved>) -> Result<(), RecoveryError> {
-        if problem.is_lost() || matches!(problem.remedy(), Remedy::Retry | Remedy::InCause) {
-            return Err(ManagerError::Unserved(problem).into());
+        if let Some(stores) = self.manager.stores()
+            && problem.remedy() == Remedy::AcceptOtherCluster
+        {
+            self.manager.unlist_cluster(name);
+            self.manager.serve_shared(&stores, name);
+            return Ok(());
         }
 
         let home = self.manager.home();
+        let is_in_etcd = self.manager.stores().is_some() && !home.cluster(name).exists();
+        if is_in_etcd || problem.is_lost() || matches!(problem.remedy(), Remedy::Retry | Remedy::InCause) {
+            return Err(ManagerError::Unserved(problem).into());
+        }
+
         let marker = accepted_marker(home, name);
         files::replace(&marker, b"", files::PRIVATE)
             .map_err(|error| HomeError::io("write", &marker, error))?;
@@ -146,7 +155,7 @@ impl Recovery<'_> {
 
         let mut reservation = manager.clusters.reserve_again(name)?;
         let mut aside = self.begin_set_aside()?;
-        if let Err(error) = self.move_cluster(name, &mut aside) {
+        if let Err(error) = self.move_cluster(name, &mut aside).and_then(|()| self.give_up_in_etcd(name)) {
             aside.undo();
             return Err(error);
         }
@@ -169,5 +178,17 @@ impl Recovery<'_> {
             tracing::warn!("the backup after that has failed: {error}");
         }
         Ok(folder)
+    }
+
+    /// Tells the other machines that a cluster which etcd has lost is given up.
+    fn give_up_in_etcd(&self, name: &str) -> Result<(), RecoveryError> {
+        if let Some(stores) = self.manager.stores()
+            && let Some(listed) = self.manager.inventory().get().clusters.get(name)
+            && let Some(serial) = &listed.serial
+            && listed.is_shared
+        {
+            stores.give_up(name, serial)?;
+        }
+        Ok(())
     }
 }

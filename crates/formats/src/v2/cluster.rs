@@ -83,7 +83,7 @@ pub enum Slot {
     /// Nowhere.
     #[n(0)]
     Hidden,
-    /// At this position of `client.toml`.
+    /// At this position of `client.toml`. Nothing uses it, because [`Layout`](super::Layout) has the slots.
     #[n(1)]
     At(#[n(0)] u32),
 }

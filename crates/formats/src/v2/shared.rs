@@ -1,5 +1,7 @@
 //! The records of a cluster that several daemons share in etcd. A store on one machine has none of them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
 
@@ -125,6 +127,34 @@ pub struct MachineNode {
     /// Its TCP address.
     #[n(1)]
     pub address: Option<String>,
+}
+
+/// The slots and names of all machines of an installation.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Layout {
+    /// The name in each slot that has one.
+    #[n(0)]
+    pub slots: BTreeMap<usize, String>,
+    /// What each machine has.
+    #[n(1)]
+    pub machines: Vec<MachineLayout>,
+}
+
+/// The slots and names of one machine.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct MachineLayout {
+    /// The ID of its daemon.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub daemon: [u8; 16],
+    /// Its host name, for people.
+    #[n(1)]
+    pub host: String,
+    /// The names in the slots of its `client.toml`.
+    #[n(2)]
+    pub slots: BTreeMap<usize, String>,
+    /// The clusters in its home directory.
+    #[n(3)]
+    pub local_clusters: BTreeSet<String>,
 }
 
 /// The state of a daemon's nodes.

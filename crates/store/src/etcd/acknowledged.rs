@@ -1,5 +1,6 @@
 //! The last state that this daemon acknowledged. It reveals that etcd was restored from an older snapshot.
 
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 use super::EtcdRevision;
@@ -7,14 +8,18 @@ use crate::commit_marker::CommitMarker;
 use crate::{Revision, StoreError};
 
 /// A state that was acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Acknowledged {
     /// The id of the etcd cluster.
     pub cluster: u64,
-    /// The revision of etcd.
+    /// The start of the daemon whose checkpoint proves the state. Version 0.5 wrote no checkpoints.
+    pub start: Option<NonZeroU64>,
+    /// The revision of etcd that wrote the checkpoint.
     pub etcd: EtcdRevision,
     /// The store's revision.
     pub revision: Revision,
+    /// The revision of etcd that had last changed the record of a loss.
+    pub loss: EtcdRevision,
 }
 
 /// Keeps the last acknowledged state.
@@ -54,13 +59,16 @@ impl Memo for AcknowledgedFile {
             self.marker = CommitMarker::open(&self.path)?;
         }
         Ok(self.marker.as_ref().map(|marker| {
-            let (revision, [cluster, etcd, ..]) = marker.newest_of_etcd();
-            Acknowledged { cluster, etcd: etcd.cast_signed(), revision }
+            let (revision, [cluster, etcd, start, loss]) = marker.newest_of_etcd();
+            let start = NonZeroU64::new(start);
+            // Version 0.5 didn't note the record of a loss, but knew all that etcd had.
+            let loss = if start.is_some() { loss } else { etcd };
+            Acknowledged { cluster, start, etcd: etcd.cast_signed(), revision, loss: loss.cast_signed() }
         }))
     }
 
     fn write(&mut self, acknowledged: Option<Acknowledged>) -> Result<(), StoreError> {
-        let Some(Acknowledged { cluster, etcd, revision }) = acknowledged else {
+        let Some(Acknowledged { cluster, start, etcd, revision, loss }) = acknowledged else {
             self.marker = None;
             return match std::fs::remove_file(&self.path) {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -73,6 +81,7 @@ impl Memo for AcknowledgedFile {
             Some(marker) => marker,
             none => none.insert(CommitMarker::create(&self.path, &Default::default())?),
         };
-        marker.record_of_etcd(revision, [cluster, etcd.cast_unsigned(), 0, 0])
+        let start = start.map_or(0, NonZeroU64::get);
+        marker.record_of_etcd(revision, [cluster, etcd.cast_unsigned(), start, loss.cast_unsigned()])
     }
 }

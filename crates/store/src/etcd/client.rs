@@ -63,6 +63,8 @@ pub trait Watcher: Send + Sync {
 pub struct Transaction {
     /// Keys, and the revisions that must have changed them last; 0 for a record that mustn't exist.
     pub when: Vec<(Vec<u8>, EtcdRevision)>,
+    /// Keys, and the earliest revisions that may have changed them last.
+    pub not_before: Vec<(Vec<u8>, EtcdRevision)>,
     /// The operations if all of these conditions hold.
     pub then: Vec<Operation>,
     /// The operations if not.
@@ -99,8 +101,13 @@ pub struct TxnResponse {
 
 impl TxnResponse {
     /// Returns a record that the transaction read.
-    pub(super) fn record(&self, key: &[u8]) -> Option<&EtcdRecord> {
+    pub fn record(&self, key: &[u8]) -> Option<&EtcdRecord> {
         self.records.iter().find(|record| record.key == key)
+    }
+
+    /// Returns the revision that last changed a record that the transaction read; 0 if there is no record.
+    pub fn changed(&self, key: &[u8]) -> EtcdRevision {
+        self.record(key).map_or(0, |record| record.changed)
     }
 }
 

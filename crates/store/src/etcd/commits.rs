@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use strongroom_formats::v2::{Fence, Head};
 
+use super::EtcdStore;
 use super::client::*;
 use super::keys::{decode, encode};
-use super::loading::REMEDY;
+use super::others::WENT_BACK;
 use super::state::{EncryptedWrite, Inner, Position};
-use super::{Acknowledged, EtcdStore};
 use crate::plan::plan;
 use crate::{BatchLimit, Revision, StoreError, Write};
 
 /// The size of commits that fit into one transaction. By default, etcd accepts 128 operations and 1.5 MiB; a commit has up to
-/// four operations of its own.
+/// five operations of its own.
 pub(super) const BATCH: BatchLimit = BatchLimit { records: 110, bytes: 1024 * 1024 };
 /// How long a commit waits for an answer of etcd.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -97,7 +97,8 @@ impl EtcdStore {
         deadline: Duration,
     ) -> Result<Attempt, StoreError> {
         let commit: [u8; 16] = rand::random();
-        let (position, fence) = self.present(|inner| (inner.head, inner.fence))?;
+        let (position, fence, checkpoint) =
+            self.present(|inner| (inner.head, inner.fence, inner.checkpoint))?;
         let keys = &self.keys;
         let own = Operation::Put(keys.fence.clone(), encode(&Fence { start: self.start, commit }));
         let daemons = Operation::GetAll(keys.daemons.clone());
@@ -107,14 +108,25 @@ impl EtcdStore {
                 (keys.fence.clone(), fence),
                 (keys.large.clone(), 0),
             ],
+            not_before: vec![(self.checkpoint.clone(), checkpoint)],
             then: operations
                 .iter()
                 .cloned()
                 // The last write, so that the watch reports it last.
-                .chain([own, daemons, Operation::Put(keys.head.clone(), encode(&head))])
+                .chain([
+                    own,
+                    self.put_checkpoint(),
+                    daemons,
+                    Operation::Put(keys.head.clone(), encode(&head)),
+                ])
                 .collect(),
-            otherwise: [&keys.head, &keys.fence, &keys.large].map(|key| Operation::Get(key.clone())).to_vec(),
+            otherwise: [&keys.head, &keys.fence, &keys.large]
+                .into_iter()
+                .map(|key| Operation::Get(key.clone()))
+                .chain(self.history_reads())
+                .collect(),
         };
+
         let sent = self.client.now();
         match self.client.transact(&transaction) {
             Ok(answer) if answer.succeeded => {
@@ -130,6 +142,7 @@ impl EtcdStore {
                 self.note_commit(Position { revision: head.revision, changed: answer.revision })?;
                 Ok(Attempt::Done)
             }
+            Ok(answer) if !self.continues_history(&answer, checkpoint)? => Ok(Attempt::Again),
             Ok(answer) => self.why_not(&answer, position),
             Err(EtcdError::NoAnswer(_)) => {
                 self.state.lock().unclear = Some(commit);
@@ -147,14 +160,12 @@ impl EtcdStore {
 
     /// Records a commit of this daemon.
     fn note_commit(&self, position: Position) -> Result<(), StoreError> {
-        let cluster = {
+        {
             let mut inner = self.state.lock();
             self.state.committed(&mut inner, position);
             inner.fence = position.changed;
-            inner.cluster
-        };
-        let Position { revision, changed } = position;
-        self.memo.lock().write(Some(Acknowledged { cluster, etcd: changed, revision }))
+        }
+        self.note_checkpoint(position.changed, position.revision)
     }
 
     /// Finds out why a transaction's conditions didn't hold.
@@ -176,10 +187,7 @@ impl EtcdStore {
     pub(super) fn check_fence(&self, fence: Option<&EtcdRecord>) -> Result<(), StoreError> {
         let mut inner = self.state.lock();
         let Some(fence) = fence else {
-            let why = format!(
-                "etcd doesn't know this daemon any more: it was replaced, or restored from a snapshot; {REMEDY}"
-            );
-            return Err(self.state.stop(&mut inner, why));
+            return Err(self.state.stop(&mut inner, WENT_BACK.to_owned()));
         };
         if decode::<Fence>(&fence.value)?.start != self.start {
             let why = format!(
@@ -198,16 +206,17 @@ impl EtcdStore {
     pub(super) fn clear_up(&self, deadline: Duration) -> Result<Option<EtcdRevision>, StoreError> {
         loop {
             let attempt: [u8; 16] = rand::random();
-            let (commit, fence) = {
+            let (commit, fence, checkpoint) = {
                 let inner = self.state.lock();
                 let Some(commit) = inner.unclear else { return Ok(None) };
-                (commit, inner.fence)
+                (commit, inner.fence, inner.checkpoint)
             };
             let own = Fence { start: self.start, commit: attempt };
             let transaction = Transaction {
                 when: vec![(self.keys.fence.clone(), fence)],
+                not_before: vec![(self.checkpoint.clone(), checkpoint)],
                 then: vec![Operation::Put(self.keys.fence.clone(), encode(&own))],
-                otherwise: vec![Operation::Get(self.keys.fence.clone())],
+                otherwise: [&[Operation::Get(self.keys.fence.clone())][..], &self.history_reads()].concat(),
             };
             match self.client.transact(&transaction) {
                 Ok(answer) if answer.succeeded => {
@@ -217,6 +226,9 @@ impl EtcdStore {
                     return Ok(None);
                 }
                 Ok(answer) => {
+                    if !self.continues_history(&answer, checkpoint)? {
+                        continue;
+                    }
                     let fence = answer.record(&self.keys.fence);
                     self.check_fence(fence)?;
                     let Some(fence) = fence else { continue };

@@ -127,6 +127,7 @@ impl EtcdStore {
                 when: vec![(key.clone(), known)],
                 then: [write.clone()].into_iter().chain(reads.clone()).collect(),
                 otherwise: reads.to_vec(),
+                ..Transaction::default()
             };
             let answer = match self.client.transact(&transaction) {
                 Err(EtcdError::Full) => {

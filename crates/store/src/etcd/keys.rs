@@ -3,6 +3,8 @@
 //! After the cluster's prefix comes a letter for the kind. The rest of a record's key is encrypted, since it can contain the
 //! name of a user.
 
+use std::num::NonZeroU64;
+
 use strongroom_formats::{NEWEST, Stored, read, write};
 
 use super::DaemonId;
@@ -42,6 +44,10 @@ pub(super) struct Keys {
     pub(super) own_parts: Vec<u8>,
     /// Whether etcd lacks something that a daemon has acknowledged: see [`Loss`].
     pub(super) loss: Vec<u8>,
+    /// The checkpoints of all daemons (`history.rs`). They aren't under `prefix`.
+    pub(super) checkpoints: Vec<u8>,
+    /// The checkpoints of this daemon.
+    pub(super) own_checkpoints: Vec<u8>,
 }
 
 /// What the daemons tell each other about a restored etcd. It's the value of a record without any other content.
@@ -74,7 +80,7 @@ pub(super) enum Kind<'a> {
 }
 
 impl Keys {
-    pub(super) fn new(prefix: &[u8], own: DaemonId) -> Self {
+    pub(super) fn new(prefix: &[u8], checkpoints: &[u8], own: DaemonId) -> Self {
         let key = |letter: u8, rest: &[u8]| [prefix, &[letter], rest].concat();
         Self {
             prefix: prefix.to_vec(),
@@ -86,7 +92,14 @@ impl Keys {
             all_guests: key(GUESTS, &[]),
             own_parts: key(PART, &own.0),
             loss: key(b'x', &[]),
+            checkpoints: checkpoints.to_vec(),
+            own_checkpoints: [checkpoints, &own.0].concat(),
         }
+    }
+
+    /// Returns the checkpoint of one start of this daemon.
+    pub(super) fn checkpoint(&self, start: NonZeroU64) -> Vec<u8> {
+        [&self.own_checkpoints[..], &start.get().to_be_bytes()].concat()
     }
 
     pub(super) fn record(&self, encrypted: &[u8]) -> Vec<u8> {

@@ -61,10 +61,6 @@ impl EtcdStore {
         let then = vec![Operation::DeleteAll(self.keys.own_parts.clone())];
         self.transact(Transaction { when, then, ..Transaction::default() }).map(drop)
     }
-
-    fn transact(&self, transaction: Transaction) -> Result<TxnResponse, StoreError> {
-        self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))
-    }
 }
 
 /// Divides writes into portions that fit into one transaction each.

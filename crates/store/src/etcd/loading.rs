@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use strongroom_formats::v2::{Fence, Head, LargeCommit, Part, Presence};
 
+use super::EtcdStore;
 use super::client::*;
-use super::keys::{Kind, Loss, decode, encode};
+use super::keys::{Kind, decode, encode};
 use super::others::{SILENT_AFTER, WRITE_EVERY};
 use super::state::{Position, Reporter};
-use super::{Acknowledged, EtcdStore};
-use crate::{Snapshot, StoreError};
+use crate::{Revision, Snapshot, StoreError};
 
-/// How often loading is tried again, if etcd deletes its history meanwhile.
+/// How often opening or loading is tried again, if etcd changes meanwhile.
 const ATTEMPTS: usize = 20;
 /// The time after which a daemon that runs has certainly written its presence, and another doesn't answer any more.
 pub(super) const SIGN_OF_LIFE: Duration = WRITE_EVERY.saturating_add(SILENT_AFTER);
@@ -23,57 +23,82 @@ pub(super) const SIGN_OF_LIFE_POLL: Duration = Duration::from_millis(500);
 impl EtcdStore {
     /// Takes over from the last process with this daemon's id, after it has checked that there is none any more.
     pub(super) fn take_over(&self) -> Result<(), StoreError> {
-        let answer = self.ask()?;
-        let acknowledged = self.memo.lock().read()?;
-        if let Some(acknowledged) = acknowledged {
-            self.check_acknowledged(&answer, acknowledged)?;
-            if self.has_loss(&answer) {
-                return Err(StoreError::Stopped(LOSS_ELSEWHERE.to_owned()));
-            }
-        }
-        let present = |answer: &TxnResponse| {
-            let record = answer.record(&self.keys.own)?;
-            Some((record.changed, decode::<Presence>(&record.value).ok()?))
-        };
-        // While this process has its place, no other has. But the home directory may have been copied, and the copy may run.
-        if let Some((changed, presence)) = present(&answer)
-            && presence.place != self.place
-        {
-            let deadline = self.client.now() + SIGN_OF_LIFE;
-            while self.client.now() < deadline {
-                self.client.rest(&self.state.signal, self.state.signal.count(), SIGN_OF_LIFE_POLL);
-                if present(&self.ask()?).is_some_and(|(now, _)| now != changed) {
-                    return Err(StoreError::Stopped(format!(
-                        "another daemon with the id {} runs, probably from a copy of this home directory: stop one of them; \
-                         to add a machine, use `strongroom join` with a new home directory",
-                        self.daemon
-                    )));
+        for _ in 0..ATTEMPTS {
+            let (verified, acknowledged) = self.verify_memo()?;
+            self.check_no_copy_runs(&verified)?;
+
+            let last = acknowledged.and_then(|acknowledged| self.find_checkpoint(&verified, acknowledged));
+            let loss = verified.changed(&self.keys.loss);
+            let mut then = vec![
+                Operation::Put(
+                    self.keys.fence.clone(),
+                    encode(&Fence { start: self.start, commit: [0; 16] }),
+                ),
+                // The others needn't wait for this daemon yet, but it waits for them.
+                Operation::Put(self.keys.own.clone(), encode(&self.presence(0, true))),
+                self.put_guests([]),
+                self.put_checkpoint(),
+            ];
+            then.extend(self.delete_old_checkpoints(&verified, last));
+            let answer = self.transact(Transaction {
+                when: vec![(self.keys.loss.clone(), loss)],
+                not_before: Vec::from_iter(last.map(|last| (last.key.clone(), last.changed))),
+                then,
+                ..Transaction::default()
+            })?;
+
+            if answer.succeeded {
+                if acknowledged.is_some_and(|known| known.start.is_none() && known.revision > 0) {
+                    tracing::warn!(
+                        "an earlier version left no checkpoint in etcd, so only revisions were compared"
+                    );
                 }
+                self.note_start(&answer, loss, acknowledged.map_or(0, |acknowledged| acknowledged.revision));
+                return Ok(());
             }
         }
-        let fence = Fence { start: self.start, commit: [0; 16] };
-        let mut then = vec![
-            Operation::Put(self.keys.fence.clone(), encode(&fence)),
-            // The others needn't wait for this daemon yet, but it waits for them.
-            Operation::Put(self.keys.own.clone(), encode(&self.presence(0, true))),
-            self.put_guests([]),
-        ];
-        if acknowledged.is_none() {
-            // Daemons that still know of lost changes no longer stop the others.
-            then.push(Operation::Put(self.keys.loss.clone(), Loss::Accepted.value()));
+        Err(StoreError::Etcd("other daemons keep it busy; nothing was changed".to_owned()))
+    }
+
+    /// Checks that no daemon runs from a copy of the home directory. No other process has this one's place.
+    fn check_no_copy_runs(&self, answer: &TxnResponse) -> Result<(), StoreError> {
+        let own = answer.record(&self.keys.own);
+        let presence = own.and_then(|record| decode::<Presence>(&record.value).ok());
+        if presence.is_none_or(|presence| presence.place == self.place) {
+            return Ok(());
         }
-        then.push(Operation::Get(self.keys.loss.clone()));
-        let transaction = Transaction { then, ..Transaction::default() };
-        let answer = self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))?;
-        self.guests.begin(answer.revision);
-        let mut inner = self.state.lock();
-        inner.loss = answer.record(&self.keys.loss).map_or(0, |record| record.changed);
-        inner.newest = answer.revision;
-        inner.fence = answer.revision;
-        inner.presence = answer.revision;
-        inner.began = answer.revision;
-        inner.cluster = answer.cluster;
+
+        let deadline = self.client.now() + SIGN_OF_LIFE;
+        while self.client.now() < deadline {
+            self.client.rest(&self.state.signal, self.state.signal.count(), SIGN_OF_LIFE_POLL);
+            if self.ask()?.record(&self.keys.own).is_some_and(|now| Some(now) != own) {
+                return Err(StoreError::Stopped(format!(
+                    "another daemon with the id {} runs, probably from a copy of this home directory: stop one of them; \
+                     to add a machine, use `strongroom join` with a new home directory",
+                    self.daemon
+                )));
+            }
+        }
         Ok(())
+    }
+
+    /// Records the transaction that took over. `revision` is what earlier starts have acknowledged.
+    fn note_start(&self, answer: &TxnResponse, loss: EtcdRevision, revision: Revision) {
+        self.guests.begin(answer.revision);
+        {
+            let mut inner = self.state.lock();
+            inner.loss = loss;
+            inner.newest = answer.revision;
+            inner.fence = answer.revision;
+            inner.presence = answer.revision;
+            inner.began = answer.revision;
+            inner.cluster = answer.cluster;
+        }
+
+        // The memo's checkpoint is still valid if this fails.
+        if let Err(error) = self.note_checkpoint(answer.revision, revision) {
+            tracing::warn!("{error}");
+        }
     }
 
     /// Reads everything but the records.
@@ -85,37 +110,19 @@ impl EtcdStore {
             get(&self.keys.fence),
             get(&self.keys.loss),
             Operation::GetAll(self.keys.daemons.clone()),
+            Operation::GetAll(self.keys.checkpoints.clone()),
         ];
-        let transaction = Transaction { then, ..Transaction::default() };
-        self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))
-    }
-
-    /// Returns whether a daemon has told that etcd lacks something.
-    pub(super) fn has_loss(&self, answer: &TxnResponse) -> bool {
-        answer.record(&self.keys.loss).is_some_and(|record| Loss::is_noticed(&record.value))
-    }
-
-    /// Checks that etcd has what this daemon has acknowledged.
-    fn check_acknowledged(&self, answer: &TxnResponse, acknowledged: Acknowledged) -> Result<(), StoreError> {
-        let Acknowledged { cluster, etcd, revision } = acknowledged;
-        let head = answer.record(&self.keys.head).map(|record| decode::<Head>(&record.value)).transpose()?;
-        let has = head.map_or(0, |head| head.revision);
-        let problem = if answer.cluster != cluster {
-            "it isn't the etcd cluster that this daemon has used".to_owned()
-        } else if has < revision || answer.revision < etcd {
-            format!("it has revision {has} of the cluster, but revision {revision} was acknowledged")
-        } else {
-            return Ok(());
-        };
-        Err(StoreError::Stopped(format!(
-            "etcd was replaced, or restored from a snapshot: {problem}; {REMEDY}"
-        )))
+        self.transact(Transaction { then, ..Transaction::default() })
     }
 
     pub(super) fn load_all(&self) -> Result<Snapshot, StoreError> {
         let mut problem = EtcdError::Compacted;
         for _ in 0..ATTEMPTS {
+            let checkpoint = self.state.lock().checkpoint;
             let answer = self.ask()?;
+            if !self.continues_history(&answer, checkpoint)? {
+                continue;
+            }
             match self.records_at(&answer)? {
                 Ok(snapshot) => return Ok(snapshot),
                 Err(EtcdError::Compacted) => {}
@@ -202,8 +209,3 @@ impl EtcdStore {
         })
     }
 }
-
-pub(super) const REMEDY: &str =
-    "nothing was changed; follow `docs/guides/several-machines.md`, \"If etcd was restored from a snapshot\"";
-pub(super) const LOSS_ELSEWHERE: &str = "etcd was restored from an older snapshot, and lacks changes that another machine has \
-     acknowledged: follow `docs/guides/several-machines.md`, \"If etcd was restored from a snapshot\"";

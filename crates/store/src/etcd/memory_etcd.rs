@@ -41,7 +41,7 @@ impl EtcdContent {
     ///
     /// [`EtcdError::Refused`] if it's too large.
     pub fn transact(&mut self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
-        let Transaction { when, then, otherwise } = transaction;
+        let Transaction { when, not_before, then, otherwise } = transaction;
         if [when.len(), then.len(), otherwise.len()].into_iter().any(|count| count > MAX_OPERATIONS) {
             return Err(EtcdError::Refused("too many operations in txn request".to_owned()));
         }
@@ -52,9 +52,12 @@ impl EtcdContent {
         if then.iter().map(size).sum::<usize>() > MAX_BYTES {
             return Err(EtcdError::Refused("request is too large".to_owned()));
         }
+
         let changed = |key: &Vec<u8>| self.records.get(key).map_or(0, |(_, changed)| *changed);
-        let succeeded = when.iter().all(|(key, expected)| changed(key) == *expected);
+        let succeeded = when.iter().all(|(key, expected)| changed(key) == *expected)
+            && not_before.iter().all(|(key, earliest)| changed(key) >= *earliest);
         let operations = if succeeded { then } else { otherwise };
+
         let next = self.revision + 1;
         let mut records = Vec::new();
         let before = self.events.len();
@@ -189,6 +192,7 @@ impl MemoryEtcd {
         let parts = EtcdParts {
             client: Arc::<Self>::clone(self),
             prefix: b"/test/".to_vec(),
+            checkpoints: b"/checkpoints/".to_vec(),
             cipher: Arc::new(PlainKeys),
             daemon: DaemonId([machine; 16]),
             machine: format!("machine-{machine}"),

@@ -6,6 +6,7 @@
 //!   daemon asks etcd every second whether it has everything. If it gets no answer for [`CURRENT_FOR`], its nodes stop answering
 //!   (`others.rs`).
 //! - A logout waits only for the daemons that may serve its ticket (`guests.rs`).
+//! - A daemon notices if etcd was restored from a snapshot, and stops the others (`history.rs`).
 //!
 //! `docs/guides/several-machines.md` has the limits of etcd that this respects.
 
@@ -14,6 +15,7 @@ mod client;
 mod commits;
 mod discarding;
 mod guests;
+mod history;
 mod keys;
 mod large_commits;
 mod loading;
@@ -23,6 +25,7 @@ mod settling;
 mod state;
 
 use std::fmt;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,6 +38,7 @@ pub use self::client::{
 };
 use self::guests::GuestList;
 pub use self::guests::{Guest, ProgramId};
+pub use self::history::KEPT_CHECKPOINTS;
 pub use self::keys::KeyCipher;
 use self::keys::Keys;
 pub use self::memory_etcd::{EtcdContent, MemoryEtcd, MemoryMemo, PlainKeys};
@@ -168,6 +172,9 @@ pub struct EtcdParts {
     pub client: Arc<dyn EtcdClient>,
     /// The beginning of all keys. No other cluster has one that begins so.
     pub prefix: Vec<u8>,
+    /// The beginning of the checkpoints' keys. Whoever deletes the store must keep these, because they tell
+    /// a deletion from a restored snapshot.
+    pub checkpoints: Vec<u8>,
     /// Encrypts the keys of records.
     pub cipher: Arc<dyn KeyCipher>,
     /// This daemon.
@@ -190,6 +197,9 @@ pub struct EtcdStore {
     place: Vec<u8>,
     /// Distinguishes this start of the daemon from others.
     start: [u8; 16],
+    /// The name of this start's checkpoint, and its key.
+    start_id: NonZeroU64,
+    checkpoint: Vec<u8>,
     state: Arc<State>,
     guests: GuestList,
     watch: Mutex<Option<Watch>>,
@@ -206,33 +216,35 @@ impl EtcdStore {
     /// [`StoreError::Etcd`] if etcd doesn't answer, [`StoreError::Stopped`] if another daemon with this id runs, or if etcd doesn't
     /// have what this daemon has acknowledged.
     pub fn open(parts: EtcdParts) -> Result<Self, StoreError> {
-        let EtcdParts { client, prefix, cipher, daemon, machine, place, memo } = parts;
-        let keys = Arc::new(Keys::new(&prefix, daemon));
-        let store = Self {
+        let store = Self::new(parts);
+        store.take_over()?;
+        Ok(store)
+    }
+
+    fn new(parts: EtcdParts) -> Self {
+        let EtcdParts { client, prefix, checkpoints, cipher, daemon, machine, place, memo } = parts;
+        let keys = Arc::new(Keys::new(&prefix, &checkpoints, daemon));
+        let start_id = rand::random();
+        Self {
             client,
             cipher,
             state: Arc::new(State::new(Arc::clone(&keys), daemon)),
+            checkpoint: keys.checkpoint(start_id),
             keys,
             daemon,
             machine,
             place,
             start: rand::random(),
+            start_id,
             guests: GuestList::default(),
             watch: Mutex::default(),
             memo: Mutex::new(memo),
             turn: Mutex::default(),
-        };
-        store.take_over()?;
-        Ok(store)
+        }
     }
 
-    /// Ends the present history as the one that this daemon relies on, after etcd was restored from an older snapshot.
-    ///
-    /// # Errors
-    ///
-    /// Those of the memo.
-    pub fn forget_acknowledged(memo: &mut dyn Memo) -> Result<(), StoreError> {
-        memo.write(None)
+    fn transact(&self, transaction: Transaction) -> Result<TxnResponse, StoreError> {
+        self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))
     }
 
     fn unreachable(error: &EtcdError) -> StoreError {

@@ -9,12 +9,9 @@ use std::time::Duration;
 use strongroom_formats::v2::{Fence, Head, Presence};
 
 use super::client::*;
-use super::keys::{Loss, decode, encode};
-use super::loading::{LOSS_ELSEWHERE, REMEDY};
+use super::keys::{decode, encode};
 use super::state::{Inner, Seen};
-use super::{
-    Acknowledged, CURRENT_FOR, Commit, DaemonId, EtcdStore, Guest, News, OtherDaemon, ProgramId, SharedStore,
-};
+use super::{CURRENT_FOR, Commit, DaemonId, EtcdStore, Guest, News, OtherDaemon, ProgramId, SharedStore};
 use crate::{Revision, StoreError, Write};
 
 /// How often a daemon asks etcd for the last revision.
@@ -36,17 +33,27 @@ const CLOCK_DIFFERENCE: Duration = Duration::from_secs(60);
 /// How long the watch may take to report a commit.
 const WATCH_LATENCY: Duration = Duration::from_secs(2);
 
-/// How often a daemon tries to tell the others that etcd lacks changes.
-const TELL_ATTEMPTS: usize = 3;
+/// Why a daemon stops whose checkpoint is intact. Its watch and its conditions rely on etcd's revisions.
+pub(super) const WENT_BACK: &str = "etcd has lost records of this daemon, probably because it was restored from a recent \
+     snapshot. Run `strongroom down` and `strongroom up`, which checks whether any change is missing";
 
-/// What this daemon knew when it asked a question: the last commit, and revisions of etcd.
+/// What this daemon knew when it asked a question: revisions of the store, and of etcd.
 #[derive(Clone, Copy)]
 struct Known {
     commit: Revision,
+    applied: Revision,
+    checkpointed: Revision,
+    checkpoint: EtcdRevision,
     fence: EtcdRevision,
     presence: EtcdRevision,
-    loss: EtcdRevision,
     newest: EtcdRevision,
+}
+
+impl Known {
+    /// Returns whether a presence confirms commits that are newer than the checkpoint.
+    const fn needs_checkpoint(self) -> bool {
+        self.applied > self.checkpointed
+    }
 }
 
 impl EtcdStore {
@@ -69,77 +76,77 @@ impl EtcdStore {
     }
 
     /// Returns the question. With the revision of this daemon's presence in etcd, it also replaces that presence.
-    fn question(&self, applied: Revision, replaced: Option<EtcdRevision>) -> Transaction {
-        let reads = vec![
+    fn question(&self, known: Known, replaced: Option<EtcdRevision>) -> Transaction {
+        let mut reads = vec![
             Operation::Get(self.keys.head.clone()),
             Operation::Get(self.keys.fence.clone()),
-            Operation::Get(self.keys.loss.clone()),
             Operation::GetAll(self.keys.daemons.clone()),
         ];
+        reads.extend(self.history_reads());
         let Some(replaced) = replaced else { return Transaction { then: reads, ..Transaction::default() } };
+
         let own = self.keys.own.clone();
-        let write = Operation::Put(own.clone(), encode(&self.presence(applied, false)));
-        // A request can reach etcd after later ones. Then it must not replace their presence.
+        let mut writes = vec![Operation::Put(own.clone(), encode(&self.presence(known.applied, false)))];
+        if known.needs_checkpoint() {
+            writes.push(self.put_checkpoint());
+        }
         Transaction {
+            // A request can reach etcd after later ones. Then it must not replace their presence.
             when: vec![(own, replaced)],
-            then: [vec![write], reads.clone()].concat(),
+            not_before: vec![(self.checkpoint.clone(), known.checkpoint)],
+            then: [writes, reads.clone()].concat(),
             otherwise: reads,
         }
     }
 
-    /// Asks the question. With the revision of this daemon's last presence, it also writes a new one.
-    fn ask_for_head(&self, applied: Revision, known: Option<EtcdRevision>) -> Result<TxnResponse, EtcdError> {
-        let answer = self.client.transact(&self.question(applied, known))?;
-        let present = answer.record(&self.keys.own).map(|record| record.changed);
+    /// Asks the question. With `writes`, it also writes a new presence.
+    fn ask_for_head(&self, known: Known, writes: bool) -> Result<TxnResponse, EtcdError> {
+        let replaced = if writes { Some(known.presence) } else { None };
+        let answer = self.client.transact(&self.question(known, replaced))?;
+        let present = answer.changed(&self.keys.own);
         // An earlier presence is evidence of a restored etcd.
-        if answer.succeeded || present <= known {
+        if answer.succeeded || present <= known.presence {
             return Ok(answer);
         }
         // Another daemon has marked this one as out, or a request was carried out whose answer was lost.
-        self.client.transact(&self.question(applied, present))
+        self.client.transact(&self.question(known, Some(present)))
     }
 
-    /// Notes what etcd has, so that a later start notices if it has less.
-    fn note_acknowledged(&self, answer: &TxnResponse, revision: Revision) {
-        let acknowledged = Acknowledged { cluster: answer.cluster, etcd: answer.revision, revision };
-        if let Err(error) = self.memo.lock().write(Some(acknowledged)) {
+    /// Notes that etcd has a presence that tells the others what this daemon has applied.
+    fn note_presence(&self, answer: &TxnResponse, known: Known) {
+        {
+            let mut inner = self.state.lock();
+            inner.told = inner.told.max(known.applied);
+        }
+        if known.needs_checkpoint()
+            && let Err(error) = self.note_checkpoint(answer.revision, known.applied)
+        {
             tracing::warn!("{error}");
         }
     }
 
     /// Evaluates the answer to a question that was asked at `sent`, with what was known then.
-    fn note_answer(&self, answer: &TxnResponse, sent: Duration, applied: Revision, known: Known) {
+    fn note_answer(&self, answer: &TxnResponse, sent: Duration, known: Known) {
         let now = self.client.now();
         let head = answer.record(&self.keys.head).and_then(|record| decode::<Head>(&record.value).ok());
         let revision = head.map_or(0, |head| head.revision);
-        let changed = |key| answer.record(key).map_or(0, |record| record.changed);
-        let (fence, own) = (changed(&self.keys.fence), changed(&self.keys.own));
+        let own = answer.changed(&self.keys.own);
+
         let mut inner = self.state.lock();
-        let is_other = answer.cluster != inner.cluster;
-        if is_other
-            || revision < known.commit.max(applied)
+        if revision < known.commit.max(known.applied)
             || answer.revision < known.newest
-            || fence < known.fence
+            || answer.changed(&self.keys.fence) < known.fence
             || own < known.presence
         {
             let since = *inner.older_since.get_or_insert(now);
-            if is_other || now >= since + OLDER_FOR {
-                let why = format!("etcd was replaced, or restored from an older snapshot: {REMEDY}");
-                self.state.stop(&mut inner, why);
-                drop(inner);
-                // The daemons notice another etcd by themselves, and it may belong to somebody else.
-                if !is_other {
-                    self.tell_loss(known.loss);
-                }
+            if now >= since + OLDER_FOR {
+                self.state.stop(&mut inner, WENT_BACK.to_owned());
             }
             return;
         }
-        if self.has_loss(answer) {
-            self.state.stop(&mut inner, LOSS_ELSEWHERE.to_owned());
-            return;
-        }
+
         inner.older_since = None;
-        inner.loss = changed(&self.keys.loss);
+        inner.loss = answer.changed(&self.keys.loss);
         inner.newest = inner.newest.max(answer.revision);
         inner.presence = own;
         self.state.note_daemons(&mut inner, &answer.records, now);
@@ -148,6 +155,7 @@ impl EtcdStore {
             inner.asked = Some((sent, revision));
             self.state.update_current(&inner);
         }
+
         // A watch can stay silent for ever.
         if inner.is_behind(revision) {
             let since = *inner.behind_since.get_or_insert(now);
@@ -155,20 +163,6 @@ impl EtcdStore {
         }
         drop(inner);
         self.state.signal.notify();
-    }
-
-    /// Stops the daemons that don't know of the lost changes, and would go on without them. `known` is what changed the record
-    /// last: if it's another one, somebody has accepted the loss meanwhile.
-    fn tell_loss(&self, known: EtcdRevision) {
-        let transaction = Transaction {
-            when: vec![(self.keys.loss.clone(), known)],
-            then: vec![Operation::Put(self.keys.loss.clone(), Loss::Noticed.value())],
-            ..Transaction::default()
-        };
-        let told = (0..TELL_ATTEMPTS).any(|_| self.client.transact(&transaction).is_ok());
-        if !told {
-            tracing::warn!("the other machines weren't told that etcd lacks changes: stop their daemons");
-        }
     }
 
     /// Records whether etcd is full. Until it has space, nobody can write a presence.
@@ -258,7 +252,7 @@ impl SharedStore for EtcdStore {
 
     fn pulse(&self, at_once: bool) {
         let now = self.client.now();
-        let (applied, writes, known, has_new_nodes) = {
+        let (writes, known, has_new_nodes) = {
             let mut inner = self.state.lock();
             let must_tell = inner.must_tell(now);
             if inner.stopped.is_some() || !(at_once || must_tell || now >= inner.next_pulse) {
@@ -270,10 +264,16 @@ impl SharedStore for EtcdStore {
             if writes {
                 inner.next_write = now + WRITE_EVERY;
             }
-            let Inner { known: commit, fence, presence, loss, newest, .. } = *inner;
-            (inner.applied, writes, Known { commit, fence, presence, loss, newest }, has_new_nodes)
+            let Inner { known: commit, applied, checkpointed, checkpoint, fence, presence, newest, .. } =
+                *inner;
+            (
+                writes,
+                Known { commit, applied, checkpointed, checkpoint, fence, presence, newest },
+                has_new_nodes,
+            )
         };
-        let mut answer = self.ask_for_head(applied, writes.then_some(known.presence));
+
+        let mut answer = self.ask_for_head(known, writes);
         let is_full = matches!(answer, Err(EtcdError::Full));
         if !answer.as_ref().is_ok_and(|answer| answer.succeeded) {
             let mut inner = self.state.lock();
@@ -285,10 +285,16 @@ impl SharedStore for EtcdStore {
         self.note_full(is_full);
         if is_full {
             // Nobody can commit now, so what is known here is current.
-            answer = self.ask_for_head(applied, None);
+            answer = self.ask_for_head(known, false);
         }
+
         match answer {
             Ok(answer) => {
+                // A restored snapshot can also have the fence of an earlier start, so this check comes first.
+                if !matches!(self.continues_history(&answer, known.checkpoint), Ok(true)) {
+                    return;
+                }
+
                 let fence = answer.record(&self.keys.fence);
                 let is_own = |fence: &EtcdRecord| {
                     decode::<Fence>(&fence.value).is_ok_and(|fence| fence.start == self.start)
@@ -297,13 +303,11 @@ impl SharedStore for EtcdStore {
                 if fence.is_some_and(|fence| !is_own(fence)) && self.check_fence(fence).is_err() {
                     return;
                 }
+
                 if writes && answer.succeeded && !is_full {
-                    let mut inner = self.state.lock();
-                    inner.told = inner.told.max(applied);
-                    drop(inner);
-                    self.note_acknowledged(&answer, applied);
+                    self.note_presence(&answer, known);
                 }
-                self.note_answer(&answer, now, applied, known);
+                self.note_answer(&answer, now, known);
                 self.mark_unawaited();
             }
             Err(error) => tracing::debug!("etcd: {error}"),

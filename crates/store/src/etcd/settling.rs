@@ -96,6 +96,7 @@ impl EtcdStore {
                 ],
                 // It may have told meanwhile, and this daemon's watch is slow.
                 otherwise: vec![Operation::GetAll(self.keys.daemons.clone())],
+                ..Transaction::default()
             };
             // Without an answer, the commit waits as long as the daemon may answer.
             let Ok(answer) = self.client.transact(&transaction) else { continue };

@@ -43,6 +43,9 @@ pub(super) struct Inner {
     /// The revision of etcd that changed this daemon's fence last, and its presence.
     pub(super) fence: EtcdRevision,
     pub(super) presence: EtcdRevision,
+    /// The revision of etcd that wrote this daemon's checkpoint last, and the store's revision at that time.
+    pub(super) checkpoint: EtcdRevision,
+    pub(super) checkpointed: Revision,
     /// The revision of etcd that changed the record of a loss last.
     pub(super) loss: EtcdRevision,
     /// The last revision of etcd that an answer had.

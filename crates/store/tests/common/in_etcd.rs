@@ -12,7 +12,18 @@ pub(crate) fn open_at<C: EtcdClient + 'static>(
     place: &[u8],
     memo: &MemoryMemo,
 ) -> Result<Arc<EtcdStore>, StoreError> {
-    EtcdStore::open(EtcdParts {
+    EtcdStore::open(parts_at(client, daemon, place, memo)).map(Arc::new)
+}
+
+/// Returns the parts of such a store.
+pub(crate) fn parts_at<C: EtcdClient + 'static>(
+    client: &Arc<C>,
+    daemon: u8,
+    place: &[u8],
+    memo: &MemoryMemo,
+) -> EtcdParts {
+    EtcdParts {
+        checkpoints: b"/checkpoints/".to_vec(),
         client: Arc::<C>::clone(client),
         prefix: b"/c/".to_vec(),
         cipher: Arc::new(PlainKeys),
@@ -20,6 +31,5 @@ pub(crate) fn open_at<C: EtcdClient + 'static>(
         machine: format!("machine-{daemon}"),
         place: place.to_vec(),
         memo: Box::new(memo.clone()),
-    })
-    .map(Arc::new)
+    }
 }

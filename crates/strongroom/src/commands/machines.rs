@@ -4,7 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::json;
 use strongroom_daemon_control::{ClusterStatus, ControlRequest, Invited, Part, call};
-use strongroom_daemon_home::AwsApi;
+use strongroom_daemon_home::{AwsApi, Home};
 use strongroom_daemon_machines::{accept_older, acknowledged_clusters, join as join_installation};
 use strongroom_explore::report::{count, duration};
 use strongroom_model::{is_managed_cluster, is_service_cluster};
@@ -102,22 +102,35 @@ fn accept(arguments: &AcceptStore) -> Result<Output, CliError> {
     if let Some(api) = AwsApi::ALL.into_iter().find(|api| arguments.api.as_deref() == Some(api.name())) {
         return accept_here(Part::Api(api), "api", api.name());
     }
-    let (_, cluster) = node::select(&arguments.home, arguments.cluster.as_deref())?;
+    let status = daemon::status(&home)?;
     // A snapshot sets back all clusters in etcd at once.
-    let means_all = arguments.cluster.is_none() && daemon::status(&home)?.is_none();
-    let mut clusters = if means_all { acknowledged_clusters(&home) } else { Vec::new() };
-    if clusters.is_empty() {
-        if home.cluster(&cluster).exists() {
-            return accept_here(Part::Cluster(cluster.clone()), "cluster", &cluster);
-        }
-        clusters.push(cluster.clone());
+    if arguments.cluster.is_none() && status.is_none() && home.store_settings().exists() {
+        // A machine has no `client.toml` yet if its daemon was refused when it joined.
+        let first = node::select(&arguments.home, None).ok().map(|(_, cluster)| cluster);
+        return accept_in_etcd(&home, first.as_deref(), &acknowledged_clusters(&home));
     }
-    clusters.iter().try_for_each(|cluster| accept_older(&home, cluster)).map_err(CliError::from)?;
-    let named =
-        format!("{} {}", if clusters.len() == 1 { "cluster" } else { "clusters" }, clusters.join(", "));
+
+    let (_, cluster) = node::select(&arguments.home, arguments.cluster.as_deref())?;
+    let is_unserved = status.iter().flat_map(|status| &status.unserved).any(|other| other.name == cluster);
+    if is_unserved || home.cluster(&cluster).exists() {
+        return accept_here(Part::Cluster(cluster.clone()), "cluster", &cluster);
+    }
+    accept_in_etcd(&home, Some(&cluster), std::slice::from_ref(&cluster))
+}
+
+/// Makes the next start accept etcd's state of these clusters. `selected` is only for the output.
+fn accept_in_etcd(home: &Home, selected: Option<&str>, clusters: &[String]) -> Result<Output, CliError> {
+    accept_older(home, clusters)?;
+
+    let named = match clusters {
+        [] => "the installation".to_owned(),
+        [cluster] => format!("cluster {cluster}"),
+        _ => format!("clusters {}", clusters.join(", ")),
+    };
     let message = format!("the next start accepts the state that etcd has of {named}");
-    let text = say(format!("The next start accepts the state that etcd has of {named}."));
-    Ok(text.with(json!({ "cluster": cluster, "clusters": clusters, "message": message })))
+    let text = say(format!("The next start accepts the state that etcd has of {named}."))
+        .say("If etcd lacks a whole cluster, `strongroom status` then names the backup that has it.");
+    Ok(text.with(json!({ "cluster": selected, "clusters": clusters, "message": message })))
 }
 
 fn move_store(arguments: &MoveStore) -> Result<Output, CliError> {

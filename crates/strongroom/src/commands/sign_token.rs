@@ -9,7 +9,7 @@ use crate::args::{Approve, ClusterSelector, SignToken};
 use crate::error::{CliError, ErrorCode};
 use crate::output::{Output, plain, say, time};
 use crate::privileges;
-use crate::secrets::Secrets;
+use crate::secrets::{Secrets, is_replaced};
 use crate::session::selector;
 use crate::tokens::{SigningKey, TokenFile};
 
@@ -44,6 +44,14 @@ fn saved_key(selector: &ClusterSelector, approver: &UserName) -> Result<SigningK
         );
         return Err(CliError::new(ErrorCode::Usage, message));
     };
+
+    if is_replaced(&home, &cluster, approver, key) {
+        let message = format!(
+            "the saved approval key of {approver} is no longer the one that is registered in cluster {cluster}: add \
+             --private-key FILE with the registered key"
+        );
+        return Err(CliError::new(ErrorCode::Usage, message));
+    }
     SigningKey::saved(&home, key)
 }
 

@@ -87,6 +87,14 @@ pub(super) fn inactive_apis(home: &Home) -> Option<String> {
     ))
 }
 
+/// Returns a warning if a cluster's name means another cluster on another machine.
+pub(super) fn name_conflict(home: &Home, cluster: &str) -> Option<String> {
+    let troubles: Vec<ClusterTroubles> = call(home, ControlRequest::Troubles).ok()?;
+    let (_, trouble) =
+        each(&troubles).find(|(_, trouble)| trouble.text == Trouble::name_conflict_text(cluster))?;
+    Some(format!("{}. {}", trouble.text, trouble.cause.as_deref()?))
+}
+
 /// Returns the first trouble that fails the check as an error.
 fn check(all: &[ClusterTroubles]) -> Result<(), CliError> {
     let Some((of, trouble)) = each(all).find(|(_, trouble)| trouble.fails_check()) else { return Ok(()) };

@@ -12,7 +12,7 @@ use super::Session;
 use crate::args::Access;
 use crate::error::{CliError, Remedy};
 use crate::files::quoted;
-use crate::secrets::Secrets;
+use crate::secrets::{Secrets, is_replaced};
 use crate::suggestions;
 use crate::tokens::QuorumToken;
 
@@ -135,7 +135,9 @@ impl Session {
             }
 
             let approve = format!("quorum approve {} --approver {name}", quoted(file));
-            let is_saved = has_key && secrets.approval_key(self.cluster(), &name).is_some();
+            let saved = secrets.approval_key(self.cluster(), &name);
+            let is_saved =
+                has_key && saved.is_some_and(|key| !is_replaced(self.home(), self.cluster(), &name, key));
             commands.push(invocation.command(&if is_saved {
                 approve
             } else {

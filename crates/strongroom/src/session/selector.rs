@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use strongroom_client::{CLOUDHSM_CLI_FILE, Caller, Choice, ClusterConfig, Config, Step};
-use strongroom_daemon_home::{Home, InventoryFile, ListedFile, default_home};
+use strongroom_daemon_home::{ClientFile, Home, InventoryFile, ListedFile, default_home};
 use strongroom_text::CommandTarget;
 
 use crate::args::ClusterSelector;
@@ -73,7 +73,7 @@ pub(crate) fn pick(config: Config, wanted: Option<&str>) -> Result<ClusterConfig
         Some(name) => clusters.find(|cluster| cluster.name == name),
         None => clusters.next(),
     };
-    if picked.as_ref().is_some_and(|cluster| cluster.name.starts_with(client_config::UNUSED)) {
+    if picked.as_ref().is_some_and(|cluster| cluster.name.starts_with(ClientFile::UNUSED)) {
         let message =
             "the cluster in slot 0 was deleted, or only another machine has it: name one with --cluster";
         return Err(CliError::new(ErrorCode::NoCluster, message));

@@ -33,6 +33,20 @@ pub(super) fn damaged_images(manager: &ClusterManager) -> Option<Trouble> {
     Some(Trouble::of_daemon(Severity::Warning, text, cause))
 }
 
+pub(super) fn unavailable_images(manager: &ClusterManager) -> Option<Trouble> {
+    let ids = manager.backups().unavailable();
+    let id = ids.last()?;
+    let text = match ids.len() {
+        1 => format!("No running machine has the image of {id}"),
+        count => format!("No running machine has the images of {count} backups, the newest is {id}"),
+    };
+    let cause = format!(
+        "Start the daemon on the machine that made it. If that machine is lost, run `strongroom backup create` and \
+         `strongroom backup delete --id {id}`"
+    );
+    Some(Trouble::of_daemon(Severity::Warning, text, cause))
+}
+
 pub(super) fn missing_parts(manager: &ClusterManager) -> Option<Trouble> {
     let mut all = manager.backups().list(None).into_iter();
     let newest = all.rfind(|info| info.parts.is_installation && info.state == BackupState::Ready)?;

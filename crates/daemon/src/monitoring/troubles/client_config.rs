@@ -1,13 +1,12 @@
 //! Decides what is wrong with the home directory's `client.toml`. A lost file is the inventory's subject.
 
 use strongroom_client::{Config, ConfigError};
-use strongroom_daemon_control::{Severity, Slot, Trouble};
+use strongroom_daemon_control::{Severity, Trouble};
 use strongroom_daemon_home::ListedFile;
 
 use super::plain;
 use crate::manager::ClusterManager;
 use crate::manager::listed_files::read_intact;
-use crate::manager::slots::is_slot_shared;
 
 pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
     let path = manager.home().client_config();
@@ -22,14 +21,17 @@ pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
         Err(_) => return Vec::new(),
     };
 
+    let Some(stores) = manager.stores() else { return Vec::new() };
+    let order = Vec::from_iter(config.clusters.into_iter().map(|cluster| cluster.name));
+    // The daemon may not have shared an edit yet.
+    let mut layout = stores.layout();
+    manager.layout_update(&stores, &order)(&mut layout);
+    let others = manager.other_machines(&stores);
+
     let mut troubles = Vec::new();
-    for (here, configured) in config.clusters.iter().enumerate() {
-        let name = &configured.name;
-        let Some(service) = manager.served(name) else { continue };
-        let cluster = service.cluster();
-        if let Some(Slot::At(recorded)) = cluster.slot()
-            && recorded as usize != here
-            && is_slot_shared(cluster)
+    for (here, name) in order.iter().enumerate() {
+        if let Some(recorded) = layout.other_slot(name, here, &others)
+            && manager.served(name).is_some_and(|service| service.cluster().is_shared())
         {
             let text = format!("Cluster {name} has slot {here} here, but slot {recorded} on another machine");
             let remedy = format!(

@@ -72,11 +72,12 @@ fn of_daemon(
     troubles.extend(backups::unfinished_restore(manager));
     troubles.extend(apis::unserved(manager));
     troubles.extend(backups::damaged_images(manager));
+    troubles.extend(backups::unavailable_images(manager));
     troubles.extend(backups::missing_parts(manager));
     troubles.extend(client_config::troubles(manager));
     troubles.extend(labels::troubles(manager));
     troubles.extend(clock::trouble(manager));
-    troubles.extend(etcd::trouble(manager));
+    troubles.extend(etcd::troubles(manager));
     troubles.extend(backups::failing_schedule(manager));
     troubles.extend(certificates::of_daemon(manager));
     troubles.extend(audit_logs::troubles(manager));

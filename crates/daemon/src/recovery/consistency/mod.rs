@@ -1,11 +1,12 @@
 //! Compares the parts of an installation that can come from different times: clusters, the records of the AWS
-//! APIs, key stores, saved passwords, backups and root keys. Each restore ends with this check, and `status`
-//! shows it. Every disagreement names its remedy.
+//! APIs, key stores, saved passwords, backups, root keys and machines. Each restore ends with this check,
+//! and `status` shows it. Every disagreement names its remedy.
 
 mod clusters;
 mod inventory;
 mod key_material;
 mod logins;
+mod machines;
 mod root_keys;
 
 use strongroom_daemon_control::Trouble;
@@ -25,6 +26,7 @@ impl Consistency {
         let mut troubles = root_keys::troubles(manager);
         troubles.extend(inventory::troubles(manager));
         troubles.extend(clusters::troubles(manager));
+        troubles.extend(machines::troubles(manager));
         troubles.extend(self.key_material.troubles(manager));
         troubles.extend(self.logins.troubles(manager));
         troubles

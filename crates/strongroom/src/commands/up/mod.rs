@@ -245,6 +245,9 @@ pub(super) fn activate(
     described["saved_quorum"] =
         secrets.is_some_and(|saved| secrets::is_quorum(home, &cluster.name, saved)).into();
     described["warnings"] = json!(warnings(new, &status, cluster, secrets));
+    if status.etcd.is_some() {
+        add_warnings(&mut described, super::status::name_conflict(home, &cluster.name));
+    }
     if cluster.nodes.iter().any(|node| node.address.is_some()) {
         described["hsm_ca_cert"] = json!(client_config::anchor_file(home, &cluster.name)?);
     }

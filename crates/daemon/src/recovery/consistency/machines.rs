@@ -1,0 +1,69 @@
+//! Compares the clusters here with the other machines of an installation in etcd.
+
+use std::collections::BTreeSet;
+
+use strongroom_cluster::Cluster;
+use strongroom_daemon_control::{Severity, Trouble};
+use strongroom_daemon_home::AwsApi;
+use strongroom_daemon_machines::{Layout, SharedStores};
+use strongroom_store::etcd::DaemonId;
+
+use crate::manager::ClusterManager;
+
+pub(super) fn troubles(manager: &ClusterManager) -> Vec<Trouble> {
+    let Some(stores) = manager.stores() else { return Vec::new() };
+    let others = manager.other_machines(&stores);
+    let layout = stores.layout();
+
+    let mut troubles = Vec::new();
+    for service in manager.services() {
+        troubles.extend(name_conflict(service.cluster(), &stores, &layout, &others));
+        if !others.is_empty() {
+            troubles.extend(on_one_machine(service.cluster()));
+        }
+    }
+    troubles
+}
+
+fn name_conflict(
+    cluster: &Cluster,
+    stores: &SharedStores,
+    layout: &Layout,
+    others: &BTreeSet<DaemonId>,
+) -> Option<Trouble> {
+    let name = cluster.name();
+    let here = if cluster.is_shared() { "etcd" } else { "its home directory" };
+    let elsewhere = match layout.with_local_cluster(name, others).first() {
+        // No part of a host name may pose as a command to run.
+        Some(other) => {
+            format!("the machine {} has another in its home directory", other.host.replace('`', "'"))
+        }
+        None if !cluster.is_shared() && stores.has_foreign_cluster(name) => "etcd has another".to_owned(),
+        None => return None,
+    };
+
+    let cause = format!(
+        "This machine serves the one in {here}, but {elsewhere}, with other keys. Delete one of them. Its last \
+         backup can be restored under another name"
+    );
+    Some(Trouble::of_daemon(Severity::Warning, Trouble::name_conflict_text(name), cause))
+}
+
+fn on_one_machine(cluster: &Cluster) -> Option<Trouble> {
+    let name = cluster.name();
+    // The APIs place the nodes of their clusters, and no application uses a hidden one.
+    if !cluster.is_shared() || cluster.is_hidden() || AwsApi::of_cluster(name).is_some() {
+        return None;
+    }
+
+    let machines = BTreeSet::from_iter(cluster.other_nodes().iter().map(|node| node.daemon));
+    let place = match (cluster.own_nodes().is_empty(), machines.len()) {
+        (false, 0) => "on another machine",
+        (true, 1) => "here",
+        _ => return None,
+    };
+    let text = format!("All nodes of cluster {name} are on one machine");
+    let cause =
+        format!("The cluster stops with that machine. Run `strongroom node add --cluster {name}` {place}");
+    Some(Trouble::of_daemon(Severity::Warning, text, cause))
+}

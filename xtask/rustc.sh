@@ -13,7 +13,8 @@ defer_documentation() {
     for argument; do
         shift
         case $option:$argument in
-        --out-dir:*) option='' pending=$argument/../rustdoc ;;
+        # The output directory is PROFILE/build/PACKAGE/HASH/out.
+        --out-dir:*) option='' pending=$argument/../../../../rustdoc ;;
         -*:*) option= ;;
         :-C | :-l | :--out-dir) option=$argument ;;
         :--emit=* | :--error-format=* | :--json=*) ;;

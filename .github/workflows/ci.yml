@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The tests install Debian's packages, and create namespaces and mounts.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     timeout-minutes: 180
     env:
@@ -54,7 +54,7 @@ jobs:
         release: [bookworm, trixie]
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95-slim-${{ matrix.release }}
+      image: rust:1.100-slim-${{ matrix.release }}
       options: --privileged --init
     timeout-minutes: 90
     steps:
@@ -108,20 +108,10 @@ jobs:
       - run: cargo xtask quickstart
       - run: cargo xtask test manual::recipes --full
 
-  oldest-rust:
-    runs-on: ubuntu-24.04
-    container:
-      image: rust:1.90-bookworm
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@v5
-      - run: rustup component add clippy
-      - run: cargo xtask oldest-rust
-
   dependencies:
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
     timeout-minutes: 15
     steps:
       - uses: actions/checkout@v5
@@ -139,7 +129,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.12"
+          python-version: "3.15"
       - run: cargo xtask native
       - if: runner.os == 'Windows'
         run: python xtask/release/ksp.py target/native/Scripts/strongroom.exe

@@ -58,8 +58,8 @@ def system_jdk():
 
 
 JDK = system_jdk()
-JDK8, JDK11, JDK21, JDK25 = [Jdk(version, TARGET / f"java/{version}/bin") for version in (8, 11, 21, 25)]
-JDKS = [JDK8, JDK11, JDK, JDK21, JDK25] if FULL else [JDK]
+OLDER_JDKS = [Jdk(version, TARGET / f"java/{version}/bin") for version in (8, 11, 17, 21)]
+JDKS = [*OLDER_JDKS, JDK] if FULL else [JDK]
 
 
 @functools.cache

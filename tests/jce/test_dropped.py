@@ -1,7 +1,7 @@
 """Providers that a program drops. This needs Java 25: in older versions, javax.crypto keeps each provider."""
 
 import suite
-from jvm import JDK25, main
+from jvm import main
 
 
 class Dropped(suite.Case):
@@ -10,7 +10,7 @@ class Dropped(suite.Case):
 
     def test_dropped_providers_release_their_connections(self):
         host = self.cluster.up["nodes"][0]["address"].split(":")[0]
-        self.java("Dropped", host, self.cluster.up["hsm_ca_cert"], jdk=JDK25)
+        self.java("Dropped", host, self.cluster.up["hsm_ca_cert"])
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import zipfile
 from xml.etree import ElementTree
 
 import tomllib
-from workspace import BIN, FAILING_LOGIN, JDK_25, QUICK, TARGET, Workspace, blocks, main, pages
+from workspace import BIN, FAILING_LOGIN, JDK_17, QUICK, TARGET, Workspace, blocks, main, pages
 
 PAGE = "docs/guides/junit.md"
 VERSION = tomllib.loads((pages.ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
@@ -162,14 +162,14 @@ class Versions(Case):
         self.install_both()
         launchers = sorted((TARGET / "junit").glob("*.jar"))
         self.assertEqual(len(launchers), 3, "run `cargo xtask tools --full`")
-        self.assertTrue(JDK_25.is_dir(), "run `cargo xtask tools --full`")
+        self.assertTrue(JDK_17.is_dir(), "run `cargo xtask tools --full`")
         # Java prints a line about this variable, and some of the tests expect no output.
         del self.env["JDK_JAVA_OPTIONS"]
         # The script reads the examples of the guide.
         (self.checkout / "docs").symlink_to(pages.ROOT / "docs")
 
         for launcher in launchers:
-            for path in "$PATH", f"{JDK_25}/bin:$PATH":
+            for path in "$PATH", f"{JDK_17}/bin:$PATH":
                 with self.subTest(launcher=launcher.name, path=path):
                     command = "JUNIT_COMMAND=execute" if "-6." in launcher.name else ""
                     arguments = f"{self.jar('junit')} {self.jar('jce')} $(mktemp -d)"

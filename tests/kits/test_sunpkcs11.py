@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from workspace import JDK_25, QUICK, WERROR, Workspace, main, wait_until
+from workspace import JDK_17, QUICK, WERROR, Workspace, main, wait_until
 
 PROFILES = ["standard", "strict", "cloudhsm"]
 LIBRARY = '"library = $PKCS11_MODULE"'
@@ -26,7 +26,7 @@ TWIN = '[token]\n"version 2.40" = ["cryptoki"]\n[C_SessionCancel]\nFUNCTION_NOT_
 class Reinitialization(Workspace):
     def setUp(self):
         super().setUp()
-        self.assertTrue(JDK_25.is_dir(), "run `cargo xtask tools --full`")
+        self.assertTrue(JDK_17.is_dir(), "run `cargo xtask tools --full`")
         shutil.copy(Path(__file__).with_name("Reinitialize.java"), self.project)
         self.sh(f"javac -Xlint:all {' '.join(WERROR)} --release 17 Reinitialize.java")
         self.env["HOME"] = str(self.root)
@@ -34,7 +34,7 @@ class Reinitialization(Workspace):
     def check(self, script, prefix="", ok=True):
         """Runs a script, in which `check` starts the program with both versions of Java."""
         start = f'"$java" {QUICK} Reinitialize "$PKCS11_PIN" "$@"'
-        function = f'check() {{ for java in java "{JDK_25}/bin/java"; do {start}; done; }}'
+        function = f'check() {{ for java in java "{JDK_17}/bin/java"; do {start}; done; }}'
         self.save("script", f"{function}\n{script}\n")
 
         printed = self.sh(f"{prefix} bash -e script", ok=ok)

@@ -15,7 +15,7 @@ from daemon import BIN, LIMIT, WERROR, main, wait_until
 __all__ = [
     "BIN",
     "FAILING_LOGIN",
-    "JDK_25",
+    "JDK_17",
     "QUICK",
     "TARGET",
     "WERROR",
@@ -28,7 +28,7 @@ __all__ = [
 
 # The tests run in the Python environment of the target directory.
 TARGET = Path(sys.prefix).parent
-JDK_25 = TARGET / "java/25/lib/jvm"
+JDK_17 = TARGET / "java/17/lib/jvm"
 FAILING_LOGIN = 'fault = [{ function = "C_Login", return = "CKR_DEVICE_ERROR" }]\n'
 # A JVM that lives for seconds uses the least CPU time with these options.
 QUICK = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData"

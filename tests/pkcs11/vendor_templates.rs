@@ -153,7 +153,7 @@ type Attribute = (CK_ATTRIBUTE_TYPE, Vec<u8>);
 impl<'a> World<'a> {
     fn new(session: Session<'a>) -> Self {
         let random = &mut rand::rng();
-        let rsa = rsa::RsaPrivateKey::new(random, 2048).expect("an RSA key");
+        let rsa = rsa::PrivateKey::new(random, 2048).expect("an RSA key");
         let ec = p256::SecretKey::from_slice(&[7; 32]).expect("an EC key");
         let point = ec.public_key().to_sec1_point(false);
         let point = [&[4, 65], point.as_bytes()].concat();

@@ -127,7 +127,7 @@ fn classes() -> PathBuf {
         compiler.args(["-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC"]);
         run(compiler
             .args(crate::werror())
-            .args(["-Xlint:all", "--release", "17", "-d"])
+            .args(["-Xlint:all", "--release", "25", "-d"])
             .arg(&classes)
             .args(files));
         File::create(done).expect("a file");

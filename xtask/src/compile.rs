@@ -101,12 +101,6 @@ pub(crate) fn workspace(further: &[&str], incremental: bool) -> Result<Build, Ta
     Ok(first)
 }
 
-/// Lints what [`workspace`] compiles without further targets, and generates no code. Warnings fail it.
-pub(crate) fn lint() -> Result<(), TaskError> {
-    let mut check = cargo(&["check", "--locked", "--keep-going"]);
-    without_warnings("lint", of_workspace(&mut check).args(TARGETS)).map(drop)
-}
-
 /// Runs rustdoc on the crates that were compiled into a folder, such as `target/debug`, since they last
 /// passed.
 pub(crate) fn check_documentation(binaries: &Path) -> Result<(), TaskError> {

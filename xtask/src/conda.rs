@@ -10,7 +10,7 @@ use crate::step::{TaskError, fill_once, step};
 use crate::target;
 
 /// The client of conda-forge, from PyPI.
-pub(crate) const RATTLER: &str = "py-rattler==0.30.0";
+pub(crate) const RATTLER: &str = "py-rattler==0.30.2";
 
 /// A release of a package. The system provides the libraries that it needs, except for MongoDB, the AWS CLI
 /// and Windows.
@@ -39,7 +39,7 @@ pub(crate) const ACTIONLINT: Package =
     Package { name: "actionlint", release: "1.7.12", folder: "actionlint", program: "bin/actionlint" };
 
 pub(crate) const SHELLCHECK: Package =
-    Package { name: "shellcheck", release: "0.9.0", folder: "shellcheck", program: "bin/shellcheck" };
+    Package { name: "shellcheck", release: "0.11.0", folder: "shellcheck", program: "bin/shellcheck" };
 
 /// For a distribution that has none, such as Ubuntu 24.04.
 pub(crate) const AWS_CLI: Package =
@@ -64,9 +64,11 @@ pub(crate) const OTHER_OPENSSLS: &[Package] =
 pub(crate) const GRADLE: Package =
     Package { name: "gradle", release: "9.3.1", folder: "gradle", program: "bin/gradle" };
 
+/// For a machine whose own JDK is older.
 pub(crate) const JDK_25: Package = jdk("java/25", "25.0.2");
+pub(crate) const JDK_17: Package = jdk("java/17", "17.0.18");
 pub(crate) const OTHER_JDKS: &[Package] =
-    &[jdk("java/8", "8.0.472"), jdk("java/11", "11.0.30"), jdk("java/21", "21.0.10"), JDK_25];
+    &[jdk("java/8", "8.0.472"), jdk("java/11", "11.0.30"), JDK_17, jdk("java/21", "21.0.10")];
 
 /// Terraform and two versions of its provider for AWS, 2.5 GB in all.
 pub(crate) const TERRAFORM: &[Package] = &[
@@ -124,14 +126,19 @@ const fn jdk(folder: &'static str, release: &'static str) -> Package {
 }
 
 impl Package {
+    /// Returns the directory that it's installed in.
+    pub(crate) fn directory(&self) -> PathBuf {
+        target().join(self.folder)
+    }
+
     /// Returns the path of its program.
     pub(crate) fn program(&self) -> PathBuf {
-        target().join(self.folder).join(self.program)
+        self.directory().join(self.program)
     }
 
     /// Installs it, unless it's there.
     pub(crate) fn install(&self) -> Result<(), TaskError> {
-        let folder = target().join(self.folder);
+        let folder = self.directory();
         if !self.program().exists() {
             let _ = fs::remove_dir_all(&folder);
         }

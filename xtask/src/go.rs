@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::step::{TaskError, output, step};
-use crate::target;
+use crate::{system, target, toolchains};
 
 /// The tools from Debian.
 pub(crate) const TOOLS: &[&str] = &["golang-go"];
@@ -12,6 +12,7 @@ const MODULES: [&str; 2] = ["kits/go/strongroomtest", "kits/go/sample"];
 /// Downloads the sample's dependency. Also compiles that and the standard library, which would otherwise
 /// count as the time of a test.
 pub(crate) fn install() -> Result<(), TaskError> {
+    toolchains::install_go()?;
     MODULES.into_iter().try_for_each(|module| {
         step(&format!("compile the tests of {module}"), go(module).args(["test", "-run", "^$", "./..."]))
     })
@@ -21,7 +22,7 @@ pub(crate) fn install() -> Result<(), TaskError> {
 pub(crate) fn lint(files: &[&String]) -> Result<(), TaskError> {
     // Without names, gofmt would read its standard input. Old versions succeed although they list files.
     if !files.is_empty() {
-        let unformatted = output(Command::new("gofmt").arg("-l").args(files))?;
+        let unformatted = output(system::command("gofmt").arg("-l").args(files))?;
         if !unformatted.is_empty() {
             let names = unformatted.trim().replace('\n', " ");
             return Err(TaskError::new(format!("\nFailed: gofmt. Run:\n  gofmt -w {names}")));
@@ -34,7 +35,7 @@ pub(crate) fn lint(files: &[&String]) -> Result<(), TaskError> {
 }
 
 fn go(module: &str) -> Command {
-    let mut command = Command::new("go");
+    let mut command = system::command("go");
     command
         .current_dir(module)
         .env("GOCACHE", target().join("go"))

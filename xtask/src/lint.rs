@@ -7,7 +7,7 @@ use std::process::Command;
 
 use crate::conda::{ACTIONLINT, DOCKER_COMPOSE, RATTLER, SHELLCHECK};
 use crate::step::{TaskError, cannot, output, step};
-use crate::{go, packages, target};
+use crate::{go, packages, target, toolchains};
 
 /// The files that are older than these checks, one in each line.
 const EXEMPT: &str = "xtask/unlinted.txt";
@@ -20,6 +20,7 @@ const SCHEMA_TOOLS: &[&str] = &["check-jsonschema==0.40.0", "kubernetes-validate
 
 /// Installs the linters. Their versions are pinned, because each release finds something new.
 pub(crate) fn install() -> Result<(), TaskError> {
+    toolchains::install_go()?;
     SHELLCHECK.install()?;
     ACTIONLINT.install()?;
     packages::install_python_in(&folder(), PYTHON_TOOLS)

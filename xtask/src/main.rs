@@ -20,7 +20,6 @@ mod maven;
 mod native;
 mod needs;
 mod nextest;
-mod oldest_rust;
 mod packages;
 mod portable;
 #[cfg(unix)]
@@ -32,6 +31,7 @@ mod suites;
 mod system;
 mod table;
 mod test;
+mod toolchains;
 mod warnings;
 mod windows;
 
@@ -51,7 +51,6 @@ cargo xtask test NAME [--full]        only the folders, modules and crates of th
 cargo xtask check [--since COMMIT]    only what the changed files can affect, and the tests that failed last time
 cargo xtask check --list [...]        only print the patterns of those tests
 cargo xtask deny                      check the dependencies' advisories, licenses and sources
-cargo xtask oldest-rust               check that the default level compiles with the oldest supported Rust
 cargo xtask lint                      only check Python files, shell scripts and workflows
 cargo xtask tools [--full]            only install what the tests need
 cargo xtask docs                      take the manual's screenshots again, and build its site in target/site
@@ -86,7 +85,6 @@ fn main() -> ExitCode {
             ["test", rest @ ..] => test::test(rest),
             ["check", rest @ ..] => test::check(rest),
             ["deny"] => deny::run(),
-            ["oldest-rust"] => oldest_rust::run(),
             ["lint"] => {
                 system::install(lint::TOOLS).and_then(|()| lint::install()).and_then(|()| lint::run())
             }

@@ -5,25 +5,31 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::step::{TaskError, cannot, create_folder, fill_once, output, step};
-use crate::{root, system, target};
+use crate::{root, system, target, toolchains};
 
 /// The tools from Debian.
-pub(crate) const TOOLS: &[&str] = &[system::JDK, "maven"];
+pub(crate) const TOOLS: &[&str] = &["maven", "python3-venv"];
+pub(crate) const DEPENDENCY_PLUGIN: &str = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0";
 /// The files that name all plugins and dependencies.
 const POMS: [&str; 4] = ["kits/pom.xml", "kits/java/pom.xml", "kits/jce/pom.xml", "kits/java/sample/pom.xml"];
 /// The versions of the JUnit Platform that `tests/kits` runs the extension with: JUnit 5.8, 5.14 and 6.1.
 const LAUNCHERS: [&str; 3] = ["1.8.2", "1.14.5", "6.1.3"];
 
-/// Makes Maven use the repository in the target directory, also if the command is a script that starts Maven.
+/// Makes a command use the tools and the repository in the target directory. The command is Maven, or a
+/// script that starts Maven.
 pub(crate) fn configure(command: &mut Command) -> &mut Command {
     // Maven splits the variable at spaces, which the checkout's path may have.
     let repository = repository();
     let repository = repository.strip_prefix(root()).unwrap_or(&repository).display();
+    command.env("PATH", system::search_path());
     command.env("MAVEN_OPTS", format!("-Dmaven.repo.local={repository} -XX:TieredStopAtLevel=1"))
 }
 
 /// Downloads what the kits and the sample need. Maven only finds out all of that by building them.
 pub(crate) fn install() -> Result<(), TaskError> {
+    toolchains::install_maven()?;
+    toolchains::install_jdk()?;
+
     // Maven's version decides those of the plugins that the sample doesn't name.
     let mut source = output(&mut mvn(&["--version"]))?.lines().next().unwrap_or_default().to_owned();
     for pom in POMS {
@@ -53,7 +59,7 @@ pub(crate) fn install() -> Result<(), TaskError> {
 pub(crate) fn install_launchers() -> Result<(), TaskError> {
     fill_once(&target().join("junit"), &LAUNCHERS.join(" "), |folder| {
         for version in LAUNCHERS {
-            let mut copy = mvn(&["org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy"]);
+            let mut copy = mvn(&[&format!("{DEPENDENCY_PLUGIN}:copy")]);
             copy.arg(format!("-Dartifact=org.junit.platform:junit-platform-console-standalone:{version}"));
             copy.arg(format!("-DoutputDirectory={}", folder.display()));
             step(&format!("download JUnit's launcher {version}"), &mut copy)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::step::TaskError;
-use crate::{conda, dist, go, lint, maven, nextest, packages, suites, system, target, windows};
+use crate::{conda, dist, go, lint, maven, nextest, packages, suites, system, target, toolchains, windows};
 
 /// Something that tests need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +20,8 @@ pub(crate) enum Need {
     Node,
     /// Go, with the modules that `kits/go` needs.
     Go,
+    /// A JDK.
+    Java,
     /// Maven, with all that the Java kits and their sample need.
     Maven,
     /// JUnit's console launchers in several versions.
@@ -61,7 +63,7 @@ impl Need {
         match self {
             Self::Debian(packages) => packages,
             Self::Node => &["g++", "make"],
-            Self::Conda(_) | Self::Python => &["python3-venv"],
+            Self::Conda(_) | Self::Java | Self::Python => &["python3-venv"],
             Self::System | Self::Debian13 => &["mmdebstrap"],
             Self::Go => go::TOOLS,
             Self::Maven | Self::JunitLaunchers | Self::Jar => maven::TOOLS,
@@ -90,6 +92,7 @@ impl Need {
             Self::Wheels => packages::download_wheels(),
             Self::Node => packages::install_node(),
             Self::Go => go::install(),
+            Self::Java => toolchains::install_jdk(),
             Self::Maven | Self::Jar => maven::install(),
             Self::JunitLaunchers => maven::install_launchers(),
             Self::AwsCli => install_aws_cli(),

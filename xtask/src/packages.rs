@@ -27,7 +27,7 @@ const SLIM: &str = r#"--customize-hook=cd "$1"/usr/share && rm -rf doc/* locale/
 /// What the tests use from PyPI.
 const PYTHON: &[&str] = &[
     "aws-encryption-sdk==4.0.7",
-    "boto3==1.45.11",
+    "boto3==1.45.13",
     CRYPTOGRAPHY,
     "dynamodb-encryption-sdk==3.3.0",
     "Flask==3.1.3",
@@ -46,8 +46,8 @@ pub(crate) const PYTHON_FOR_WINDOWS: &[&str] =
     &[CRYPTOGRAPHY, PYKCS11, PYTHON_PKCS11, "colorama==0.4.6", "pytest==9.2.0", "pythonnet==3.2.1"];
 
 /// Builds the wheel, for `dist` and for `pip install` of a checkout.
-pub(crate) const HATCHLING: &str = "hatchling==1.27.0";
-const CRYPTOGRAPHY: &str = "cryptography==50.0.2";
+pub(crate) const HATCHLING: &str = "hatchling==1.33.0";
+const CRYPTOGRAPHY: &str = "cryptography==51.0.1";
 const PYKCS11: &str = "PyKCS11==1.5.20";
 /// The client whose own tests run, too.
 pub(crate) const PYTHON_PKCS11: &str = "python-pkcs11==0.10.1";
@@ -168,9 +168,11 @@ pub(crate) fn install_node() -> Result<(), TaskError> {
         let wanted: Vec<String> = NODE.iter().map(|(name, version)| format!("{name}@{version}")).collect();
         let mut npm = Command::new("npm");
         npm.args(["install", "--no-audit", "--no-fund", "--silent", "--prefix"]).arg(&folder).args(&wanted);
-        // Headers that are here needn't be fetched.
-        if Path::new("/usr/include/node/node.h").exists() {
-            npm.env("npm_config_nodedir", "/usr");
+        // Headers that came with this Node needn't be fetched. Those in /usr may belong to another one.
+        let prefix =
+            output(Command::new("node").args(["--print", "path.resolve(process.execPath, '../..')"]))?;
+        if Path::new(prefix.trim()).join("include/node/node.h").exists() {
+            npm.env("npm_config_nodedir", prefix.trim());
         }
         // Node has authorities of its own; a network that has one of its own is in Debian's.
         if std::env::var_os("NODE_EXTRA_CA_CERTS").is_none() && Path::new(AUTHORITIES).exists() {

@@ -5,14 +5,15 @@ use std::env;
 use std::process::Command;
 
 use crate::step::{TaskError, output, rustc};
+use crate::system;
 
 /// The variable that makes warnings fatal with any compiler. `.ci/run` sets it. The tests and the kits'
 /// scripts pass `-Werror` to the compilers of C and Java if they find it.
 const DENY: &str = "STRONGROOM_TEST_DENY_WARNINGS";
-/// The releases that `.github/workflows/ci.yml` lints with. Its system, Debian 12, has the other two.
-const RUST: [&str; 2] = [env!("CARGO_PKG_RUST_VERSION"), "1.95"];
-const GCC: &str = "12";
-const JAVAC: &str = "javac 17.";
+/// The releases whose warnings the code is free of.
+const RUST: &str = env!("CARGO_PKG_RUST_VERSION");
+const GCC: &str = "16";
+const JAVAC: &str = "javac 25";
 
 /// Passes on the result of rustfmt, Clippy or rustdoc. With another Rust than CI's, it only prints a failure.
 pub(crate) fn judge(lints: Result<(), TaskError>) -> Result<(), TaskError> {
@@ -24,9 +25,8 @@ pub(crate) fn judge(lints: Result<(), TaskError>) -> Result<(), TaskError> {
     }
 
     eprintln!(
-        "{}\nOnly CI's Rust, {}, fails a run for that. This is {version}",
-        findings.to_string().replace("Failed: ", "Warning: "),
-        RUST.join(" or ")
+        "{}\nOnly CI's Rust, {RUST}, fails a run for that. This is {version}",
+        findings.to_string().replace("Failed: ", "Warning: ")
     );
     Ok(())
 }
@@ -44,15 +44,17 @@ pub(crate) fn lacks_component(name: &str) -> Result<(), TaskError> {
 
 /// Makes warnings about C and Java fatal for a command, if this machine has CI's compilers.
 pub(crate) fn for_c_and_java(command: &mut Command) -> &mut Command {
-    let version = |program, option| output(Command::new(program).arg(option)).unwrap_or_default();
-    if version("cc", "-dumpversion").trim() == GCC && version("javac", "--version").starts_with(JAVAC) {
+    let version = |program, option| output(system::command(program).arg(option)).unwrap_or_default();
+    if version("cc", "-dumpversion").trim().split('.').next() == Some(GCC)
+        && version("javac", "--version").starts_with(JAVAC)
+    {
         command.env(DENY, "1");
     }
     command
 }
 
 fn is_linted(version: &str) -> bool {
-    RUST.iter().any(|release| version.starts_with(&format!("rustc {release}.")))
+    version.starts_with(&format!("rustc {RUST}."))
 }
 
 #[cfg(test)]
@@ -69,5 +71,6 @@ mod tests {
             assert_eq!(is_linted(&format!("rustc 1.{minor}.1 (59807616e 2026-04-14)")), is_named, "{minor}");
         }
         assert!(read(".ci/run").contains(&format!("{DENY}=1 ")));
+        assert!(read("README.md").contains(&format!("Rust {RUST} or later")));
     }
 }

@@ -8,7 +8,7 @@
 
 use ciborium::Value as Cbor;
 use rsa::pkcs8::DecodePublicKey;
-use rsa::{Oaep, RsaPublicKey};
+use rsa::{Oaep, PublicKey};
 use serde::Deserialize;
 use serde_json::Value;
 use sha2::Sha256;
@@ -80,8 +80,8 @@ fn failed() -> Exception {
 }
 
 /// Returns the public key in an attestation document.
-fn public_key(document: &[u8]) -> Option<RsaPublicKey> {
-    RsaPublicKey::from_public_key_der(member(&content(document)?, "public_key")?.as_bytes()?).ok()
+fn public_key(document: &[u8]) -> Option<PublicKey> {
+    PublicKey::from_public_key_der(member(&content(document)?, "public_key")?.as_bytes()?).ok()
 }
 
 /// Returns a register of an attestation document, in hexadecimal digits. `name` is what follows

@@ -1,7 +1,6 @@
 //! TLS for the HTTP clients of buckets, of XKS proxies and of the AWS APIs.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use rustls::CertificateError::{NotValidForName, NotValidForNameContext};
 use strongroom_os::places::SYSTEM_CA_FILE;
@@ -42,7 +41,7 @@ pub fn tls(ca_file: Option<&Path>, member: &'static str) -> Result<TlsConfig, Ca
     };
     Ok(TlsConfig::builder()
         .provider(TlsProvider::Rustls)
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .unversioned_rustls_crypto_provider(strongroom_tls::provider())
         .root_certs(roots)
         .build())
 }

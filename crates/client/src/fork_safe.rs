@@ -66,8 +66,7 @@ struct Writer<'a>(&'a AtomicU32);
 impl<'a> Writer<'a> {
     fn begin(in_progress: &'a AtomicU32) -> Self {
         let without_fork = |count: u32| (count < FORK).then_some(count + 1);
-        #[allow(deprecated, reason = "`try_update` needs Rust 1.95")]
-        let begun = || in_progress.fetch_update(Ordering::SeqCst, Ordering::SeqCst, without_fork).is_ok();
+        let begun = || in_progress.try_update(Ordering::SeqCst, Ordering::SeqCst, without_fork).is_ok();
         if !begun() && !wait_until(begun) {
             in_progress.fetch_add(1, Ordering::SeqCst);
         }

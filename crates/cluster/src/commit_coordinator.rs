@@ -352,9 +352,9 @@ impl CommitCoordinator {
     /// Checks changes one after the other, and encrypts their records.
     fn seal(&self, leader_state: &mut LeaderState, drafts: &[Draft]) -> (Vec<CommitResult>, Option<Sealed>) {
         let (master, stale_records) = (self.master.read(), self.stale_records.read());
-        let registers = self.registers.read();
         let disconnected =
             if master.profile() == Profile::CloudHsm { self.disconnected_nodes() } else { Vec::new() };
+        let registers = self.registers.read();
         let batch_base = BatchBase {
             sealer: &self.sealer(),
             master: &master,

@@ -58,8 +58,7 @@ impl CommitCoordinator {
 
     /// Returns whether another machine serves a node.
     pub(crate) fn is_elsewhere(&self, node: NodeId) -> bool {
-        // Recursive, because a commit asks with this lock.
-        let registers = self.registers.read_recursive();
+        let registers = self.registers.read();
         let own = self.store().shared().map(|shared| shared.daemon());
         registers.machine_of(node).is_some_and(|(id, _)| Some(id) != own)
     }

@@ -93,14 +93,18 @@ impl CommitCoordinator {
     }
 
     /// Returns the nodes that get no changes, on all machines. Stopped nodes are among them.
+    ///
+    /// The caller must not hold the lock of the registers.
     pub(crate) fn disconnected_nodes(&self) -> Vec<NodeId> {
-        let roster = self.roster.read();
-        let is_connected_here =
-            |node| roster.links.iter().any(|link| link.id() == node && link.is_connected());
-        let is_disconnected = |node: &NodeId| {
-            !is_connected_here(*node) && (!self.is_elsewhere(*node) || self.is_disconnected_elsewhere(*node))
+        let mut nodes: Vec<NodeId> = {
+            let roster = self.roster.read();
+            let is_connected_here =
+                |node| roster.links.iter().any(|link| link.id() == node && link.is_connected());
+            roster.members.iter().map(|member| member.node).filter(|node| !is_connected_here(*node)).collect()
         };
-        roster.members.iter().map(|member| member.node).filter(is_disconnected).collect()
+
+        nodes.retain(|node| !self.is_elsewhere(*node) || self.is_disconnected_elsewhere(*node));
+        nodes
     }
 
     /// Sends committed changes to all nodes, and waits for their answers. `news` has the changes for nodes that had

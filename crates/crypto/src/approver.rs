@@ -80,17 +80,17 @@ impl fmt::Display for ApproverKey {
 mod tests {
     use ::rsa::pkcs1v15::Pkcs1v15Sign;
     use ::rsa::pkcs8::EncodePublicKey;
-    use ::rsa::{RsaPrivateKey, RsaPublicKey};
+    use ::rsa::{PrivateKey, PublicKey};
     use sha2::{Digest, Sha256};
 
     use super::*;
 
-    fn key(bits: usize) -> RsaPrivateKey {
+    fn key(bits: usize) -> PrivateKey {
         let mut rng = rand::rngs::ThreadRng::default();
-        RsaPrivateKey::new(&mut rng, bits).unwrap()
+        PrivateKey::new(&mut rng, bits).unwrap()
     }
 
-    fn spki(key: &RsaPublicKey) -> Vec<u8> {
+    fn spki(key: &PublicKey) -> Vec<u8> {
         key.to_public_key_der().unwrap().as_bytes().to_vec()
     }
 
@@ -99,8 +99,7 @@ mod tests {
         let (ours, other) = (key(2048), key(2048));
         let approver = ApproverKey::from_spki(&spki(&ours.to_public_key())).unwrap();
         let digest: [u8; 32] = Sha256::digest(b"approval data").into();
-        let sign =
-            |key: &RsaPrivateKey, digest: &[u8]| key.sign(Pkcs1v15Sign::new::<Sha256>(), digest).unwrap();
+        let sign = |key: &PrivateKey, digest: &[u8]| key.sign(Pkcs1v15Sign::new::<Sha256>(), digest).unwrap();
         let good = sign(&ours, &digest);
         assert!(approver.verifies(&digest, &good));
         assert!(!approver.verifies(&digest, &sign(&other, &digest)));
@@ -127,10 +126,10 @@ mod tests {
         }
         use ::rsa::traits::PublicKeyParts;
         for exponent in [3u64, 17, 65535] {
-            let key = RsaPublicKey::new_unchecked(good.n().as_ref().clone(), exponent.into());
+            let key = PublicKey::new_unchecked(good.n().as_ref().clone(), exponent.into());
             assert!(refused(&spki(&key)).contains("at least 65537"), "{exponent}");
         }
-        let even = RsaPublicKey::new_unchecked(good.n().as_ref().clone(), 65538u64.into());
+        let even = PublicKey::new_unchecked(good.n().as_ref().clone(), 65538u64.into());
         assert!(refused(&spki(&even)).contains("can't be used"));
         let ec = p256::SecretKey::from_slice(&[7; 32]).unwrap().public_key();
         assert!(refused(ec.to_public_key_der().unwrap().as_bytes()).contains("isn't an RSA key"));

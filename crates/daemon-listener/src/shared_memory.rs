@@ -123,9 +123,8 @@ impl Counted {
     fn grow_to(&mut self, amount: usize) -> bool {
         let Quota { used, limit } = &*self.quota;
         let add = |used| Some(used + amount - self.amount).filter(|used| used <= limit);
-        #[allow(deprecated, reason = "`try_update` needs Rust 1.95")]
         let grows =
-            amount > self.amount && used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
+            amount > self.amount && used.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
         if grows {
             self.amount = amount;
         }

@@ -1,5 +1,6 @@
 //! Decides which objects a caller can see and manage, and commits changes.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use strongroom_model::{
@@ -66,7 +67,24 @@ impl Caller<'_> {
 
     /// Finds an object that the caller can see. The answer for a hidden object is the same as for a handle without an object,
     /// and takes the same time (docs/reference/attacks.md, A28).
+    ///
+    /// A caller that holds the replica's lock must use [`Self::locate_in`]. A second read lock would deadlock with a
+    /// waiting writer.
     pub(crate) fn locate(&self, handle: Handle) -> Result<Located> {
+        self.locate_with(|| self.node.replica.read(), handle)
+    }
+
+    /// As [`Self::locate`], in a replica that is locked already.
+    pub(crate) fn locate_in(&self, replica: &Replica, handle: Handle) -> Result<Located> {
+        self.locate_with(|| replica, handle)
+    }
+
+    /// Calls `replica` only for a token object, so that a session object needs no lock.
+    fn locate_with<R: Deref<Target = Replica>>(
+        &self,
+        replica: impl FnOnce() -> R,
+        handle: Handle,
+    ) -> Result<Located> {
         let located = match handle.location() {
             ObjectLocation::Cluster if handle.0 >= Handle::FIRST_BUILT_IN => {
                 let found = self.built_in().into_iter().find(|(number, _)| *number == handle);
@@ -74,8 +92,7 @@ impl Caller<'_> {
             }
             ObjectLocation::Cluster => {
                 self.must_serve_single_records()?;
-                // `commit` calls this with a read lock. A second, ordinary one would wait for a waiting writer, and never end.
-                let replica = self.node.replica.read_recursive();
+                let replica = replica();
                 let found = replica.object(handle).filter(|record| self.sees(&record.value));
                 self.staleness.observe(found.map_or(Revision::MAX, |record| record.version));
                 found.map(|record| Located {

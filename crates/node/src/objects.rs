@@ -150,7 +150,7 @@ impl Caller<'_> {
             };
         }
         let info = self.commit(|replica| {
-            let located = self.locate(handle)?;
+            let located = self.locate_in(replica, handle)?;
             let new = changed(&located.object)?;
             self.must_be_available(handle, &located)?;
             self.check_unowned(replica, 0, new.size().saturating_sub(located.object.size()))?;

@@ -27,7 +27,7 @@ impl Caller<'_> {
     /// Shares a key with a crypto user, or unshares it. The user can't use an unshared key from the next call on.
     pub(crate) fn share(&self, handle: Handle, user: &UserName, shared: bool) -> Result<Response> {
         self.commit(|replica| {
-            let located = self.locate(handle)?;
+            let located = self.locate_in(replica, handle)?;
             self.must_manage(&located.object)?;
             must_be_shareable(&located)?;
             self.must_be_available(handle, &located)?;

@@ -106,7 +106,7 @@ impl Principal {
 
     /// Creates a ticket for the login.
     pub(crate) fn ticket(&self, masking: &MaskingKeys) -> Result<Ticket> {
-        let mut body = postcard::to_allocvec(self).map_err(|_| ReturnCode::HOST_MEMORY)?;
+        let mut body = postcard::to_vec(self).map_err(|_| ReturnCode::HOST_MEMORY)?;
         body.extend(self.machine.iter().flatten());
         Ok(Ticket { expires: self.expires, sealed: Blob::from(masking.ring().tickets.seal(CONTEXT, &body)) })
     }
@@ -151,7 +151,7 @@ mod tests {
         let (key, id) = (MaskingKeys::new(SealingKey::generate()), InstanceId([1; 16]));
         let read = |ticket: &Ticket| Principal::of(ticket, &key, &Hello::new(id), 0).unwrap();
         let earlier: Earlier = (Role::CryptoUser, "app".parse().unwrap(), 2, id, id, 3, 4);
-        let sealed = Blob::from(key.ring().tickets.seal(CONTEXT, &postcard::to_allocvec(&earlier).unwrap()));
+        let sealed = Blob::from(key.ring().tickets.seal(CONTEXT, &postcard::to_vec(&earlier).unwrap()));
         let principal = read(&Ticket { expires: 4, sealed });
         assert_eq!((principal.revision, principal.machine), (3, None));
 

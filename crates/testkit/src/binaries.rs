@@ -35,7 +35,7 @@ pub fn bin_dir() -> PathBuf {
     if let Some(built) = BUILT.get_or_init(build_in_own_workspace) {
         return built.clone();
     }
-    // A test runs from target/PROFILE/deps, a benchmark or a helper from target/PROFILE.
+    // Tests and helpers run from target/PROFILE, or from a directory below that one.
     let running = env::current_exe().expect("the path of the running program");
     let beside = running.ancestors().skip(1).map(Path::to_path_buf);
     let installed = env::var_os("PATH").unwrap_or_default();
@@ -58,7 +58,8 @@ fn build_in_own_workspace() -> Option<PathBuf> {
     let is_ours = env::var("CARGO_PKG_NAME").ok()?.starts_with(BINARY)
         && Path::new(&env::var_os("CARGO_MANIFEST_DIR")?).starts_with(workspace);
     let running = env::current_exe().ok().filter(|_| is_ours)?;
-    let folder = running.ancestors().nth(2)?;
+    // A test runs from target/PROFILE/build/PACKAGE/HASH/out.
+    let folder = running.ancestors().nth(5)?;
     let mut build = Command::new(env::var_os("CARGO")?);
     build
         .current_dir(workspace)

@@ -31,8 +31,10 @@ use rustls::SupportedProtocolVersion;
 use rustls::crypto::CryptoProvider;
 
 /// Returns the cryptographic algorithms for TLS. They are *ring*'s: AWS-LC's random number generator registers an
-/// exit handler in every application that loads the module, and calls after that handler hang.
-fn provider() -> Arc<CryptoProvider> {
+/// exit handler in every application that loads the module, and calls after that handler hang. *ring* has no
+/// post-quantum key exchange.
+#[expect(deprecated, reason = "the provider that replaces this one is AWS-LC's")]
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 

@@ -2,6 +2,7 @@
 
 mod buffer;
 
+use std::convert::Infallible;
 use std::io::{self, Read};
 
 use postcard::ser_flavors::Flavor;
@@ -100,11 +101,19 @@ pub fn encode_secret<T: Serialize>(value: &T) -> io::Result<Blob> {
 ///
 /// `InvalidData` if the body is malformed or has more than one message.
 pub fn decode<T: DeserializeOwned>(body: &[u8]) -> io::Result<T> {
-    match postcard::take_from_bytes(body) {
-        Ok((message, [])) => Ok(message),
-        Ok(_) => Err(io::Error::new(io::ErrorKind::InvalidData, "there are bytes after the message")),
-        Err(error) => Err(io::Error::new(io::ErrorKind::InvalidData, error)),
+    let (message, rest) = decode_prefix(body)?;
+    if !rest.is_empty() {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "there are bytes after the message"));
     }
+    Ok(message)
+}
+
+/// Decodes the message at the start of a body, and returns the bytes after it.
+pub(crate) fn decode_prefix<T: DeserializeOwned>(body: &[u8]) -> io::Result<(T, &[u8])> {
+    postcard::take_from_bytes(body).map_err(|error| {
+        // The error's `Display` is only the name of its variant, without the cause.
+        io::Error::new(io::ErrorKind::InvalidData, format!("the message is malformed: {error:?}"))
+    })
 }
 
 /// A `Vec` that wipes its old buffer when it grows, since messages contain secrets. It's borrowed from `home`, and
@@ -142,9 +151,11 @@ impl Growing<'_> {
 
 impl Flavor for Growing<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         if self.buffer.len() == self.buffer.capacity() {
             self.grow(1);
         }
@@ -153,12 +164,12 @@ impl Flavor for Growing<'_> {
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         self.extend(bytes);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

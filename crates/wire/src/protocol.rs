@@ -9,6 +9,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, Library, Profile, Quirks, ReturnCode, at_most};
 
+use crate::frame::decode_prefix;
 use crate::{
     AnnouncedCall, CallQuery, ClusterInfo, Extras, PREVIOUS_PROTOCOL, Rejection, Request, Response, Welcome,
     decode, encode,
@@ -64,8 +65,7 @@ pub fn encode_welcome(welcome: &Welcome, protocol: u16, out: &mut Vec<u8>) -> io
 ///
 /// As [`decode`].
 pub fn decode_welcome(offered: u16, body: &[u8]) -> io::Result<Result<(Welcome, u16), Rejection>> {
-    let (answer, rest): (Result<Welcome, Rejection>, _) =
-        postcard::take_from_bytes(body).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    let (answer, rest): (Result<Welcome, Rejection>, _) = decode_prefix(body)?;
     if rest.is_empty() {
         return Ok(answer.map(|welcome| (welcome, BASE_PROTOCOL)));
     }

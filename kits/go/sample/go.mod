@@ -1,6 +1,6 @@
 module example/signer
 
-go 1.19
+go 1.27
 
 require (
 	github.com/miekg/pkcs11 v1.1.2

@@ -41,7 +41,7 @@ func TestSigningContinuesWhenANodeFails(t *testing.T) {
 	signer := newSigner(t, cluster)
 
 	cluster.Run("fault", "node", "stop", "0")
-	for i := 0; i < 20; i++ {
+	for range 20 {
 		if _, err := signer.Sign(document); err != nil {
 			t.Fatal(err)
 		}

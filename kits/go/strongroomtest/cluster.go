@@ -18,7 +18,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"sort"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -79,7 +79,7 @@ func Start(t testing.TB, options ...string) *Cluster {
 	for name, value := range started.Environment {
 		c.Env = append(c.Env, name+"="+value)
 	}
-	sort.Strings(c.Env)
+	slices.Sort(c.Env)
 	c.Module, err = copyModule(started.Module, started.Home)
 	check(t, err)
 	return c

@@ -8,8 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -71,7 +71,7 @@ func write(t *testing.T, name, content string) string {
 }
 
 func TestParallelClustersHaveTheirOwnPlans(t *testing.T) {
-	for i := 0; i < 4; i++ {
+	for i := range 4 {
 		plan, want := firing, []int{1}
 		if i%2 == 1 {
 			plan, want = unfired, []int{0}
@@ -81,7 +81,7 @@ func TestParallelClustersHaveTheirOwnPlans(t *testing.T) {
 			t.Parallel()
 			c := Start(t, "--nodes=1", "--cluster=other")
 			c.LoadPlan(plan)
-			if got := c.FaultsHappened(); !reflect.DeepEqual(got, want) {
+			if got := c.FaultsHappened(); !slices.Equal(got, want) {
 				t.Errorf("got %v, want %v", got, want)
 			}
 			c.ClearPlan()
@@ -109,7 +109,7 @@ func TestSeedFileSetsTheTokenAndItsKeys(t *testing.T) {
 
 func TestSlotHasAllBitsUnderCloudHSM(t *testing.T) {
 	c := Start(t, "--profile=cloudhsm")
-	if c.Slot < 1<<31 || !contains(c.Env, fmt.Sprint("STRONGROOM_SLOT=", c.Slot)) {
+	if c.Slot < 1<<31 || !slices.Contains(c.Env, fmt.Sprint("STRONGROOM_SLOT=", c.Slot)) {
 		t.Errorf("got the slot %d, and the variables %v", c.Slot, c.Env)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -61,7 +62,7 @@ func newCommand(program string, arguments []string) *exec.Cmd {
 	command := exec.Command(program, arguments...)
 	command.Env = []string{}
 	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); !contains(foreign, name) {
+		if name, _, _ := strings.Cut(variable, "="); !slices.Contains(foreign, name) {
 			command.Env = append(command.Env, variable)
 		}
 	}
@@ -94,7 +95,7 @@ type runProcess struct {
 
 // startRun starts a cluster, and decodes its description.
 func startRun(program string, options []string, description any) (*runProcess, error) {
-	process := &runProcess{isStrict: contains(options, failOnUnfired)}
+	process := &runProcess{isStrict: slices.Contains(options, failOnUnfired)}
 	arguments := append([]string{"run"}, options...)
 	if !process.isStrict {
 		// With this option, `run` also lists the unfired faults of plans that the test has replaced.
@@ -132,7 +133,7 @@ func startRun(program string, options []string, description any) (*runProcess, e
 // stop removes the cluster, and returns the warnings of `run` and its list of unfired faults.
 func (p *runProcess) stop() (messages []string, err error) {
 	err = p.wait()
-	for _, line := range strings.Split(p.stderr.String(), "\n") {
+	for line := range strings.SplitSeq(p.stderr.String(), "\n") {
 		isVerdict := strings.Contains(line, failOnUnfired+" fails the run")
 		if line != "" && (p.isStrict || !isVerdict) {
 			messages = append(messages, line)
@@ -187,13 +188,4 @@ func subcommand(command *exec.Cmd) []string {
 		}
 	}
 	return words
-}
-
-func contains(words []string, wanted string) bool {
-	for _, word := range words {
-		if word == wanted {
-			return true
-		}
-	}
-	return false
 }

@@ -2,7 +2,7 @@
 
 use cryptoki_sys::*;
 use rsa::traits::{PrivateKeyParts, PublicKeyParts};
-use rsa::{BoxedUint, RsaPrivateKey};
+use rsa::{BoxedUint, PrivateKey};
 use strongroom_model::ReturnCode;
 use strongroom_tests::raw::{Mechanism, P256, Session, Template};
 
@@ -13,7 +13,7 @@ pub(crate) struct KnownKeys {
     aes: [u8; 32],
     generic: [u8; 40],
     ec: [u8; 32],
-    rsa: RsaPrivateKey,
+    rsa: PrivateKey,
 }
 
 impl KnownKeys {
@@ -28,7 +28,7 @@ impl KnownKeys {
             aes: rand::random(),
             generic,
             ec,
-            rsa: RsaPrivateKey::new(&mut rand::rng(), 2048).expect("a key"),
+            rsa: PrivateKey::new(&mut rand::rng(), 2048).expect("a key"),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::ptr;
 
 use cryptoki_sys::*;
-use rsa::{BoxedUint, Pkcs1v15Sign, RsaPublicKey};
+use rsa::{BoxedUint, Pkcs1v15Sign, PublicKey};
 use strongroom_model::ReturnCode;
 use strongroom_testkit::Cluster;
 use strongroom_tests::alone;
@@ -68,7 +68,7 @@ fn verify_recover_returns_signed_data() {
             let bytes = session.attribute(pair.public, attribute).expect("a number");
             BoxedUint::from_be_slice_vartime(&bytes)
         };
-        let key = RsaPublicKey::new(number(CKA_MODULUS), number(CKA_PUBLIC_EXPONENT)).expect("a public key");
+        let key = PublicKey::new(number(CKA_MODULUS), number(CKA_PUBLIC_EXPONENT)).expect("a public key");
         key.verify(Pkcs1v15Sign::new_unprefixed(), b"shown", &signature).expect("a signature");
 
         let raw_number = [&[0][..], &[0x5a; 255]].concat();

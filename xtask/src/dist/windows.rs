@@ -82,7 +82,7 @@ impl WindowsBinaries {
         let name = format!("strongroom-{version}-x86_64-windows");
         let zip = folder.join(format!("{name}.zip"));
         // The JDK is here anyway, and its archives are zip files.
-        let mut pack = Command::new("jar");
+        let mut pack = crate::system::command("jar");
         pack.args(["--create", "--no-manifest", "--date", "2000-01-01T00:00:00Z", "--file"]).arg(&zip);
         for (from, to) in [
             (self.folder.join(COMMAND), format!("{name}/bin/{COMMAND}")),

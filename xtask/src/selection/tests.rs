@@ -2,7 +2,7 @@ use std::io::Write;
 use std::process::Command;
 
 use super::*;
-use crate::conda::{GRADLE, JDK_25, MDBOOK, OTHER_JDKS, TERRAFORM};
+use crate::conda::{GRADLE, JDK_17, MDBOOK, OTHER_JDKS, TERRAFORM};
 use crate::step::output;
 use crate::{changes, needs, root};
 
@@ -102,7 +102,7 @@ fn default_level_needs_no_large_tool() {
     for need in [Need::System, Need::Packages, Need::Node, Need::SdkTests, Need::JunitLaunchers] {
         assert!(!needs.contains(&need), "{need:?}");
     }
-    for package in [&[GRADLE], &[JDK_25], &[MDBOOK]] {
+    for package in [&[GRADLE], &[JDK_17], &[MDBOOK]] {
         assert!(!needs.contains(&Need::Conda(package)), "{package:?}");
     }
     for package in ["chromium", "mmdebstrap"] {

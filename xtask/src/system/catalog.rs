@@ -1,13 +1,11 @@
 //! How to tell that a tool is there, wherever it came from. Tools have the names of Debian's packages.
 
-/// Any JDK from 17 on.
-pub(crate) const JDK: &str = "default-jdk-headless";
 /// The compiler of etcd's protocol, with the definitions that it imports.
 pub(crate) const PROTOC: &str = "protobuf-compiler libprotobuf-dev";
-/// A script that prints a Python which can make the tests' environments. The system's own comes first,
-/// because tests also start it as other users.
-pub(crate) const FIND_PYTHON: &str = "for python in /usr/bin/python3 python3; do \
-    $python -c 'import ensurepip, sys, tomllib; print(sys.executable)' && exit; done; false";
+/// A script that prints a Python which can make the tests' environments: 3.15, or else the system's. It resolves
+/// links, because tests also start that Python as other users, who may not read a version manager's directory.
+pub(crate) const FIND_PYTHON: &str = "for python in python3.15 /usr/bin/python3 python3; do \
+    $python -c 'import ensurepip, os, sys, tomllib; print(os.path.realpath(sys.executable))' && exit; done; false";
 
 /// The packages that are unpacked and never installed, with their programs. Installing most of them would
 /// start a service.
@@ -34,7 +32,6 @@ const PROBES: &[(&str, &str)] = &[
     ("bsdutils", "has script"),
     ("bubblewrap", "has bwrap"),
     ("chromium-driver", "has chromedriver"),
-    (JDK, r#"javac --version | { IFS=' .-' read -r _ major _ && [ "$major" -ge 17 ]; }"#),
     ("gnutls-bin", "has p11tool certtool"),
     ("golang-go", "has go gofmt"),
     ("iproute2", "has ip ss"),

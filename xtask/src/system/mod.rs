@@ -12,7 +12,7 @@ use std::{env, fs};
 
 use crate::step::{TaskError, fill_once, output, step};
 use crate::target;
-pub(crate) use catalog::{FIND_PYTHON, JDK, PROTOC};
+pub(crate) use catalog::{FIND_PYTHON, PROTOC};
 pub(crate) use unpack::{add_launcher, unpack};
 
 /// Returns the folder with the launchers of unpacked programs. `tests/support/lib.rs` looks there, too.
@@ -20,13 +20,16 @@ pub(crate) fn launchers() -> PathBuf {
     target().join("tools/bin")
 }
 
+/// Returns `PATH` with the unpacked programs and the system's servers.
+pub(crate) fn search_path() -> OsString {
+    let own = env::var_os("PATH").unwrap_or_default();
+    [launchers().into(), ":".into(), own, ":/usr/sbin".into()].into_iter().collect()
+}
+
 /// Returns a command that also finds servers and unpacked programs.
 pub(crate) fn command(program: &str) -> Command {
-    let own = env::var_os("PATH").unwrap_or_default();
-    let path: OsString = [launchers().into(), ":".into(), own, ":/usr/sbin".into()].into_iter().collect();
-
     let mut command = Command::new(program);
-    command.env("PATH", path);
+    command.env("PATH", search_path());
     command
 }
 
@@ -187,14 +190,5 @@ mod tests {
         let on_ubuntu = advice_on_namespaces(|_| Some("1\n".to_owned()));
         assert!(on_ubuntu.ends_with("sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0"));
         assert!(advice_on_namespaces(|_| None).ends_with("--privileged"));
-    }
-
-    #[cfg(unix)]
-    #[test]
-    fn any_jdk_from_17_on_counts() {
-        for (version, counts) in [("11.0.30", false), ("17.0.15", true), ("25", true), ("27-ea", true)] {
-            let script = format!("javac() {{ echo javac {version}; }}; {}", catalog::probe(JDK));
-            assert_eq!(output(Command::new("sh").args(["-c", &script])).is_ok(), counts, "{version}");
-        }
     }
 }

@@ -3,7 +3,6 @@
 use super::Row;
 use crate::conda::OPENSSL_3_5;
 use crate::needs::Need::{self, *};
-use crate::system::JDK;
 
 /// The small programs that end-to-end tests of all subjects use.
 #[rustfmt::skip]
@@ -12,7 +11,6 @@ const BASICS: Need = Debian(&[
     "libp11-kit-dev", "mount", "opensc", "openssl", "patch", "procps", "python3", "util-linux",
 ]);
 const ETCD: Need = Debian(&["etcd-server"]);
-const JAVA: Need = Debian(&[JDK]);
 const NGINX: Need = Debian(&["apache2-utils", "nginx"]);
 const SOFTHSM: Need = Debian(&["softhsm2", "sqlite3"]);
 const CLIENTS: Need = Debian(&["gnutls-bin", "libnss3-tools", "openssh-client"]);
@@ -33,7 +31,7 @@ pub(crate) const DOCS: &[&str] = &[
 pub(crate) const FOLDERS: &[Row] = &[
     Row {
         tests: &["aws"],
-        needs: &[AwsCli, BASICS, JAVA, NGINX, Python],
+        needs: &[AwsCli, BASICS, Java, NGINX, Python],
         paths: &[
             "crates/aws/", "crates/aws-cloudhsm/", "crates/aws-kms/", "crates/aws-pki/",
             "crates/aws-private-ca/", "crates/daemon-backups/", "crates/daemon/src/",
@@ -43,7 +41,7 @@ pub(crate) const FOLDERS: &[Row] = &[
     },
     Row {
         tests: &["clients"],
-        needs: &[BASICS, CLIENTS, JAVA, NGINX, Python, PythonSuite, Debian(&["openssh-server", "stunnel4"])],
+        needs: &[BASICS, CLIENTS, Java, NGINX, Python, PythonSuite, Debian(&["openssh-server", "stunnel4"])],
         paths: &["crates/client/", "pkcs11-shim/"],
     },
     Row {
@@ -67,12 +65,12 @@ pub(crate) const FOLDERS: &[Row] = &[
     },
     Row {
         tests: &["command"],
-        needs: &[BASICS, JAVA, Python, SOFTHSM, Debian(&["gnutls-bin", "uidmap"])],
+        needs: &[BASICS, Java, Python, SOFTHSM, Debian(&["gnutls-bin", "uidmap"])],
         paths: &["crates/crypto/", "crates/os/", "crates/strongroom/"],
     },
     Row {
         tests: &["explore"],
-        needs: &[BASICS, JAVA, Python],
+        needs: &[BASICS, Java, Python],
         paths: &[
             "crates/daemon/src/aws/interceptor/", "crates/explore/", "crates/explore-runner/",
             "crates/faults/", "crates/stacks/", "crates/strongroom/src/args/explore.rs",
@@ -81,7 +79,7 @@ pub(crate) const FOLDERS: &[Row] = &[
     },
     Row {
         tests: &["harness"],
-        needs: &[BASICS, JAVA, NGINX, Python, Debian(&["prometheus"])],
+        needs: &[BASICS, Java, NGINX, Python, Debian(&["prometheus"])],
         paths: &[
             "crates/daemon/", "crates/faults/", "crates/monitor/", "crates/strongroom/",
             "docs/guides/faults.md", "docs/guides/metrics.md", "docs/reference/metrics.md",
@@ -104,7 +102,7 @@ pub(crate) const FOLDERS: &[Row] = &[
     },
     Row {
         tests: &["manual"],
-        needs: &[BASICS, CLIENTS, ETCD, JAVA, NGINX, Python, SOFTHSM, Wheels, Debian(&["bubblewrap", "make"])],
+        needs: &[BASICS, CLIENTS, ETCD, Java, NGINX, Python, SOFTHSM, Wheels, Debian(&["bubblewrap", "make"])],
         paths: &[
             "*.md", "crates/openssl/", "crates/strongroom/", "docs/", "kits/explore/", "kits/python/",
             "pyproject.toml", "xtask/docs/",
@@ -152,7 +150,7 @@ pub(crate) const FOLDERS: &[Row] = &[
     },
     Row {
         tests: &["seed"],
-        needs: &[BASICS, JAVA, NGINX, Python],
+        needs: &[BASICS, Java, NGINX, Python],
         paths: &["crates/seed/", "crates/strongroom/"],
     },
     Row {

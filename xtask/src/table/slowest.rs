@@ -1,9 +1,8 @@
 //! The tests beyond the default level that have tools or paths of their own, beside those of their folder.
 
 use super::{DOCS, Row};
-use crate::conda::{GRADLE, JDK_25, MDBOOK, MONGODB, OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
+use crate::conda::{GRADLE, JDK_17, MDBOOK, MONGODB, OPENSSL_3_5, OTHER_JDKS, OTHER_OPENSSLS, TERRAFORM};
 use crate::needs::Need::{self, *};
-use crate::system::JDK;
 
 const CHROMIUM: Need = Debian(&["chromium", "chromium-driver"]);
 const GO: Need = Debian(&["golang-go", "golang-golang-x-crypto-dev"]);
@@ -33,7 +32,7 @@ pub(super) const SLOW: &[Row] = &[
     },
     Row { tests: &["harness::console"], needs: &[CHROMIUM], paths: &[] },
     Row { tests: &["kits::maven::Builds"], needs: &[Debian(&["git"])], paths: &[] },
-    Row { tests: &["kits::sunpkcs11"], needs: &[Conda(&[JDK_25]), Debian(&["softhsm2"])], paths: &[] },
+    Row { tests: &["kits::sunpkcs11"], needs: &[Conda(&[JDK_17]), Debian(&["softhsm2"])], paths: &[] },
     Row { tests: &["manual::site"], needs: &[CHROMIUM, Conda(&[MDBOOK])], paths: &["xtask/src/docs.rs"] },
     Row {
         tests: &["openssl::servers"],
@@ -131,7 +130,7 @@ pub(super) const LARGER: &[Row] = &[
     },
     Row {
         tests: &["released::kits"],
-        needs: &[Debian(&[JDK, "git", "junit5"])],
+        needs: &[Java, Debian(&["git", "junit5"])],
         paths: &["crates/strongroom/src/commands/run", "crates/strongroom/src/commands/up/", "tests/released/"],
     },
     Row {
@@ -183,7 +182,7 @@ pub(super) const ONLY_FULL: &[Row] = &[
     Row { tests: &["explore::primes"], needs: &[], paths: &["*/prime.rs", "crates/crypto/src/rsa/"] },
     Row {
         tests: &["jce::dropped"],
-        needs: &[Conda(OTHER_JDKS)],
+        needs: &[],
         paths: &["crates/jce/", "kits/jce/", "tests/jce/"],
     },
     Row {
@@ -193,7 +192,7 @@ pub(super) const ONLY_FULL: &[Row] = &[
     },
     Row {
         tests: &["kits::maven::Versions"],
-        needs: &[Conda(&[JDK_25]), JunitLaunchers],
+        needs: &[Conda(&[JDK_17]), JunitLaunchers],
         paths: &["kits/java/", "tests/kits/"],
     },
     Row {

@@ -60,13 +60,10 @@ fn build_standard_library(sysroot: &Path, compiler: &str) -> Result<(), TaskErro
     // The option hides the library's own dependencies, such as `libc`, from the crates that use it.
     build.envs([("RUSTC_BOOTSTRAP", "1"), ("CARGO_ENCODED_RUSTFLAGS", "-Zforce-unstable-if-unmarked")]);
     step("compile Rust's standard library for Windows", &mut build)?;
-    let built = work.join(TRIPLE).join("release/deps");
-    for entry in fs::read_dir(&built).map_err(|error| cannot("read", &built, &error))?.flatten() {
-        if entry.path().extension().is_some_and(|extension| extension == "rlib") {
-            let to = libraries.join(entry.file_name());
-            fs::rename(entry.path(), &to).map_err(|error| cannot("create", &to, &error))?;
-        }
-    }
+    let mut collect = Command::new("find");
+    collect.arg(work.join(TRIPLE).join("release/build"));
+    collect.args(["(", "-name", "*.rlib", "-o", "-name", "*.rmeta", ")", "-exec", "mv", "-t"]);
+    output(collect.arg(&libraries).args(["{}", "+"]))?;
 
     // Rust links these two into each program and DLL for this target.
     for name in ["rsbegin", "rsend"] {

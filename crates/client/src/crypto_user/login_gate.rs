@@ -44,8 +44,7 @@ impl LoginGate {
         let own = loop {
             let now = strongroom_os::application::monotonic_seconds();
             let take = |until| (until <= now).then_some(now + ATTEMPT_TIMEOUT);
-            #[allow(deprecated, reason = "`try_update` needs Rust 1.95")]
-            match word.fetch_update(Ordering::AcqRel, Ordering::Acquire, take) {
+            match word.try_update(Ordering::AcqRel, Ordering::Acquire, take) {
                 Ok(_) => break now + ATTEMPT_TIMEOUT,
                 Err(REFUSED) => return Err(refused_before()),
                 Err(_) => std::thread::sleep(POLL_INTERVAL),

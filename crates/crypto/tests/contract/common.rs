@@ -35,7 +35,7 @@ pub(crate) fn ec_pair(params: &[u8]) -> KeyPair {
 }
 
 /// The same key as RustCrypto's type.
-pub(crate) fn other_rsa(key: &Key) -> rsa::RsaPrivateKey {
+pub(crate) fn other_rsa(key: &Key) -> rsa::PrivateKey {
     rsa::pkcs8::DecodePrivateKey::from_pkcs8_der(&to_pkcs8(key).unwrap()).unwrap()
 }
 

@@ -130,7 +130,7 @@ fn pss_agrees_with_the_rsa_crate_for_every_hash() {
 }
 
 /// Their signature, and whether they accept ours.
-fn with_pss<D>(key: &rsa::RsaPrivateKey, hashed: &[u8], salt: usize, ours: &[u8]) -> (Vec<u8>, bool)
+fn with_pss<D>(key: &rsa::PrivateKey, hashed: &[u8], salt: usize, ours: &[u8]) -> (Vec<u8>, bool)
 where
     Pss<D>: rsa::traits::SignatureScheme,
     D: sha2::Digest,

@@ -67,9 +67,8 @@ impl TestHome {
     }
 
     pub(crate) fn command(&self) -> Command {
-        // Tests are in target/<profile>/deps, and examples beside that directory.
-        let tests = std::env::current_exe().unwrap();
-        let serve = tests.parent().unwrap().with_file_name("examples").join("serve");
+        // A test runs from target/PROFILE/build/PACKAGE/HASH/out.
+        let serve = std::env::current_exe().unwrap().ancestors().nth(5).unwrap().join("examples/serve");
         let mut command = Command::new(serve);
         command.arg(self.path()).stdin(Stdio::null()).stdout(Stdio::null()).env_remove("STRONGROOM_LOG");
         command

@@ -69,7 +69,7 @@ impl Client {
 
 /// A user's key pair.
 pub(crate) struct Signer {
-    key: rsa::RsaPrivateKey,
+    key: rsa::PrivateKey,
     pub(crate) spki: Blob,
 }
 
@@ -95,7 +95,7 @@ pub(crate) fn new_signer(bits: u64) -> Signer {
     let template = Attributes::new().with(AttributeType::MODULUS_BITS, bits);
     let pair = strongroom_crypto::generate_pair(&mechanism, &template).unwrap();
     let spki = Blob::from(pair.public_key.public_key_info().unwrap());
-    let key = rsa::RsaPrivateKey::from_pkcs8_der(&strongroom_crypto::to_pkcs8(&pair.key).unwrap()).unwrap();
+    let key = rsa::PrivateKey::from_pkcs8_der(&strongroom_crypto::to_pkcs8(&pair.key).unwrap()).unwrap();
     Signer { key, spki }
 }
 

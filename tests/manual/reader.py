@@ -134,6 +134,8 @@ class Reader(unittest.TestCase):
         (self.folder / "target").mkdir()
         (self.folder / "target/debug").symlink_to(BIN)
         self.type(f"export PIP_NO_INDEX=1 PIP_FIND_LINKS={BIN.parent / 'wheels'}")
+        # The wheels are for the Python that runs the tests, which may be newer than the system's.
+        self.type(f"PATH={Path(sys.executable).resolve().parent}:$PATH")
 
     def provide_pytest(self) -> None:
         """Gives the shell `pytest` with the plugin and the tests' clients."""

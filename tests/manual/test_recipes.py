@@ -95,9 +95,9 @@ class NewerProvider(Recipe):
         self.provider()
 
 
-class NewerJava(Recipe):
+class OlderJava(Recipe):
     def follow(self):
-        for version in (21, 25):
+        for version in (17, 21):
             self.type(f"export PATH={TARGET}/java/{version}/bin:$PATH")
             self.type("javac --version", f"javac {version}")
             self.java()

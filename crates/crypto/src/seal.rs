@@ -13,7 +13,7 @@ use aes_gcm::aes::Aes256;
 use aes_gcm::aes::cipher::BlockCipherEncrypt;
 use aes_gcm::{AeadInOut, Aes256Gcm, KeyInit};
 use strongroom_model::{Blob, Error, Hash, Result, ReturnCode};
-use zeroize::Zeroizing;
+use zeroize::{Zeroizing, zeroize_stack};
 
 use crate::{mac, random};
 
@@ -22,6 +22,8 @@ const VERSION: u8 = 1;
 const NONCE_LEN: usize = 24;
 const TAG_LEN: usize = 16;
 const KEY_LEN: usize = 32;
+/// An upper bound for the stack that sealing or opening a record uses, in bytes.
+const CIPHER_STACK: usize = 16 * 1024;
 
 /// A key that seals records, with cached derived keys. It wipes itself when it's dropped.
 pub struct SealingKey {
@@ -91,8 +93,7 @@ impl SealingKey {
         let body = InOutBuf::new(plain, &mut sealed[start..]).expect("both have the same length");
         let tag = self
             .sealer
-            .for_nonce(&nonce)
-            .encrypt_inout_detached(gcm_nonce(&nonce).into(), aad, body)
+            .with_cipher(&nonce, |cipher| cipher.encrypt_inout_detached(gcm_nonce(&nonce).into(), aad, body))
             .expect("records are far below GCM's limit of 64 GiB");
         sealed.extend_from_slice(&tag);
         sealed
@@ -116,8 +117,9 @@ impl SealingKey {
         let mut plain = Blob::zeroed(ciphertext.len());
         let body = InOutBuf::new(ciphertext, &mut plain).expect("both have the same length");
         self.sealer
-            .for_nonce(nonce)
-            .decrypt_inout_detached(gcm_nonce(nonce).into(), aad, body, tag.into())
+            .with_cipher(nonce, |cipher| {
+                cipher.decrypt_inout_detached(gcm_nonce(nonce).into(), aad, body, tag.into())
+            })
             .map_err(|_| unreadable("was changed, moved, or sealed with another key"))?;
         Ok(plain)
     }
@@ -167,6 +169,20 @@ impl Xaes {
         let l = Zeroizing::new(u128::from_be_bytes(block));
         let carry = 0u128.wrapping_sub(*l >> 127) & 0x87;
         Self { cipher, k1: Zeroizing::new(((*l << 1) ^ carry).to_be_bytes()) }
+    }
+
+    /// Runs `work` with the cipher of one nonce, and then wipes the stack that it has used. The compiler leaves
+    /// blocks of plaintext and of the key stream there.
+    fn with_cipher<T>(&self, nonce: &[u8; NONCE_LEN], work: impl FnOnce(&Aes256Gcm) -> T) -> T {
+        // Inlined code would use this function's own frame, which can't be wiped.
+        #[inline(never)]
+        fn in_new_frame<T>(work: impl FnOnce() -> T) -> T {
+            work()
+        }
+
+        let result = in_new_frame(|| work(&self.for_nonce(nonce)));
+        zeroize_stack::<CIPHER_STACK>();
+        result
     }
 
     /// Returns AES-256-GCM with the key of one nonce.

@@ -137,7 +137,8 @@ fn a_panicking_test_leaves_no_daemon() {
 #[test]
 fn a_killed_test_leaves_no_daemon() {
     let this = std::env::current_exe().expect("the path of this test");
-    let hold = this.parent().and_then(Path::parent).expect("target/PROFILE").join("examples/hold");
+    // A test runs from target/PROFILE/build/PACKAGE/HASH/out.
+    let hold = this.ancestors().nth(5).expect("target/PROFILE").join("examples/hold");
     let mut test = Command::new(hold)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -236,7 +236,7 @@ pub(super) const ONLY_FULL: &[Row] = &[
         paths: &["crates/probe/", "crates/twin/", "docs/guides/twins.md"],
     },
     Row {
-        tests: &["manual::recipes::Newer"],
+        tests: &["manual::recipes::Newer", "manual::recipes::Older"],
         needs: &[Conda(OTHER_JDKS), Conda(OTHER_OPENSSLS), Conda(&[OPENSSL_3_5]), Debian13],
         paths: &["docs/guides/clients.md", "docs/guides/openssl.md", "*/test_recipes.py"],
     },

@@ -61,7 +61,7 @@ fn build_standard_library(sysroot: &Path, compiler: &str) -> Result<(), TaskErro
     build.envs([("RUSTC_BOOTSTRAP", "1"), ("CARGO_ENCODED_RUSTFLAGS", "-Zforce-unstable-if-unmarked")]);
     step("compile Rust's standard library for Windows", &mut build)?;
     let mut collect = Command::new("find");
-    collect.arg(work.join(TRIPLE).join("release/build"));
+    collect.arg(work.join(TRIPLE).join("release"));
     collect.args(["(", "-name", "*.rlib", "-o", "-name", "*.rmeta", ")", "-exec", "mv", "-t"]);
     output(collect.arg(&libraries).args(["{}", "+"]))?;
 

@@ -189,8 +189,16 @@ struct Programs;
 impl CommandExecute for Programs {
     async fn command_execute(&self, program: &str, arguments: &[&str]) -> Result<CommandOutput, Error> {
         let output = Command::new(program).args(arguments).stdin(Stdio::null()).output()?;
-        let status = output.status.code().unwrap_or(-1);
-        Ok(CommandOutput { status, stdout: output.stdout, stderr: output.stderr })
+        if !output.status.success() {
+            // The caller would report only the status, but the program's message says what to do.
+            let message = String::from_utf8_lossy(&output.stderr);
+            return Err(Error::unexpected(format!(
+                "credential_process failed ({}): {}",
+                output.status,
+                message.trim()
+            )));
+        }
+        Ok(CommandOutput { status: 0, stdout: output.stdout, stderr: output.stderr })
     }
 }
 

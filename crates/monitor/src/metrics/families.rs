@@ -191,7 +191,7 @@ impl Figures {
             let counted: u64 = buckets.iter().map(|(_, count)| count).sum();
             // A request may have been counted in its bucket after the total was read.
             let requests = counted.max(*requests);
-            let buckets = [buckets.as_slice(), &[(f64::MAX, requests - counted)]].concat();
+            let buckets = [buckets.as_slice(), &[(f64::INFINITY, requests - counted)]].concat();
             family
                 .encode_family(&labels.0)?
                 .encode_histogram::<NoLabelSet>(*seconds, requests, &buckets, None)?;
@@ -221,8 +221,7 @@ impl Labels {
     fn and(&self, name: &'static str, value: &str) -> Self {
         let mut labels = self.clone();
         if !value.is_empty() {
-            // A cluster that isn't served has the name of any directory.
-            labels.0.push((name, value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")));
+            labels.0.push((name, value.to_owned()));
         }
         labels
     }

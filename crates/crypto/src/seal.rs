@@ -171,8 +171,8 @@ impl Xaes {
         Self { cipher, k1: Zeroizing::new(((*l << 1) ^ carry).to_be_bytes()) }
     }
 
-    /// Runs `work` with the cipher of one nonce, and then wipes the stack that it has used. The compiler leaves
-    /// blocks of plaintext and of the key stream there.
+    /// Runs `work` with the cipher of one nonce, and then wipes the stack that it has used. The compiler
+    /// leaves blocks of plaintext and of the key stream there.
     fn with_cipher<T>(&self, nonce: &[u8; NONCE_LEN], work: impl FnOnce(&Aes256Gcm) -> T) -> T {
         // Inlined code would use this function's own frame, which can't be wiped.
         #[inline(never)]

@@ -68,8 +68,8 @@ impl Caller<'_> {
     /// Finds an object that the caller can see. The answer for a hidden object is the same as for a handle without an object,
     /// and takes the same time (docs/reference/attacks.md, A28).
     ///
-    /// A caller that holds the replica's lock must use [`Self::locate_in`]. A second read lock would deadlock with a
-    /// waiting writer.
+    /// A caller that holds the replica's lock must use [`Self::locate_in`]. A second read lock would
+    /// deadlock with a waiting writer.
     pub(crate) fn locate(&self, handle: Handle) -> Result<Located> {
         self.locate_with(|| self.node.replica.read(), handle)
     }

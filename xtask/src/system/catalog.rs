@@ -2,8 +2,9 @@
 
 /// The compiler of etcd's protocol, with the definitions that it imports.
 pub(crate) const PROTOC: &str = "protobuf-compiler libprotobuf-dev";
-/// A script that prints a Python which can make the tests' environments: 3.15, or else the system's. It resolves
-/// links, because tests also start that Python as other users, who may not read a version manager's directory.
+/// A script that prints a Python which can make the tests' environments: 3.15, or else the system's. It
+/// resolves links, because tests also start that Python as other users, who may be unable to read the
+/// directory of a version manager.
 pub(crate) const FIND_PYTHON: &str = "for python in python3.15 /usr/bin/python3 python3; do \
     $python -c 'import ensurepip, os, sys, tomllib; print(os.path.realpath(sys.executable))' && exit; done; false";
 

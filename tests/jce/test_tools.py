@@ -54,7 +54,9 @@ class Tools(Case):
         cls.path = class_path(*home.glob("lib/tools.jar"))
 
         new_key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
-        cls.openssl(f"req -x509 {new_key} -subj /CN=authority -keyout ca.key -out ca.crt")
+        # Python's strict verification requires this extension in a CA's certificate.
+        usage = "-addext keyUsage=critical,keyCertSign"
+        cls.openssl(f"req -x509 {new_key} {usage} -subj /CN=authority -keyout ca.key -out ca.crt")
 
         cls.keytool("rsa.store", "-genkeypair -alias Rsa -keyalg rsa -keysize 2048 -dname CN=rsa")
         with cls.cluster.expect(sign=1):

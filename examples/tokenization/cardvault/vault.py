@@ -66,7 +66,7 @@ class Vault:
     def __init__(self, path: Path, create: bool = False) -> None:
         if not create and not path.exists():
             raise CardVaultError(f"there is no vault {path}: run `init`, or name another with --vault")
-        self._db = sqlite3.connect(path, LOCK_TIMEOUT_SECONDS, isolation_level=None, check_same_thread=False)
+        self._db = sqlite3.connect(path, timeout=LOCK_TIMEOUT_SECONDS, isolation_level=None, check_same_thread=False)
         # A commit must be on the disk before its token is handed out.
         self._db.execute("PRAGMA synchronous = FULL")
         if create:

@@ -6,6 +6,7 @@
 import base64
 import datetime
 import functools
+import inspect
 import ipaddress
 import itertools
 
@@ -120,8 +121,9 @@ def attributes(kind, uses):
 
 def authority(cluster):
     """Returns the file with the certificate of the CA that signs each `Key.certificate`."""
-    public = authority_key().public_key()
-    return cluster.file(issue("Test CA", public, x509.BasicConstraints(ca=True, path_length=None)))
+    uses = dict.fromkeys(inspect.signature(x509.KeyUsage).parameters, False) | {"key_cert_sign": True}
+    extensions = x509.BasicConstraints(ca=True, path_length=None), x509.KeyUsage(**uses)
+    return cluster.file(issue("Test CA", authority_key().public_key(), *extensions))
 
 
 @functools.cache
@@ -129,12 +131,17 @@ def authority_key():
     return ec.generate_private_key(ec.SECP256R1())
 
 
-def issue(subject, public, extension):
+def issue(subject, public, *extensions):
+    """Returns a certificate that passes strict verification, which is the default of Python's `ssl`."""
     now, day = datetime.datetime.now(datetime.UTC), datetime.timedelta(days=1)
     issuer, subject = (x509.Name.from_rfc4514_string(f"CN={name}") for name in ("Test CA", subject))
     builder = x509.CertificateBuilder(issuer, subject, public, x509.random_serial_number(), now - day, now + day)
-    signed = builder.add_extension(extension, critical=False).sign(authority_key(), hashes.SHA256())
-    return signed.public_bytes(Encoding.PEM)
+
+    own_id = x509.SubjectKeyIdentifier.from_public_key(public)
+    issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(authority_key().public_key())
+    for extension in (*extensions, own_id, issuer_id):
+        builder = builder.add_extension(extension, critical=isinstance(extension, x509.BasicConstraints))
+    return builder.sign(authority_key(), hashes.SHA256()).public_bytes(Encoding.PEM)
 
 
 def build_reference(public, handle, pkcs8=False, compressed=False, as_der=False):

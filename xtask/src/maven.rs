@@ -27,8 +27,7 @@ pub(crate) fn configure(command: &mut Command) -> &mut Command {
 
 /// Downloads what the kits and the sample need. Maven only finds out all of that by building them.
 pub(crate) fn install() -> Result<(), TaskError> {
-    toolchains::install_maven()?;
-    toolchains::install_jdk()?;
+    toolchains::install_jdk_and_maven()?;
 
     // Maven's version decides those of the plugins that the sample doesn't name.
     let mut source = output(&mut mvn(&["--version"]))?.lines().next().unwrap_or_default().to_owned();

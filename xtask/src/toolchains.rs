@@ -28,8 +28,14 @@ pub(crate) fn install_jdk() -> Result<(), TaskError> {
     add_to_path(files(&home.join("bin"))?)
 }
 
+/// Provides the tools that build the jars.
+pub(crate) fn install_jdk_and_maven() -> Result<(), TaskError> {
+    install_maven()?;
+    install_jdk()
+}
+
 /// Provides Maven 3.10 or later. The system's Maven downloads it.
-pub(crate) fn install_maven() -> Result<(), TaskError> {
+fn install_maven() -> Result<(), TaskError> {
     if is_at_least("mvn --version", &[3, 10]) {
         return Ok(());
     }

@@ -1,6 +1,7 @@
 #!/bin/bash
-# try.sh TARGET: installs each package of TARGET/dist in a clean Debian system and uses it. Prints its size and the time to the first
-# signature. Packages for another processor run in an emulator. `cargo xtask try` runs this as root.
+# try.sh TARGET [JAVAC_PATH]: installs each package of TARGET/dist in a clean Debian system and uses it. Prints
+# its size and the time to the first signature. Packages for another processor run in an emulator.
+# `cargo xtask try` runs this as root, whose PATH may lack javac. JAVAC_PATH is the PATH for javac.
 set -euo pipefail
 here=$(dirname "$(readlink -f "$0")")
 dist=$1/dist
@@ -49,7 +50,7 @@ images=("$dist"/strongroom-*-image.tar)
     exit 1
 }
 sed -n '/^import com.amazonaws/,/^}/p; /^}/q' "$here/../../../docs/guides/java-provider.md" > "$work/Hello.java"
-javac --release 17 -cp "$dist"/strongroom-jce-*.jar "$work/Hello.java"
+PATH=${2:-$PATH} javac --release 17 -cp "$dist"/strongroom-jce-*.jar "$work/Hello.java"
 for names in x86_64:amd64 aarch64:arm64; do
     processor=${names%:*} architecture=${names#*:}
     compgen -G "$dist/*_$architecture.deb" > /dev/null || continue

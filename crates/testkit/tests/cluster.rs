@@ -137,13 +137,12 @@ fn a_panicking_test_leaves_no_daemon() {
 #[test]
 fn a_killed_test_leaves_no_daemon() {
     let this = std::env::current_exe().expect("the path of this test");
-    // A test runs from target/PROFILE/build/PACKAGE/HASH/out.
-    let hold = this.ancestors().nth(5).expect("target/PROFILE").join("examples/hold");
-    let mut test = Command::new(hold)
+    let hold = this.ancestors().map(|directory| directory.join("examples/hold")).find(|path| path.is_file());
+    let mut test = Command::new(hold.expect("the example `hold`, which cargo builds"))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()
-        .expect("the example `hold`, which cargo builds");
+        .expect("a new process");
     let mut said = String::new();
     BufReader::new(test.stdout.take().expect("a pipe")).read_line(&mut said).expect("a line");
     let (pid, home) = said.trim().split_once(' ').expect("a process id and a folder");

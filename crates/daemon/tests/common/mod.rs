@@ -67,8 +67,10 @@ impl TestHome {
     }
 
     pub(crate) fn command(&self) -> Command {
-        // A test runs from target/PROFILE/build/PACKAGE/HASH/out.
-        let serve = std::env::current_exe().unwrap().ancestors().nth(5).unwrap().join("examples/serve");
+        let test = std::env::current_exe().unwrap();
+        let mut candidates = test.ancestors().map(|directory| directory.join("examples/serve"));
+        let serve = candidates.find(|path| path.is_file()).expect("the example `serve`, which cargo builds");
+
         let mut command = Command::new(serve);
         command.arg(self.path()).stdin(Stdio::null()).stdout(Stdio::null()).env_remove("STRONGROOM_LOG");
         command

@@ -34,7 +34,11 @@ wait_for_handshakes() {
 }
 
 nginx -c "$PWD/nginx.conf"
-ab -q -t 180 -n 100000 -c 4 https://127.0.0.1:8443/ > load 2>&1 &
+# The load comes in short runs, so that each ends with a full report and needs no signal.
+for _ in $(seq 2000); do
+    [ ! -e enough ] || break
+    ab -q -n 50 -c 4 https://127.0.0.1:8443/
+done > load 2>&1 &
 wait_for_handshakes
 before=$(daemon)
 install_package
@@ -43,11 +47,10 @@ strongroom key list --filter attr.label=web | grep '"total_key_count":2'
 test "$(daemon)" != "$before"
 check_daemon
 wait_for_handshakes
-# At this signal, ab prints its report and fails.
-kill -INT $!
-wait $! || true
+touch enough
+wait $! || echo "ab has failed" >> load
 cat load error.log
 grep 'Failed requests: *0$' load
-grep -e 'handshake failed' -e Non-2xx load && exit 1
+grep -e 'Failed requests: *[1-9]' -e 'has failed' -e 'handshake failed' -e Non-2xx load && exit 1
 nginx -s stop -c "$PWD/nginx.conf"
 wait_until '[ ! -e nginx.pid ]'

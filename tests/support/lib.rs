@@ -63,8 +63,8 @@ pub fn wait_for_requests(cluster: &Cluster, node: u16, requests: u64) {
 /// Returns `PATH` with the programs that `cargo xtask tools` has unpacked, and with the system's servers.
 pub fn search_path() -> OsString {
     let running = env::current_exe().expect("the path of the running program");
-    let unpacked =
-        running.ancestors().map(|directory| directory.join("tools/bin")).find(|path| path.is_dir());
+    // A test runs from target/PROFILE/build/PACKAGE/HASH/out.
+    let unpacked = running.ancestors().nth(6).map(|target| target.join("tools/bin"));
     let own = env::var_os("PATH").unwrap_or_default();
 
     let folders =

@@ -39,6 +39,9 @@ pub(crate) struct Session {
     pub(crate) random: Mutex<RandomBlock>,
     /// When the session was opened, or its last call under a fault plan or a recording ended.
     pub(crate) last_call: Mutex<Instant>,
+    /// True if a fault hit the last announced call. If that call sent no request, the node keeps the fault for
+    /// the session's next request, until another announcement replaces it.
+    pub(crate) had_fault: AtomicBool,
     /// True if nodes may have objects or operations that end with this session.
     has_node_state: AtomicBool,
     /// True if the session was removed from the table.
@@ -95,6 +98,7 @@ impl Session {
             deferred: Mutex::default(),
             random: Mutex::default(),
             last_call: Mutex::new(Instant::now()),
+            had_fault: AtomicBool::new(false),
             has_node_state: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             is_inherited: false,

@@ -5,6 +5,7 @@ mod failure_report;
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use strongroom_client::{CallStart, Client, Route, Scope, SendOptions, trace_file};
@@ -80,6 +81,7 @@ impl<'a> WatchedCall<'a> {
             self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
         let question = match &self.session {
             _ if !can_fail || self.call.asks_for_length() => CallQuery::Facts,
+            Some(session) if skip_announcement(session, function) => return Ok(()),
             Some(session) => {
                 let idle = lock(&session.last_call).elapsed();
                 CallQuery::VerdictAfterIdle(u64::try_from(idle.as_millis()).unwrap_or(u64::MAX))
@@ -220,6 +222,9 @@ impl<'a> WatchedCall<'a> {
         for (client, facts) in self.clusters.iter_mut().filter(|(client, _)| is_asked(client)) {
             let announced = client.announce(&call, scope, options);
             *facts = announced.facts;
+            if let Some(session) = self.session.as_ref().filter(|_| question.asks_for_verdict()) {
+                session.had_fault.store(facts.fault.is_some(), Ordering::Relaxed);
+            }
             self.has_restarted |= announced.has_restarted;
             ANSWER.set(ANSWER.get().or(announced.answer));
             announced.failure.map_or(Ok(()), Err)?;
@@ -302,4 +307,10 @@ impl<'a> WatchedCall<'a> {
 /// Reports whether a fault plan wants this answer for the present call.
 pub(crate) fn must_answer(answer: UnusualAnswer) -> bool {
     ANSWER.get() == Some(answer)
+}
+
+/// Lets a call begin without an announcement if possible, and returns true then.
+fn skip_announcement(session: &Session, function: Function) -> bool {
+    !session.had_fault.load(Ordering::Relaxed)
+        && session.slot().connected().is_some_and(|client| client.skip_announcement(function.name()))
 }

@@ -62,6 +62,34 @@ fn a_plan_from_a_recording_meets_the_recorded_call() {
 }
 
 #[test]
+fn daemon_sees_only_the_calls_that_a_plan_can_affect() {
+    let cluster = cluster_with_key();
+    let other = "function = 'C_WrapKey'";
+    let failure = "return = 'CKR_DEVICE_ERROR'";
+
+    for (fault, is_seen) in [
+        (format!("{other}\n{failure}"), false),
+        (format!("function = ['C_WrapKey', 'C_Sign']\nnth = 9\n{failure}"), true),
+        (format!("mechanism = 'CKM_AES_GCM'\n{failure}"), true),
+        (format!("{other}\nsession = 2\n{failure}"), true),
+        (format!("{other}\nprocess = 2\n{failure}"), true),
+        (format!("{other}\nonwards = true\n{failure}"), true),
+        (format!("{other}\nburst = 2\n{failure}"), true),
+        (format!("{other}\nforget = 'sessions'"), true),
+        (format!("{other}\nremove_token = true"), true),
+        (format!("{other}\ndelay = '1ms'"), false),
+    ] {
+        cluster.load_plan(&format!("[[fault]]\n{fault}"));
+        assert_eq!(play(&cluster, &["sign", "3"]), "ok ok ok");
+
+        // A recording has the number of each call among those that the daemon has seen.
+        let calls = signing(&cluster);
+        let first = calls.iter().find(|call| call["function"] == "C_Sign" && !call["nth"].is_null());
+        assert_eq!(first.expect("a signature")["nth"], if is_seen { 4 } else { 1 }, "{fault}");
+    }
+}
+
+#[test]
 fn a_call_that_goes_on_after_its_fault_has_the_fault_in_its_line() {
     let cluster = cluster_with_key();
     for action in ["delay = '1ms'", "drop = 'before'", "stop = 0", "stop = 1", "stop = 'all'\nfor = '100ms'"]

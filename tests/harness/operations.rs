@@ -123,3 +123,18 @@ fn fault_ends_multi_part_message_and_skips_size_queries() {
         );
     });
 }
+
+#[test]
+fn fault_of_a_call_without_a_request_misses_the_next_call() {
+    alone(|| {
+        let cluster = Cluster::start();
+        let raw = Raw::start(&cluster);
+        let session = raw.logged_in(&cluster);
+        cluster.load_plan("[[fault]]\nfunction = 'C_DigestInit'\ndrop = 'after'");
+
+        let digest = Mechanism::plain(CKM_SHA256);
+        call!(raw.newest(), C_DigestInit(session.handle, &mut digest.raw())).expect("C_DigestInit");
+        assert_eq!(cluster.plan()[0].happened, 1);
+        session.aes(true, "next").expect("a key, whose reply isn't lost");
+    });
+}

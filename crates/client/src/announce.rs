@@ -14,6 +14,7 @@ use crate::choice::{RUN, Route};
 use crate::client::Client;
 use crate::failures::Failure;
 use crate::send::{NodeResponse, Patience, SendOptions};
+use crate::trace_file;
 
 /// What a call belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,6 +99,17 @@ impl Client {
             self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
         }
         Announced { facts, failure, has_restarted, answer: None }
+    }
+
+    /// Lets a call of a session begin without an announcement, if no plan can affect its function and
+    /// nobody records it. Returns false if the caller must decide about an announcement as usual.
+    pub fn skip_announcement(&self, function: &str) -> bool {
+        if !self.watch.ignores(function) || trace_file::is_on() {
+            return false;
+        }
+
+        self.follow_plan(Scope::Cluster);
+        true
     }
 
     /// Makes calls go to the nodes in turn after a new plan, beginning with the first, so that the same calls

@@ -72,7 +72,8 @@ impl Client {
     ) -> Result<T> {
         let Call { function, mechanism, key } = call;
         self.look_for_daemon();
-        let (has_plan, is_recorded) = (self.has_plan(), self.wants_records() || trace_file::is_on());
+        let has_plan = self.has_plan() && !self.skip_announcement(function);
+        let is_recorded = self.wants_records() || trace_file::is_on();
         // The daemon keeps a fault for the next request of the session, and another thread mustn't take it.
         let session = if has_plan { strongroom_os::thread::id().into() } else { 0 };
         let announced = (is_recorded || has_plan).then(|| {

@@ -9,7 +9,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use strongroom_os::shared_memory::SharedWordsReader;
-use strongroom_wire::{FLAGS_WORD, HAS_PLAN, IS_RECORDED, REMOVALS_WORD, WATCH_FILE};
+use strongroom_wire::{
+    FLAGS_WORD, HAS_PLAN, IS_RECORDED, LISTS_FUNCTIONS, REMOVALS_WORD, WATCH_FILE, function_bit,
+};
 
 use crate::client::Client;
 use crate::config::{ClusterConfig, Endpoint};
@@ -70,6 +72,13 @@ impl Watch {
     pub(crate) fn flags(&self) -> u32 {
         let shown = self.page.get().map_or(0, |page| page.load(FLAGS_WORD));
         shown | self.told.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the daemon has plans that can't affect a function, and doesn't record calls.
+    pub(crate) fn ignores(&self, function: &str) -> bool {
+        let (index, mask) = function_bit(function);
+        self.flags() & (WATCHED | LISTS_FUNCTIONS) == HAS_PLAN | LISTS_FUNCTIONS
+            && self.page.get().is_some_and(|page| page.load(index) & mask == 0)
     }
 
     pub(crate) fn has_page(&self) -> bool {

@@ -3,17 +3,19 @@
 //! Nobody has to end a recording: it ends when nobody has asked for calls for some seconds.
 
 use std::collections::VecDeque;
-use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_daemon_home::{Home, HomeError};
 use strongroom_os::shared_memory::SharedWords;
 use strongroom_wire::{
-    ACCEPTS_REFUSALS, CallLine, CallRecord, FLAGS_WORD, HAS_PLAN, IS_RECORDED, NEXT_PLAN, REMOVALS_WORD,
-    WATCH_FILE,
+    ACCEPTS_REFUSALS, CallLine, CallRecord, FLAGS_WORD, FUNCTION_WORDS, HAS_PLAN, IS_RECORDED,
+    LISTS_FUNCTIONS, NEXT_PLAN, REMOVALS_WORD, WATCH_FILE, function_bit,
 };
+
+use crate::faults::plan::RunningPlan;
 
 /// The most bytes of calls that are kept.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
@@ -27,6 +29,8 @@ const IDLE: Duration = Duration::from_secs(5);
 pub struct Recorder {
     page: OnceLock<SharedWords>,
     calls: Mutex<Calls>,
+    /// Held while the page gets new plans, so that older plans can't overwrite newer ones.
+    publishing: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -70,9 +74,25 @@ impl Recorder {
         self.page().get(FLAGS_WORD).fetch_add(NEXT_PLAN, Ordering::Relaxed);
     }
 
-    /// Tells modules whether to announce calls.
-    pub fn set_has_plan(&self, has_plan: bool) {
-        self.set(HAS_PLAN, has_plan);
+    /// Tells modules which calls to announce. `plans` returns the plans of all clusters.
+    pub fn publish_plans(&self, plans: impl FnOnce() -> Vec<Arc<RunningPlan>>) {
+        let _publishing = self.publishing.lock();
+        let plans = plans();
+        let functions: Option<Vec<_>> =
+            plans.iter().map(|plan| plan.judge.plan().watched_functions()).collect();
+
+        if let Some(functions) = &functions {
+            let mut words = [0; FUNCTION_WORDS.end];
+            for (index, mask) in functions.iter().flatten().copied().map(function_bit) {
+                words[index] |= mask;
+            }
+            for index in FUNCTION_WORDS {
+                self.page().get(index).store(words[index], Ordering::Relaxed);
+            }
+        }
+
+        self.set(LISTS_FUNCTIONS, functions.is_some());
+        self.set(HAS_PLAN, !plans.is_empty());
     }
 
     /// Tells modules that a token has been removed.

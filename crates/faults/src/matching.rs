@@ -7,7 +7,7 @@ use strongroom_model::{AwsService, Function, NodeId, ReturnCode};
 
 use crate::counting::Numbers;
 use crate::judge::InterceptedCall;
-use crate::plan::{Action, Break, Conditions, Fault, Forgotten, Resource};
+use crate::plan::{Action, Break, Conditions, Fault, Forgotten, Plan, Resource};
 use crate::words::is_of_module;
 
 /// Something that a plan may not know of a call, so that a condition about it is never met.
@@ -55,7 +55,28 @@ impl Action {
     }
 }
 
+impl Plan {
+    /// Returns the only functions whose calls the plan must see, or `None` if it must see all calls.
+    pub fn watched_functions(&self) -> Option<Vec<&'static str>> {
+        if self.faults.iter().any(Fault::watches_all_calls) {
+            return None;
+        }
+        Some(self.faults.iter().flat_map(|fault| fault.when.functions.iter().copied()).collect())
+    }
+}
+
 impl Fault {
+    fn watches_all_calls(&self) -> bool {
+        let Conditions { functions, process, session, .. } = &self.when;
+        // Processes and sessions are numbered in the order of their first calls, of any function.
+        let needs_numbers = process.is_some() || session.is_some();
+        let outlasts_call = self.onwards
+            || self.burst.is_some()
+            || matches!(self.action, Some(Action::Forget(_) | Action::Event { .. }));
+
+        functions.is_empty() || needs_numbers || outlasts_call
+    }
+
     /// Reports whether the fault's action can happen to a call.
     pub(crate) fn concerns(&self, call: &InterceptedCall<'_>) -> bool {
         let Some(action) = &self.action else { return true };

@@ -20,7 +20,7 @@ use crate::files::{self, Identity, IfExists};
 /// The size of the file of [`SharedWords`].
 const PAGE: usize = 4096;
 
-/// The first two words of a file, which this process writes and others read without a system call.
+/// The words of a short file, which this process writes and others read without a system call.
 #[derive(Debug)]
 pub struct SharedWords(SharedWordsReader);
 
@@ -83,7 +83,7 @@ impl SharedWordsReader {
 
     #[inline]
     #[allow(unsafe_code)]
-    fn words(&self) -> &[AtomicU32; 2] {
+    fn words(&self) -> &[AtomicU32; PAGE / size_of::<AtomicU32>()] {
         // SAFETY: a page is aligned and lives as long as `self`, and all processes access the words
         // atomically.
         unsafe { &*self.page.as_ptr().cast() }

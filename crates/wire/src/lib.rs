@@ -68,5 +68,6 @@ pub use shared_memory::{CAPACITY, DATA_CAPACITY, Destination, SharedMemoryChanne
 pub use strongroom_os::socket::{CONNECT_LIMIT, Stream, Transport};
 pub use vm_memory::VolatileSlice;
 pub use watch_page::{
-    ACCEPTS_REFUSALS, FLAGS_WORD, HAS_PLAN, IS_RECORDED, NEXT_PLAN, REMOVALS_WORD, WATCH_FILE,
+    ACCEPTS_REFUSALS, FLAGS_WORD, FUNCTION_WORDS, HAS_PLAN, IS_RECORDED, LISTS_FUNCTIONS, NEXT_PLAN,
+    REMOVALS_WORD, WATCH_FILE, function_bit,
 };

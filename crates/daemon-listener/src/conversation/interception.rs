@@ -33,9 +33,12 @@ impl Conversation<'_> {
         if injected.hangs {
             cluster.count_fault("hang");
         }
-        self.interceptor.faults.hang(|| self.guard.is_closed());
-        // After a timeout the client may have done something else, which this request must not undo.
-        if self.channel.has_given_up() {
+        let has_hung = self.interceptor.faults.hang(|| self.guard.is_closed());
+        let is_only_watched = injected == InjectedFaults { is_watched: true, ..InjectedFaults::default() };
+        let may_be_late = has_hung || !is_only_watched || announced.line.is_some();
+        // After a timeout the client may have done something else, which this request must not undo. The
+        // check takes a system call.
+        if may_be_late && self.channel.has_given_up() {
             if injected.hangs {
                 self.note_lost();
                 self.count(self.ended(connection, asked, Some(&self.cut_off())));

@@ -72,12 +72,15 @@ impl Faults {
         self.changed.notify_all();
     }
 
-    /// Blocks while the node hangs, until `has_ended` returns true.
-    pub(crate) fn hang(&self, has_ended: impl Fn() -> bool) {
+    /// Blocks while the node hangs, until `has_ended` returns true. Returns whether it has blocked.
+    pub(crate) fn hang(&self, has_ended: impl Fn() -> bool) -> bool {
         let mut guard = self.changing.lock();
+        let mut has_blocked = false;
         while self.now().is_some_and(|injected| injected.hangs) && !has_ended() {
             self.changed.wait_for(&mut guard, POLL_INTERVAL);
+            has_blocked = true;
         }
+        has_blocked
     }
 
     /// Blocks for the delay of an answer, until the fault ends or `has_ended` returns true.

@@ -356,10 +356,10 @@ impl ClusterManager {
     /// Makes the nodes look at each request if something needs that, and tells modules whether to announce
     /// calls.
     pub(crate) fn watch_requests(&self) {
-        let services = self.services();
-        let has_plan = services.iter().any(|service| service.interceptor().plan.read().is_some());
-        self.common().recorder.set_has_plan(has_plan);
-        services.iter().for_each(|service| service.watch_requests());
+        self.common().recorder.publish_plans(|| {
+            self.services().iter().filter_map(|service| service.interceptor().plan.read().clone()).collect()
+        });
+        self.services().iter().for_each(|service| service.watch_requests());
     }
 
     /// Begins or ends an event.

@@ -182,10 +182,7 @@ impl Channel {
         }
         match &mut self.tls {
             None => self.stream.write_both(first, second),
-            Some(tls) => {
-                tls.write_all(&self.stream, first)?;
-                tls.write_all(&self.stream, second)
-            }
+            Some(tls) => tls.write_both(&self.stream, first, second),
         }
     }
 

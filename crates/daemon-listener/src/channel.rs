@@ -138,11 +138,7 @@ impl<'a> Channel<'a> {
             return memory_channel.borrow_mut().write_both(|| Some(self.stream), first, second);
         }
         match &self.tls {
-            Some(tls) => {
-                let mut tls = tls.borrow_mut();
-                tls.write_all(self.stream, first)?;
-                tls.write_all(self.stream, second)
-            }
+            Some(tls) => tls.borrow_mut().write_both(self.stream, first, second),
             None => self.stream.write_both(first, second),
         }
     }

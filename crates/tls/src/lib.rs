@@ -14,6 +14,7 @@ mod check;
 mod client;
 mod error;
 mod keys;
+mod read_ahead;
 mod server;
 mod session;
 

@@ -1,16 +1,20 @@
 //! TLS of one connection, over a socket that the caller keeps.
 
 use std::fmt;
-use std::io::{self, Read, Write};
+use std::io::{self, IoSlice, Read, Write};
 use std::time::{Duration, Instant};
 
 use rustls::{AlertDescription, CertificateError, Connection, Error};
 use strongroom_os::socket::Stream;
 
 use crate::certificate::algorithm_name;
+use crate::read_ahead::ReadAhead;
 
 /// The TLS state of a connection. Dropping it sends nothing, so a forked child can drop an inherited one.
-pub struct Session(Connection);
+pub struct Session {
+    connection: Connection,
+    read_ahead: ReadAhead,
+}
 
 /// The reason why a handshake failed.
 #[derive(Debug)]
@@ -25,7 +29,7 @@ pub enum HandshakeError {
 
 impl Session {
     pub(crate) const fn new(connection: Connection) -> Self {
-        Self(connection)
+        Self { connection, read_ahead: ReadAhead::new() }
     }
 
     /// Runs the handshake within a time limit.
@@ -37,7 +41,7 @@ impl Session {
         let end = Instant::now() + within;
         loop {
             self.send_due(stream).map_err(HandshakeError::Io)?;
-            if !self.0.is_handshaking() {
+            if !self.connection.is_handshaking() {
                 return Ok(());
             }
             let left = end.saturating_duration_since(Instant::now());
@@ -45,13 +49,13 @@ impl Session {
                 return Err(HandshakeError::Io(io::ErrorKind::TimedOut.into()));
             }
             stream.wait_readable(Some(left)).map_err(HandshakeError::Io)?;
-            match self.0.read_tls(&mut Ready(stream)) {
+            match self.connection.read_tls(&mut Ready(stream)) {
                 Ok(0) => return Err(HandshakeError::Io(io::ErrorKind::UnexpectedEof.into())),
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
                 Err(error) => return Err(HandshakeError::Io(error)),
             }
-            if let Err(error) = self.0.process_new_packets() {
+            if let Err(error) = self.connection.process_new_packets() {
                 // The alert for the other end. It may be gone already.
                 let _ = self.send_due(stream);
                 return Err(why(&error));
@@ -67,17 +71,17 @@ impl Session {
     /// the other end sent an alert, and those of the socket.
     pub fn try_read(&mut self, stream: &Stream, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         loop {
-            match self.0.reader().read(buffer) {
+            match self.connection.reader().read(buffer) {
                 Ok(read) => return Ok(Some(read)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
             }
-            match self.0.read_tls(&mut Ready(stream)) {
+            match self.connection.read_tls(&mut self.read_ahead.reader(Ready(stream))) {
                 Ok(_) => {}
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
                 Err(error) => return Err(error),
             }
-            if let Err(error) = self.0.process_new_packets() {
+            if let Err(error) = self.connection.process_new_packets() {
                 let _ = self.send_due(stream);
                 return Err(match why(&error) {
                     HandshakeError::Io(error) => error,
@@ -95,10 +99,20 @@ impl Session {
     /// # Errors
     ///
     /// Those of the socket; `WouldBlock` if its write timeout has passed.
-    pub fn write_all(&mut self, stream: &Stream, mut bytes: &[u8]) -> io::Result<()> {
-        while !bytes.is_empty() {
-            let taken = self.0.writer().write(bytes)?;
-            bytes = &bytes[taken..];
+    pub fn write_all(&mut self, stream: &Stream, bytes: &[u8]) -> io::Result<()> {
+        self.write_both(stream, bytes, &[])
+    }
+
+    /// Sends all bytes of two buffers. The buffers share records and system calls.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Self::write_all`].
+    pub fn write_both(&mut self, stream: &Stream, first: &[u8], second: &[u8]) -> io::Result<()> {
+        let mut rest = &mut [first, second].map(IoSlice::new)[..];
+        while !rest.is_empty() {
+            let taken = self.connection.writer().write_vectored(rest)?;
+            IoSlice::advance_slices(&mut rest, taken);
             self.send_due(stream)?;
         }
         Ok(())
@@ -110,13 +124,13 @@ impl Session {
     ///
     /// Those of the socket.
     pub fn close(&mut self, stream: &Stream) -> io::Result<()> {
-        self.0.send_close_notify();
+        self.connection.send_close_notify();
         self.send_due(stream)
     }
 
     fn send_due(&mut self, stream: &Stream) -> io::Result<()> {
-        while self.0.wants_write() {
-            self.0.write_tls(&mut Ready(stream))?;
+        while self.connection.wants_write() {
+            self.connection.write_tls(&mut Ready(stream))?;
         }
         Ok(())
     }
@@ -155,6 +169,10 @@ impl Read for Ready<'_> {
 impl Write for Ready<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.write(bytes)
+    }
+
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.0.write_vectored(parts)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! A connected socket.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, IoSlice, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -234,11 +234,8 @@ impl Stream {
     ///
     /// Those of `sendmsg(2)` and `send(2)`.
     pub fn write_both(&self, first: &[u8], second: &[u8]) -> io::Result<()> {
-        #[cfg(target_os = "linux")]
-        let sent = unix_socket::send(self, [first, second], None)?;
-        #[cfg(not(target_os = "linux"))]
-        let sent = 0;
         let mut stream = self;
+        let sent = stream.write_vectored(&[first, second].map(IoSlice::new))?;
         stream.write_all(&first[sent.min(first.len())..])?;
         stream.write_all(&second[sent.saturating_sub(first.len())..])
     }
@@ -251,7 +248,7 @@ impl Stream {
     pub fn send_with(&self, bytes: &[u8], file: &File) -> io::Result<usize> {
         #[cfg(target_os = "linux")]
         if self.transport == Transport::Unix {
-            return unix_socket::send(self, [bytes, &[]], Some(file));
+            return unix_socket::send(self, &[IoSlice::new(bytes)], Some(file));
         }
         let _ = (bytes, file);
         Err(io::ErrorKind::Unsupported.into())
@@ -392,6 +389,11 @@ impl Write for Stream {
 impl Write for &Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         retry_on_intr(|| send(&self.socket, bytes, WITHOUT_SIGNAL)).map_err(same_everywhere)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        unix_socket::send(self, parts, None)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -84,16 +84,15 @@ pub(super) fn peer_process(stream: &Stream) -> Option<PeerProcess> {
     Some(PeerProcess { pid: found.pid(), uid: found.uid() })
 }
 
-/// Sends from two buffers in one system call, and returns how many bytes that were.
-pub(super) fn send(stream: &Stream, parts: [&[u8]; 2], file: Option<&File>) -> io::Result<usize> {
+/// Sends from several buffers in one system call, and returns how many bytes that were.
+pub(super) fn send(stream: &Stream, parts: &[IoSlice<'_>], file: Option<&File>) -> io::Result<usize> {
     let descriptor = file.map(File::as_fd);
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     if descriptor.is_some() {
         control.push(SendAncillaryMessage::ScmRights(descriptor.as_slice()));
     }
-    let parts = parts.map(IoSlice::new);
-    Ok(retry_on_intr(|| sendmsg(stream, &parts, &mut control, SendFlags::NOSIGNAL))?)
+    Ok(retry_on_intr(|| sendmsg(stream, parts, &mut control, SendFlags::NOSIGNAL))?)
 }
 
 /// Receives bytes, and the file that came with them. Programs that the process starts don't inherit it.

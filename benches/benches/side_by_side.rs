@@ -104,6 +104,8 @@ fn main() -> ExitCode {
             s.destroy(key);
         });
     }
+    with_unrelated_plan(&mut table, &cluster);
+    over_tls(&mut table);
     table.crowd();
     table.plain("find by label among 1,000 keys", 1, 50.0, |s| assert_eq!(s.find("crowd 500"), 2));
     if table.missed > 0 {
@@ -111,6 +113,44 @@ fn main() -> ExitCode {
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
+}
+
+/// Adds rows for calls that a loaded fault plan can't affect.
+fn with_unrelated_plan(table: &mut Table<'_>, cluster: &Cluster) {
+    cluster.load_plan("[[fault]]\nfunction = 'C_WrapKey'\nreturn = 'CKR_DEVICE_ERROR'");
+    for token in [false, true] {
+        table.keyed(
+            "P-256 sign under a plan",
+            token,
+            &AS_FAST,
+            |s| s.p256(token, "pe"),
+            |s, key| _ = s.sign(CKM_ECDSA, key, &[1; 32], &mut [0; 64]),
+        );
+        table.keyed(
+            "HMAC-SHA256 64 B under a plan",
+            token,
+            &AS_FAST,
+            |s| s.generic(token, "ph"),
+            |s, key| _ = s.sign(CKM_SHA256_HMAC, key, &[1; 64], &mut [0; 32]),
+        );
+    }
+    cluster.clear_plan();
+}
+
+/// Adds rows for a second cluster, which its module reaches as it would from another container.
+fn over_tls(table: &mut Table<'_>) {
+    let cluster = Cluster::builder().by_tls().nodes(2).start();
+    let remote = Peer::of("strongroom", &cluster.bound_module(), cluster.pin());
+    let mut rows = Table { peers: [&remote, table.peers[1]], missed: 0 };
+
+    rows.keyed(
+        "AES-GCM 16 KiB over TLS",
+        false,
+        &[(1, 0.25), (16, 0.4)],
+        |s| s.aes(false, "t"),
+        |s, key| _ = s.encrypt_gcm(key, &[1; 16 << 10], &mut [0; (16 << 10) + 16]),
+    );
+    table.missed += rows.missed;
 }
 
 struct Table<'a> {

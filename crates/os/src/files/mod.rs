@@ -172,11 +172,20 @@ pub fn replace(path: &Path, draft: &Path, content: &[u8], mode: u32) -> io::Resu
         file.write_all(content)?;
         flush(&file, path)
     };
-    write().and_then(|()| rename(draft, path)).inspect_err(|_| {
+    write().and_then(|()| move_draft(draft, path)).inspect_err(|_| {
         // On a full disk the draft would take space that other files need.
         let _ = fs::remove_file(draft);
     })?;
     flush_parent(path)
+}
+
+fn move_draft(draft: &Path, path: &Path) -> io::Result<()> {
+    // ext4 writes a file to the disk if a rename replaces another file with it. An exchange avoids that.
+    #[cfg(target_os = "linux")]
+    if !is_flushed(path) && system::linux::exchange_files(draft, path) {
+        return fs::remove_file(draft);
+    }
+    rename(draft, path)
 }
 
 /// Renames a file or folder, and replaces a file that has the new name. Windows refuses that while a file in

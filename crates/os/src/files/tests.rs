@@ -24,6 +24,24 @@ fn existing_file_is_refused_emptied_kept_or_extended() {
 }
 
 #[test]
+fn unflushed_replacement_leaves_no_draft_and_spares_a_directory() {
+    let (folder, path) = place();
+    skip_flushes_in(folder.path());
+    let draft = folder.path().join("draft");
+
+    for content in ["first", "second"] {
+        replace(&path, &draft, content.as_bytes(), PRIVATE).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), content);
+        assert!(!draft.exists());
+    }
+
+    fs::remove_file(&path).unwrap();
+    fs::create_dir(&path).unwrap();
+    replace(&path, &draft, b"third", PRIVATE).unwrap_err();
+    assert!(path.is_dir() && !draft.exists());
+}
+
+#[test]
 fn appended_file_can_be_truncated_and_read() {
     let (_folder, path) = place();
     let mut file = create_readable(&path, PRIVATE, IfExists::Append).unwrap();

@@ -252,11 +252,20 @@ pub(super) mod linux {
     use std::os::unix::fs::{MetadataExt, symlink};
     use std::path::Path;
 
-    use rustix::fs::{FallocateFlags, MemfdFlags, fallocate, major, memfd_create, minor};
+    use rustix::fs::{
+        CWD, FallocateFlags, MemfdFlags, RenameFlags, fallocate, major, memfd_create, minor, renameat_with,
+    };
     use rustix::io::Errno;
 
     /// The locks that processes hold (proc_locks(5)). It shows only processes that have a number here.
     const LOCKS: &str = "/proc/locks";
+
+    /// Swaps the names of two files atomically. Returns false if `other` isn't a regular file, or if the swap
+    /// fails, as it does in some file systems.
+    pub(in crate::files) fn exchange_files(file: &Path, other: &Path) -> bool {
+        fs::symlink_metadata(other).is_ok_and(|found| found.is_file())
+            && renameat_with(CWD, file, CWD, other, RenameFlags::EXCHANGE).is_ok()
+    }
 
     pub(super) fn create_in_memory(name: &str, link: &Path) -> Option<File> {
         let memory = memfd_create(name, MemfdFlags::CLOEXEC).ok()?;

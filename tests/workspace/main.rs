@@ -2,6 +2,8 @@
 
 mod fuzz;
 mod layers;
+#[cfg(target_os = "linux")]
+mod linking;
 mod macos;
 mod module;
 mod numbers;

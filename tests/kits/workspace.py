@@ -16,6 +16,7 @@ __all__ = [
     "BIN",
     "FAILING_LOGIN",
     "JDK_17",
+    "LIMIT",
     "QUICK",
     "TARGET",
     "WERROR",

@@ -41,7 +41,7 @@ PLAYED = {
 # The reason why no test runs them as they stand.
 EXEMPT = {
     ("README.md", "cargo "): "It builds the workspace, or runs these very tests.",
-    ("docs/start/install.md", "cargo install"): "It builds the workspace.",
+    ("docs/start/install.md", "cargo "): "It builds the workspace. tests/kits/test_install.py installs a build.",
     ("docs/guides/containers.md", "docker "): "It needs Docker's daemon. tests/packages starts the image without that.",
     (
         "docs/guides/windows-ksp.md",

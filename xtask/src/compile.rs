@@ -142,8 +142,7 @@ fn run(what: &str, command: &mut Command, shows_warnings: bool) -> Result<Build,
     let began = Instant::now();
     let rendered = if std::io::stderr().is_terminal() { "json-diagnostic-rendered-ansi" } else { "json" };
     command.args(["--message-format", rendered]).stdin(Stdio::null()).stdout(Stdio::piped());
-    // With large pages, rustc's allocator causes fewer page faults, which are slow in virtual machines.
-    command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    with_large_pages(command);
     let mut child =
         command.spawn().map_err(|error| TaskError::new(format!("cargo can't be started: {error}")))?;
     let messages = BufReader::new(child.stdout.take().expect("a pipe"));
@@ -192,6 +191,11 @@ pub(crate) fn of_workspace(command: &mut Command) -> &mut Command {
         with_protoc(command).args(["--features", "strongroom/etcd"]);
     }
     with_lints(command)
+}
+
+/// Gives rustc's allocator large pages. It then causes fewer page faults, which are slow in virtual machines.
+pub(crate) fn with_large_pages(command: &mut Command) -> &mut Command {
+    command.env("MALLOC_CONF", "thp:always,metadata_thp:always")
 }
 
 /// Has a build find `protoc` if that was unpacked.

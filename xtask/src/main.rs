@@ -15,6 +15,8 @@ mod dist;
 mod docs;
 mod failures;
 mod go;
+#[cfg(unix)]
+mod install;
 mod lint;
 mod maven;
 mod native;
@@ -44,6 +46,9 @@ use step::TaskError;
 const USAGE: &str = "\
 cargo xtask quickstart [--home DIR]   build, bring up a cluster, serve HTTPS with a key in it, say what comes next
                                       (the cluster's home is target/quickstart unless named)
+cargo xtask install [--prefix DIR]    build and install the command, the module and the providers, by default in ~/.local
+                                      (--etcd adds support for several machines; --binaries DIR replaces the build)
+cargo xtask uninstall [--prefix DIR]  remove those files, and keep all home directories
 cargo xtask test                      install what the tests need, then lint, build, and run the default level
 cargo xtask test --full               the same with the slow tests, other systems, all versions and all vectors
 cargo xtask test --since COMMIT       the default level, and what `check` adds for the changes since a commit
@@ -71,6 +76,8 @@ fn main() -> ExitCode {
     if let [cpu_time::TASK, log, program, rest @ ..] = words.as_slice() {
         return cpu_time::run(Path::new(log), program, rest);
     }
+    #[cfg(unix)]
+    let caller = env::current_dir().unwrap_or_else(|_| root());
     // Cargo starts us in the folder it was called in; everything here counts from the workspace.
     let outcome = env::set_current_dir(root())
         .map_err(|error| {
@@ -82,6 +89,10 @@ fn main() -> ExitCode {
             ["quickstart"] => quickstart::run(None),
             #[cfg(unix)]
             ["quickstart", "--home", home] => quickstart::run(Some(Path::new(home))),
+            #[cfg(unix)]
+            ["install", options @ ..] => install::install(options, &caller),
+            #[cfg(unix)]
+            ["uninstall", options @ ..] => install::uninstall(options, &caller),
             ["test", rest @ ..] => test::test(rest),
             ["check", rest @ ..] => test::check(rest),
             ["deny"] => deny::run(),

@@ -14,7 +14,8 @@ pub(crate) const TESTS: &[&str] = &[
 ];
 
 /// The tasks that use Linux's packages, namespaces or libraries.
-const LINUX_TASKS: [&str; 7] = ["check", "dist", "quickstart", "test", "tools", "try", "windows"];
+const LINUX_TASKS: [&str; 9] =
+    ["check", "dist", "install", "quickstart", "test", "tools", "try", "uninstall", "windows"];
 
 /// Fails if a task can't work on a system, which is named as in [`std::env::consts::OS`].
 pub(crate) fn check_task(task: &str, system: &str) -> Result<(), TaskError> {

@@ -68,8 +68,8 @@ pub(crate) fn find_openssl_library() -> Result<PathBuf, CliError> {
         CliError::new(
             ErrorCode::Module,
             format!(
-                "the OpenSSL library is neither {} nor {}: install a package of Strongroom. In a checkout, `cargo \
-                 build --release` makes it",
+                "the OpenSSL library is neither {} nor {}: install a package of Strongroom, or run `cargo \
+                 xtask install` in a checkout",
                 paths[0].display(),
                 paths[1].display()
             ),

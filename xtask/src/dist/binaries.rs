@@ -15,9 +15,14 @@ use crate::{compile, rust_target, system, target};
 pub(super) const COMMAND: &str = "strongroom";
 pub(super) const MODULE: &str = "libstrongroom_pkcs11.so";
 pub(super) const OPENSSL: &str = "libstrongroom_openssl.so";
-pub(super) const JCE: &str = "libstrongroom_jce.so";
+pub(crate) const JCE: &str = "libstrongroom_jce.so";
 const FILES: [&str; 4] = [COMMAND, MODULE, OPENSSL, JCE];
+/// The Cargo packages of those files.
+pub(crate) const PACKAGES: [&str; 4] =
+    ["strongroom", "strongroom-pkcs11", "strongroom-openssl", "strongroom-jce"];
 
+/// The profile of all packages in `Cargo.toml`, and the name of its build directory.
+pub(super) const PROFILE: &str = "optimized";
 /// The C library that they need at least: that of CentOS 7 and all later systems.
 const GLIBC: &str = "2.17";
 /// The file in the folder of a build that names its commit.
@@ -49,12 +54,12 @@ impl Binaries {
         system::install(&[system::PROTOC])?;
         rust_target::add(&processor.triple())?;
         let mut build = zigbuild(&format!("{}.{GLIBC}", processor.triple()));
-        compile::with_protoc(&mut build).args(["--release", "--features", "strongroom/etcd"]);
-        for package in ["strongroom", "strongroom-pkcs11", "strongroom-openssl", "strongroom-jce"] {
+        compile::with_protoc(&mut build).args(["--profile", PROFILE, "--features", "strongroom/etcd"]);
+        for package in PACKAGES {
             build.args(["--package", package]);
         }
         // For the archive of symbols.
-        build.env("CARGO_PROFILE_RELEASE_DEBUG", "1");
+        build.env("CARGO_PROFILE_OPTIMIZED_DEBUG", "1");
         build.arg("--target-dir").arg(build_folder());
         step(&format!("build for old systems with {}", processor.name), &mut build)?;
         let folder = release_folder(processor);
@@ -104,7 +109,7 @@ pub(super) fn build_folder() -> PathBuf {
 }
 
 fn release_folder(processor: Processor) -> PathBuf {
-    build_folder().join(processor.triple()).join("release")
+    build_folder().join(processor.triple()).join(PROFILE)
 }
 
 /// Returns the current commit, or nothing outside of a repository.

@@ -10,10 +10,9 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::binaries::{COMMAND, MODULE};
 use super::processor::Processor;
 use super::stage::Stage;
-use super::{Dist, copy, trust_store, write};
+use super::{Dist, copy, layout, trust_store, write};
 use crate::packages::bootstrap;
 use crate::step::{TaskError, announce, cannot, create_folder, output};
 use crate::target;
@@ -129,16 +128,14 @@ fn layers(stage: &Stage) -> Result<[PathBuf; 2], TaskError> {
 
 /// Puts our files into a folder, as the image has them.
 fn add_files(stage: &Stage, folder: &Path) -> Result<(), TaskError> {
-    for path in ["etc", "tmp", "usr/bin", "usr/lib", "var/lib/strongroom"] {
+    for path in ["etc", "tmp", "usr/lib", "var/lib/strongroom"] {
         create_folder(folder.join(path))?;
     }
     write(&folder.join("etc/passwd"), USERS)?;
     write(&folder.join("etc/group"), GROUPS)?;
     write(&folder.join("var/lib/strongroom/config.toml"), CONFIG)?;
-    copy(&stage.folder.join(COMMAND), &folder.join("usr/bin").join(COMMAND))?;
-    copy(&stage.folder.join(MODULE), &folder.join("usr/lib").join(MODULE))?;
     trust_store::add_to(folder)?;
-    stage.add_libraries(&folder.join("usr"))?;
+    layout::fill(&folder.join("usr"), &stage.folder, &stage.folder)?;
     for (path, mode) in [("tmp", "1777"), ("var/lib/strongroom", "711")] {
         output(Command::new("chmod").arg(mode).arg(folder.join(path)))?;
     }

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::binaries::{COMMAND, build_folder, zigbuild};
+use super::binaries::{COMMAND, PROFILE, build_folder, zigbuild};
 use super::{LINKER, PACKERS, copy, install_from_pypi, tar, version, wheel};
 use crate::compile::{check_documentation, with_lints, without_warnings};
 use crate::step::{TaskError, announce, cannot, create_folder, step};
@@ -43,8 +43,8 @@ pub(super) fn are_in(folder: &Path) -> bool {
 /// Builds the binaries for a release, and returns their folder.
 pub(super) fn build() -> Result<PathBuf, TaskError> {
     install_tools()?;
-    step("build for macOS", cargo_build().args(["--release", "--target-dir"]).arg(build_folder()))?;
-    Ok(build_folder().join(TRIPLE).join("release"))
+    step("build for macOS", cargo_build().args(["--profile", PROFILE, "--target-dir"]).arg(build_folder()))?;
+    Ok(build_folder().join(TRIPLE).join(PROFILE))
 }
 
 /// Makes the packages in a folder, whose other files stay. The archive has the layout of that for Linux.

@@ -2,6 +2,7 @@
 
 mod binaries;
 mod image;
+pub(crate) mod layout;
 pub(crate) mod macos;
 mod processor;
 mod stage;
@@ -16,7 +17,8 @@ use std::process::Command;
 use crate::step::{TaskError, announce, cannot, create_folder, files, metadata, step, write};
 use crate::windows::toolchain::MINGW;
 use crate::{USAGE, maven, packages, system, target, toolchains, warnings};
-use binaries::{Binaries, JCE};
+use binaries::Binaries;
+pub(crate) use binaries::{JCE, PACKAGES};
 use processor::Processor;
 use stage::Stage;
 use windows::WindowsBinaries;
@@ -194,7 +196,7 @@ fn pack(binaries: &[Binaries], windows: Option<&WindowsBinaries>) -> Result<(), 
     let jar = java_provider(&libraries, &dist.folder, &dist.version)?;
     stages.iter().try_for_each(|stage| stage.pack(&jar))?;
     windows.iter().try_for_each(|binaries| binaries.pack(&jar, &dist.folder, &dist.version))?;
-    step("make the JUnit extension", java_build("kits/java/build.sh").arg(&dist.folder).arg(&dist.version))?;
+    junit_extension(&dist.folder, &dist.version)?;
     image::build(&dist, &stages)?;
     fs::remove_dir_all(&dist.work).map_err(|error| cannot("remove", &dist.work, &error))?;
     let names: Vec<&str> = processors.iter().map(|one| one.name).chain(windows.map(|_| "Windows")).collect();
@@ -235,9 +237,19 @@ fn clear(folder: &Path, processors: &[Processor]) -> Result<Option<PathBuf>, Tas
 }
 
 /// Makes the jar of the Java provider in a folder, with a library for each processor, and returns its path.
-fn java_provider(libraries: &[PathBuf], folder: &Path, version: &str) -> Result<PathBuf, TaskError> {
+pub(crate) fn java_provider(
+    libraries: &[PathBuf],
+    folder: &Path,
+    version: &str,
+) -> Result<PathBuf, TaskError> {
     step("make the Java provider", java_build("kits/jce/build.sh").arg(folder).arg(version).args(libraries))?;
     Ok(folder.join(format!("strongroom-jce-{version}.jar")))
+}
+
+/// Makes the jar of the JUnit extension in a folder, and returns its path.
+pub(crate) fn junit_extension(folder: &Path, version: &str) -> Result<PathBuf, TaskError> {
+    step("make the JUnit extension", java_build("kits/java/build.sh").arg(folder).arg(version))?;
+    Ok(folder.join(format!("strongroom-junit-{version}.jar")))
 }
 
 /// Returns the command for a script that builds a jar.
@@ -260,7 +272,7 @@ fn python_folder() -> PathBuf {
 }
 
 /// The workspace's version.
-fn version() -> Result<String, TaskError> {
+pub(crate) fn version() -> Result<String, TaskError> {
     let metadata = metadata()?;
     let version = metadata["packages"][0]["version"].as_str();
     version.map(str::to_owned).ok_or_else(|| TaskError::new("`cargo metadata` told no version"))

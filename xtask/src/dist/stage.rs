@@ -3,13 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::binaries::{Binaries, COMMAND, MODULE, OPENSSL};
+use super::binaries::{Binaries, COMMAND};
+use super::layout::{self, JAR};
 use super::processor::Processor;
 use super::{Dist, copy, files, python_folder, read, wheel, write};
 use crate::step::{TaskError, create_folder, output, step};
-
-/// The Java provider in other packages. Its name has no version, so that links to it outlast an upgrade.
-pub(super) const JAR: &str = "strongroom-jce.jar";
 
 /// The folder with the files that go into one processor's packages.
 pub(super) struct Stage<'a> {
@@ -87,8 +85,6 @@ impl<'a> Stage<'a> {
     fn archive(&self) -> Result<(), TaskError> {
         let name = self.archive_name();
         let content = [
-            (COMMAND, "bin/strongroom"),
-            (MODULE, "lib/libstrongroom_pkcs11.so"),
             ("alerts.yml", "share/strongroom/alerts.yml"),
             ("dashboard.json", "share/strongroom/dashboard.json"),
             ("README", "README"),
@@ -99,19 +95,8 @@ impl<'a> Stage<'a> {
             create_folder(to.parent().unwrap_or(&to))?;
             copy(&self.folder.join(from), &to)?;
         }
-        self.add_libraries(&self.folder.join(&name))?;
+        layout::fill(&self.folder.join(&name), &self.folder, &self.folder)?;
         self.compress(&name)
-    }
-
-    /// Makes `lib/strongroom` in a folder that has `bin/strongroom`, as the Debian package has it. `OPENSSL_ENGINES` and
-    /// `OPENSSL_MODULES` can name it.
-    pub(super) fn add_libraries(&self, prefix: &Path) -> Result<(), TaskError> {
-        let folder = prefix.join("lib/strongroom");
-        create_folder(&folder)?;
-        for file in [OPENSSL, JAR, "cloudhsm-links"] {
-            copy(&self.folder.join(file), &folder.join(file))?;
-        }
-        output(Command::new("ln").args(["--symbolic", OPENSSL]).arg(folder.join("cloudhsm.so"))).map(drop)
     }
 
     /// Packs a subfolder into an archive of that name.

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::binaries::build_folder;
-use super::stage::JAR;
+use super::binaries::{PROFILE, build_folder};
+use super::layout::JAR;
 use super::{copy, install_windows_packers, wheel};
 use crate::step::{TaskError, cannot, create_folder, step};
 use crate::windows::PACKAGES;
@@ -52,9 +52,9 @@ impl WindowsBinaries {
     pub(super) fn build() -> Result<Self, TaskError> {
         toolchain::install()?;
         let mut build = cargo_for_windows("build")?;
-        build.args(["--release", "--locked"]).args(PACKAGES).arg("--target-dir").arg(build_folder());
+        build.args(["--profile", PROFILE, "--locked"]).args(PACKAGES).arg("--target-dir").arg(build_folder());
         step("build for Windows", &mut build)?;
-        Self::of(&build_folder().join(TRIPLE).join("release"))
+        Self::of(&build_folder().join(TRIPLE).join(PROFILE))
     }
 
     /// Copies them to a folder, without their symbols.

@@ -225,7 +225,7 @@ Then, for example:
   {strongroom} down --home {home}
 
 docs/start/tutorial.md tests a real application. docs/start/team.md goes on with a quorum, Java and a backup.
-This build optimizes only the cryptography and the path of a call. `cargo build --release` optimizes everything.",
+This build optimizes only the cryptography and the path of a call. `cargo xtask install` makes a faster one.",
             module = quoted(&self.module),
             openssl_conf = quoted(&self.openssl_conf),
             configuration = quoted(folder.join("nginx.conf")),

@@ -97,7 +97,7 @@ pub(crate) const FOLDERS: &[Row] = &[
         paths: &[
             "Cargo.toml", "crates/strongroom/src/commands/run", "docs/guides/go.md", "docs/guides/junit.md",
             "docs/start/testing.md", "kits/go/", "kits/java/", "kits/jce/", "kits/pom.xml",
-            "pkcs11-shim/src/device/",
+            "pkcs11-shim/src/device/", "xtask/src/dist/layout.rs", "xtask/src/install/",
         ],
     },
     Row {

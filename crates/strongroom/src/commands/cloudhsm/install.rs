@@ -99,7 +99,7 @@ impl Installation {
     fn add_openssl(&mut self) -> Result<(), CliError> {
         let Ok(library) = module_path::find_openssl_library() else {
             let warning =
-                "This installation has no OpenSSL engine and provider: the wheel and the packages do.";
+                "This installation has no OpenSSL engine and provider: `cargo xtask install` adds them.";
             self.warnings.push(warning.to_owned());
             return Ok(());
         };

@@ -222,7 +222,9 @@ impl<'a> WatchedCall<'a> {
         for (client, facts) in self.clusters.iter_mut().filter(|(client, _)| is_asked(client)) {
             let announced = client.announce(&call, scope, options);
             *facts = announced.facts;
-            if let Some(session) = self.session.as_ref().filter(|_| question.asks_for_verdict()) {
+            if question.asks_for_verdict()
+                && let Some(session) = &self.session
+            {
                 session.had_fault.store(facts.fault.is_some(), Ordering::Relaxed);
             }
             self.has_restarted |= announced.has_restarted;

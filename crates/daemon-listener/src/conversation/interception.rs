@@ -30,6 +30,7 @@ impl Conversation<'_> {
         let mut asked =
             Asked::new(connection, &request.message, Some(now.checked_sub(announced.delay).unwrap_or(now)));
         asked.fault = announced.line;
+
         if injected.hangs {
             cluster.count_fault("hang");
         }
@@ -45,6 +46,7 @@ impl Conversation<'_> {
             }
             return Ok(false);
         }
+
         let request_fault = match announced.point {
             Some(Break::Before) => RequestFault::LostBefore,
             Some(Break::After) => RequestFault::LostAfter,
@@ -71,6 +73,7 @@ impl Conversation<'_> {
                 self.token_removed(&request.message).or_else(|| self.wait_for_hsm(connection, &mut request))
             }
         };
+
         let if_lost = (request_fault == RequestFault::LostAfter).then(|| asked.clone());
         let done = match refusal {
             Some(refusal) => {
@@ -90,6 +93,7 @@ impl Conversation<'_> {
             self.discard();
             return Err(Ended::Broken);
         }
+
         match injected.delay_ms {
             0 => done.into_iter().for_each(|done| self.count(done)),
             _ => {

@@ -59,7 +59,7 @@ mod tests {
         let sent: Vec<u8> = (0..100_000_u32).map(|index| (index % 251) as u8).collect();
         let mut source = sent.as_slice();
         let mut ahead = ReadAhead::new();
-        let mut received = Vec::new();
+        let mut received: Vec<u8> = Vec::new();
         let mut reads = 0;
 
         while received.len() < sent.len() {

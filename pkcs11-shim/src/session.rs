@@ -39,8 +39,8 @@ pub(crate) struct Session {
     pub(crate) random: Mutex<RandomBlock>,
     /// When the session was opened, or its last call under a fault plan or a recording ended.
     pub(crate) last_call: Mutex<Instant>,
-    /// True if a fault hit the last announced call. If that call sent no request, the node keeps the fault for
-    /// the session's next request, until another announcement replaces it.
+    /// True if a fault hit the last announced call. If that call sent no request, the node keeps the fault
+    /// for the session's next request, until another announcement replaces it.
     pub(crate) had_fault: AtomicBool,
     /// True if nodes may have objects or operations that end with this session.
     has_node_state: AtomicBool,

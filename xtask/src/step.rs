@@ -182,6 +182,12 @@ pub(crate) fn write(path: &Path, text: &str) -> Result<(), TaskError> {
     fs::write(path, text).map_err(|error| cannot("write", path, &error))
 }
 
+/// Returns `sha256:` and the hash of a file, in hexadecimal.
+pub(crate) fn digest(file: &Path) -> Result<String, TaskError> {
+    let line = output(Command::new("sha256sum").arg("--zero").arg(file))?;
+    Ok(format!("sha256:{}", line.split(' ').next().unwrap_or_default()))
+}
+
 /// Returns a text as one word of the shell.
 pub(crate) fn quoted(text: impl AsRef<OsStr>) -> String {
     let text = text.as_ref().to_string_lossy();

@@ -14,7 +14,7 @@ use super::processor::Processor;
 use super::stage::Stage;
 use super::{Dist, copy, layout, trust_store, write};
 use crate::packages::bootstrap;
-use crate::step::{TaskError, announce, cannot, create_folder, output};
+use crate::step::{TaskError, announce, cannot, create_folder, digest, output};
 use crate::target;
 
 /// The user of the daemon in the image.
@@ -166,11 +166,6 @@ fn settings(architecture: &str, digests: &[String]) -> Value {
 
 fn index(manifests: &[Value]) -> Value {
     json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": manifests })
-}
-
-fn digest(file: &Path) -> Result<String, TaskError> {
-    let line = output(Command::new("sha256sum").arg("--zero").arg(file))?;
-    Ok(format!("sha256:{}", line.split(' ').next().unwrap_or_default()))
 }
 
 /// Returns the place in the archive of what a descriptor describes.

@@ -10,7 +10,7 @@ use crate::step::{TaskError, create_folder, files, output};
 /// The command's path below the prefix.
 pub(crate) const COMMAND_PATH: &str = "bin/strongroom";
 /// The directory with the providers. `OPENSSL_ENGINES` and `OPENSSL_MODULES` can name it.
-pub(crate) const LIBRARIES: &str = "lib/strongroom";
+const LIBRARIES: &str = "lib/strongroom";
 /// The Java provider. Its name has no version, so that links to it outlast an upgrade.
 pub(crate) const JAR: &str = "strongroom-jce.jar";
 

@@ -6,9 +6,8 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
 use std::path::{Component, Path, PathBuf};
-use std::process::Command;
 
-use crate::step::{TaskError, cannot, output, write};
+use crate::step::{TaskError, cannot, digest, write};
 
 /// The file below the prefix. Each line has a content, a space and a relative path.
 const FILE: &str = "lib/strongroom/installed.txt";
@@ -165,8 +164,7 @@ fn content(path: &Path) -> Result<String, TaskError> {
         return Err(TaskError::new(format!("{} isn't a file", path.display())));
     }
 
-    let printed = output(Command::new("sha256sum").arg("--zero").arg(path))?;
-    Ok(format!("sha256:{}", printed.split(' ').next().unwrap_or_default()))
+    digest(path)
 }
 
 /// Returns the relative paths of everything below `root/directory`, with each directory before its entries.

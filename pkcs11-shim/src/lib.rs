@@ -12,7 +12,6 @@
 mod abi;
 mod configuration;
 mod device;
-mod events;
 mod library_name;
 // Its layouts assume that numbers and pointers have the same size.
 #[cfg(all(any(test, fuzzing), not(windows)))]
@@ -20,17 +19,12 @@ pub mod fuzzing;
 mod handles;
 mod log;
 mod login;
-mod login_state;
 mod lost_sessions;
 mod module;
-mod object_cache;
 mod objects;
 mod operations;
-mod other_slots;
 mod session;
 mod slot;
-mod slot_list;
-mod slots;
 mod state;
 mod sync;
 mod token_directory;

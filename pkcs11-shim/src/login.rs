@@ -8,7 +8,7 @@ use strongroom_model::{Blob, Error, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Login, Request};
 
 use crate::abi::In;
-use crate::device::notes;
+use crate::device::call_details;
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
@@ -98,7 +98,7 @@ fn log_in(
     if result.is_ok() {
         token::note_login(slot, Some((role, &password)));
         let login = Login { role, user: name.clone(), password: Blob::new() };
-        notes::request(session, &Request::Login(login), &[], None);
+        call_details::request(session, &Request::Login(login), &[], None);
     }
 
     slot.set_user(result.is_ok().then_some((role, name)));

@@ -11,10 +11,10 @@ use strongroom_model::{Error, Result, ReturnCode, slot_alias};
 
 use crate::abi::{Call, Dest, IS_NARROW, narrow, widen};
 use crate::lost_sessions::{self, Loss};
-use crate::other_slots::OtherSlot;
 use crate::session::Session;
 use crate::slot::Slot;
-use crate::slot_list::SlotList;
+use crate::slot::list::SlotList;
+use crate::slot::other_slots::OtherSlot;
 use crate::sync::{HandleHasher, read, write};
 use crate::{device, library_name, login, state, token_directory};
 

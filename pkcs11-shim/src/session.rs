@@ -14,7 +14,7 @@ use strongroom_model::{AttributeType, Attributes, Blob, Error, Handle, NodeId, R
 use strongroom_wire::{Destination, Request, Response};
 
 use crate::abi::{Call, Dest, narrow};
-use crate::device::{Deferred, Device, Target, notes};
+use crate::device::{Deferred, Device, Target, call_details};
 use crate::objects::Search;
 use crate::operations::{Operations, RandomBlock};
 use crate::slot::Slot;
@@ -149,7 +149,7 @@ impl Session {
 
         let answer = self.device.send(self, request, options)?;
         if strongroom_client::is_watched() {
-            notes::request(self, request, long_data, Some(&answer));
+            call_details::request(self, request, long_data, Some(&answer));
         }
         Ok(answer)
     }

@@ -17,7 +17,7 @@ use strongroom_model::{
 use strongroom_wire::{AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord};
 
 use crate::abi::{Call, RawMechanism, narrow, widen};
-use crate::device::{Target, notes};
+use crate::device::{Target, call_details};
 use crate::lost_sessions::{self, Loss};
 use crate::module::Module;
 use crate::session::Session;
@@ -183,7 +183,7 @@ impl<'a> WatchedCall<'a> {
             trace_file::is_on() || self.clusters.iter().any(|(client, _)| client.wants_records());
         let is_recorded = self.is_recorded;
         if is_recorded {
-            notes::begin();
+            call_details::begin();
         }
 
         // A plan can change the number of slots.
@@ -271,7 +271,7 @@ impl<'a> WatchedCall<'a> {
             record.note_inherited();
         }
         let target = self.slot.as_deref().map(|slot| Target { slot, session: self.session.as_deref() });
-        let record = notes::complete(record.with_handles(&handles), self.call, target);
+        let record = call_details::complete(record.with_handles(&handles), self.call, target);
 
         if trace_file::is_on() {
             trace_file::write(&record);

@@ -6,10 +6,10 @@ use cryptoki_sys::*;
 use strongroom_model::{Result, ReturnCode};
 
 use super::call::PinLength;
-use super::lists::FUNCTIONS;
+use super::function_lists::FUNCTIONS;
 use super::{Dest, In, InitializeArguments, List, Out, OutBuffer, entry_points};
 use crate::abi::template::{AttributeQuery, Template};
-use crate::{device, events, login, objects, operations, slots, state};
+use crate::{device, login, objects, operations, slot, state};
 
 entry_points! {
     /// PKCS#11 2.40, section 5.4.
@@ -25,18 +25,18 @@ entry_points! {
 
     /// PKCS#11 2.40, section 5.5.
     of_module fn C_GetSlotList(present: CK_BBOOL, list: *mut CK_SLOT_ID, count: *mut CK_ULONG)
-        |m, _| slots::list(m, present != CK_FALSE, List::new(list, count));
+        |m, _| slot::info::list(m, present != CK_FALSE, List::new(list, count));
     /// PKCS#11 2.40, section 5.5.
-    of_module fn C_GetSlotInfo(slot: CK_SLOT_ID, info: *mut CK_SLOT_INFO) |m, _| slots::slot_info(m, slot, Dest::new(info));
+    of_module fn C_GetSlotInfo(slot: CK_SLOT_ID, info: *mut CK_SLOT_INFO) |m, _| slot::info::slot_info(m, slot, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
     of_module fn C_GetTokenInfo(slot: CK_SLOT_ID, info: *mut CK_TOKEN_INFO)
-        |m, _| slots::token_info(m, slot, Dest::new(info));
+        |m, _| slot::info::token_info(m, slot, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
     of_module fn C_GetMechanismList(slot: CK_SLOT_ID, list: *mut CK_MECHANISM_TYPE, count: *mut CK_ULONG)
-        |m, _| slots::mechanisms(m, slot, List::new(list, count));
+        |m, _| slot::info::mechanisms(m, slot, List::new(list, count));
     /// PKCS#11 2.40, section 5.5.
     of_module fn C_GetMechanismInfo(slot: CK_SLOT_ID, kind: CK_MECHANISM_TYPE, info: *mut CK_MECHANISM_INFO)
-        |m, _| slots::mechanism_info(m, slot, kind, Dest::new(info));
+        |m, _| slot::info::mechanism_info(m, slot, kind, Dest::new(info));
     /// PKCS#11 2.40, section 5.5.
     of_module fn C_InitToken(slot: CK_SLOT_ID, pin: *mut CK_UTF8CHAR, pin_len: PinLength, label: *mut CK_UTF8CHAR)
         |m, _| login::init_token(m, slot, In::new(pin, pin_len), In::new(label, 32));
@@ -49,7 +49,7 @@ entry_points! {
     ) |s| login::set_pin(s, In::new(old, old_len), In::new(new, new_len));
     /// PKCS#11 2.40, section 5.5.
     of_module fn C_WaitForSlotEvent(flags: CK_FLAGS, slot: *mut CK_SLOT_ID, reserved: *mut c_void)
-        |m, call| events::wait(m, call, Dest::new(slot), !reserved.is_null());
+        |m, call| slot::events::wait(m, call, Dest::new(slot), !reserved.is_null());
 
     /// PKCS#11 2.40, section 5.6.
     of_module fn C_OpenSession(

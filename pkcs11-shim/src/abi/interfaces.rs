@@ -5,7 +5,7 @@ use std::ffi::CStr;
 use cryptoki_sys::{CK_FLAGS, CK_INTERFACE, CK_RV, CK_ULONG, CK_UTF8CHAR, CK_VERSION};
 use strongroom_model::{Function, Result, ReturnCode};
 
-use super::lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
+use super::function_lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
 use super::{Call, Dest, List, Src, bare};
 use crate::device;
 

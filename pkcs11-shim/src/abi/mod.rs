@@ -2,17 +2,17 @@
 
 mod call;
 mod cryptography;
+mod function_lists;
 mod functions;
 mod input;
 mod interfaces;
-mod lists;
 mod mechanism;
 mod messages;
-mod newer;
 mod numbers;
 mod output;
 pub(crate) mod params;
 pub(crate) mod template;
+mod version_3;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;

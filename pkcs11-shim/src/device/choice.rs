@@ -14,7 +14,7 @@ use super::{Device, Plain};
 use crate::module::Module;
 use crate::slot::Slot;
 use crate::sync::{read, write};
-use crate::{slots, state, token_directory};
+use crate::{slot, state, token_directory};
 
 /// A slot's device. It changes only with the profile: when the client first reaches a remote cluster, or
 /// another cluster replaces that. A session keeps the device that opened it.
@@ -85,7 +85,7 @@ pub(crate) fn library_info() -> CK_INFO {
     } else if token_directory::is_on() {
         softhsm::identity::library(cryptoki)
     } else {
-        slots::library(cryptoki)
+        slot::info::library(cryptoki)
     }
 }
 

@@ -3,9 +3,9 @@
 //! A device has what its PKCS#11 library does by itself. Policy stays in the node, which enforces it for all
 //! libraries. A fault plan comes before the device, so its errors reach the application unchanged.
 
+pub(crate) mod call_details;
 mod choice;
 mod cloudhsm;
-pub(crate) mod notes;
 mod softhsm;
 mod twin;
 

@@ -8,7 +8,7 @@ use strongroom_model::{Error, Handle, Profile, Result, ReturnCode, Role, Unusual
 
 use crate::abi::template::Template;
 use crate::abi::{Dest, length, narrow};
-use crate::device::notes;
+use crate::device::call_details;
 use crate::session::Session;
 use crate::sync::lock;
 use crate::watched;
@@ -101,7 +101,7 @@ impl Search {
             let options =
                 SendOptions { route, session: session.handle(), patience, ..SendOptions::default() };
             let answer = session.client().send(request, options)?;
-            notes::request(session, request, &[], Some(&answer));
+            call_details::request(session, request, &[], Some(&answer));
             Ok(answer.response)
         })?;
         // An SO has access to public objects only (PKCS#11 usage guide, "Read/write session states"). Nodes

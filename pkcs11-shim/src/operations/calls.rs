@@ -5,9 +5,9 @@ use cryptoki_sys::{CK_FLAGS, CK_OBJECT_HANDLE, CKF_FIND_OBJECTS};
 use strongroom_model::function::Operation;
 use strongroom_model::{Error, Result, ReturnCode, ck};
 
-use super::ciphering::Ciphering;
-use super::digesting::Digesting;
-use super::hsm_iv::IvWriteback;
+use super::cipher::Ciphering;
+use super::digest::Digesting;
+use super::generated_iv::IvWriteback;
 use super::lengths::Direction;
 use super::{After, Field, Nodes, Operations, Running, begin, step};
 use crate::abi::RawMechanism;

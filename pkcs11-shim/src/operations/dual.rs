@@ -3,7 +3,7 @@
 
 use strongroom_model::{Blob, Result, ReturnCode};
 
-use super::ciphering::Ciphering;
+use super::cipher::Ciphering;
 use super::lengths::Direction;
 use super::{After, Field, Nodes, Running, step};
 use crate::abi::{In, Out};

@@ -6,10 +6,10 @@ use strongroom_model::function::Operation;
 use strongroom_model::{Blob, Error, Result, ReturnCode, limits};
 use strongroom_wire::UnexpectedResponse;
 
-use super::authenticated::WrapParams;
-use super::hsm_iv::IvWriteback;
+use super::authenticated_wrap::WrapParams;
+use super::generated_iv::IvWriteback;
 use super::keys::CreatedKeys;
-use super::{authenticated, keys};
+use super::{authenticated_wrap, keys};
 use crate::abi::params::ParamOutputs;
 use crate::abi::template::Template;
 use crate::abi::{Dest, In, Out, RawMechanism, narrow};
@@ -159,7 +159,7 @@ pub(crate) fn wrap_authenticated(
 ) -> Result<()> {
     let slot = session.slot();
     let keys = (slot.object(wrapping), slot.object(key));
-    authenticated::wrap(session, required(mechanism)?, keys, associated, &out)
+    authenticated_wrap::wrap(session, required(mechanism)?, keys, associated, &out)
 }
 
 /// `C_UnwrapKeyAuthenticated`.
@@ -175,7 +175,8 @@ pub(crate) fn unwrap_authenticated(
     key.check()?;
     let (mechanism, template) = (required(mechanism)?, template.attributes()?);
     let unwrapping = slot.object(unwrapping);
-    let created = authenticated::unwrap(session, mechanism, unwrapping, wrapped_and_associated, template)?;
+    let created =
+        authenticated_wrap::unwrap(session, mechanism, unwrapping, wrapped_and_associated, template)?;
     key.put(slot.handle_of(created)?)
 }
 

@@ -4,25 +4,25 @@
 //! data. It computes hashes itself, and sends long data to one node in parts.
 
 mod asynchronous;
-mod authenticated;
+mod authenticated_wrap;
 mod calls;
-mod ciphering;
-mod digesting;
+mod checked_key;
+mod cipher;
+mod digest;
 mod dual;
+mod generated_iv;
 mod hasher;
-mod hsm_iv;
 mod key_calls;
-mod keyed;
 mod keys;
 mod lengths;
-mod message_signing;
-mod messages;
+mod message_cipher;
+mod message_signature;
 mod nonces;
 mod random;
-mod recovering;
-mod saved;
-mod signing;
-mod sizes;
+mod recovery;
+mod saved_state;
+mod signature;
+mod size_checks;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -44,21 +44,21 @@ use crate::sync::lock;
 
 pub(crate) use asynchronous::*;
 pub(crate) use calls::*;
-pub(crate) use ciphering::Ciphering;
+pub(crate) use checked_key::{Purpose, check_use};
+pub(crate) use cipher::Ciphering;
 pub(crate) use dual::*;
-pub(crate) use hsm_iv::take_iv;
+pub(crate) use generated_iv::take_iv;
 pub(crate) use key_calls::*;
-pub(crate) use keyed::{Purpose, check_use};
 pub(crate) use lengths::Direction;
-pub(crate) use message_signing::Signers;
-pub(crate) use messages::Messages;
+pub(crate) use message_cipher::Messages;
+pub(crate) use message_signature::Signers;
 pub(crate) use random::{RandomBlock, generate_random, seed_random};
-pub(crate) use recovering::Recovering;
-pub(crate) use saved::*;
-pub(crate) use signing::Signing;
+pub(crate) use recovery::Recovering;
+pub(crate) use saved_state::*;
+pub(crate) use signature::Signing;
 pub(crate) use verify_signature::SignatureVerifier;
 
-use digesting::Digesting;
+use digest::Digesting;
 
 /// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and its `Init`
 /// function.

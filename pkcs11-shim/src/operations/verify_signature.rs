@@ -3,7 +3,7 @@
 use strongroom_model::{Blob, Handle, Result, limits};
 use strongroom_wire::StreamKind;
 
-use super::signing::Signing;
+use super::signature::Signing;
 use super::{After, Nodes, Running, Uses};
 use crate::abi::In;
 use crate::abi::params::Parsed;

@@ -16,7 +16,7 @@ use strongroom_wire::Request;
 use super::{DirectorySlot, tell_once};
 use crate::abi::narrow;
 use crate::slot::Slot;
-use crate::{slots, state};
+use crate::{slot, state};
 
 const COMMON_FLAGS: u64 = CKF_RNG | CKF_LOGIN_REQUIRED | CKF_RESTORE_KEY_NOT_NEEDED;
 /// What SoftHSM reports for the spare slot.
@@ -40,7 +40,7 @@ pub(crate) fn info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
         flags: narrow(header.flags)?,
         ulMaxPinLen: narrow(limits::MAX_PASSWORD)?,
         ulMinPinLen: narrow(limits::MIN_PASSWORD)?,
-        ..slots::blank_token()
+        ..slot::info::blank_token()
     })
 }
 

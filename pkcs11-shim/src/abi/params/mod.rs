@@ -15,7 +15,7 @@ mod kbkdf;
 pub(crate) mod message;
 mod outputs;
 mod password;
-mod pq;
+mod post_quantum;
 mod rsa;
 mod symmetric;
 #[cfg(test)]

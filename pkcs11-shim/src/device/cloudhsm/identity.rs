@@ -9,7 +9,7 @@ use strongroom_wire::ClusterInfo;
 
 use crate::module::Module;
 use crate::slot::Slot;
-use crate::slots::padded;
+use crate::slot::info::padded;
 use crate::state;
 
 /// The version of PKCS#11 that the library claims.

@@ -3,7 +3,7 @@
 
 use cryptoki_sys::{CK_INFO, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_REMOVABLE_DEVICE};
 
-use crate::slots::padded;
+use crate::slot::info::padded;
 use crate::token_directory::{DirectorySlot, is_strict};
 
 const MANUFACTURER: &str = "SoftHSM project";

@@ -21,13 +21,13 @@ use strongroom_wire::{MechanismEntry, Request};
 
 pub(crate) use self::calls::Deferred;
 pub(super) use self::requests::look_up;
-use super::{Body, Device, Plain, Target, notes, unlisted};
+use super::{Body, Device, Plain, Target, call_details, unlisted};
 use crate::abi::{Call, narrow_limit};
 use crate::log::{self, Level};
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
-use crate::slots::padded;
+use crate::slot::info::padded;
 use crate::{state, token_directory};
 
 /// The twin of a slot.
@@ -214,7 +214,7 @@ impl TwinDevice {
         let text = format!("{}:{}: {refusal}", self.name, refusal.line);
         let verb = if self.only_reports { "would refuse" } else { "refuses" };
         log::write(Level::Warn, format_args!("the twin {verb}: {text}"));
-        notes::twin_refusal(&text);
+        call_details::twin_refusal(&text);
         text
     }
 }

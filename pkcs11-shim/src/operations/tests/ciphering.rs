@@ -2,7 +2,7 @@
 
 use strongroom_model::{Handle, Hash, MechanismType, Params};
 
-use super::super::ciphering::Ciphering;
+use super::super::cipher::Ciphering;
 use super::super::lengths::Direction;
 use super::super::stream::CHUNK;
 use super::world::{Buffer, World, input, mechanism, plain};

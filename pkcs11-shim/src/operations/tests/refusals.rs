@@ -4,12 +4,12 @@ use cryptoki_sys::{CK_MECHANISM, CKM_SHA256};
 use strongroom_model::{AttributeType, Attributes, Function, Handle, Hash, MechanismType, Params, Value, ck};
 use strongroom_wire::StreamKind;
 
-use super::super::ciphering::Ciphering;
-use super::super::digesting::Digesting;
-use super::super::keyed::Purpose;
+use super::super::checked_key::Purpose;
+use super::super::cipher::Ciphering;
+use super::super::digest::Digesting;
 use super::super::lengths::Direction;
-use super::super::recovering::Recovering;
-use super::super::signing::Signing;
+use super::super::recovery::Recovering;
+use super::super::signature::Signing;
 use super::super::{Operations, begin};
 use super::world::{Buffer, World, input, mechanism, plain};
 use super::*;

@@ -3,7 +3,7 @@
 use strongroom_model::{Handle, Hash, MechanismType, Params};
 use strongroom_wire::StreamKind;
 
-use super::super::signing::Signing;
+use super::super::signature::Signing;
 use super::world::{Buffer, World, input, mechanism, plain};
 use super::*;
 

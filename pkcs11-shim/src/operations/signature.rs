@@ -3,10 +3,10 @@
 use strongroom_model::{Algorithm, Blob, Error, Handle, Hash, KeyType, Params, Result, ReturnCode};
 use strongroom_wire::{Request, StreamKind};
 
+use super::checked_key::Keyed;
 use super::hasher::Hasher;
-use super::keyed::Keyed;
 use super::stream::{CHUNK, Stream, bytes};
-use super::{After, Nodes, Route, Running, Uses, lengths, sizes};
+use super::{After, Nodes, Route, Running, Uses, lengths, size_checks};
 use crate::abi::params::Parsed;
 use crate::abi::{In, Out};
 
@@ -91,7 +91,7 @@ impl Signing {
         // Some applications ask for the length without data.
         if matches!(self.takes, Takes::Whole) && !data.is_empty() {
             let Keyed { key, mechanism } = &self.keyed;
-            sizes::check_signed(self.algorithm, &mechanism.params, key, data.len())?;
+            size_checks::check_signed(self.algorithm, &mechanism.params, key, data.len())?;
         }
         if !out.size(self.len)? {
             return Ok(After::GoesOn);

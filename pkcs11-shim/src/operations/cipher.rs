@@ -7,8 +7,8 @@
 use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
 use strongroom_wire::{Destination, LONG, Request, StreamKind};
 
-use super::hsm_iv::IvWriteback;
-use super::keyed::Keyed;
+use super::checked_key::Keyed;
+use super::generated_iv::IvWriteback;
 use super::lengths::{Cipher, Direction};
 use super::stream::{CHUNK, Stream, bytes, split};
 use super::{After, Nodes, Route, Running, Uses};

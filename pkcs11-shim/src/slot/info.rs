@@ -15,8 +15,8 @@ use strongroom_wire::ClusterInfo;
 use crate::abi::{Dest, List, narrow, narrow_limit, widen};
 use crate::login::MAX_PIN;
 use crate::module::Module;
-use crate::other_slots::{self, OtherSlot};
 use crate::slot::Slot;
+use crate::slot::other_slots::{self, OtherSlot};
 use crate::token_directory::token;
 use crate::watched;
 

@@ -13,7 +13,7 @@ use strongroom_model::{
 };
 use strongroom_wire::{Operation, StreamKind};
 
-use super::{Nodes, Uses, sizes};
+use super::{Nodes, Uses, size_checks};
 use crate::abi::params::Parsed;
 
 /// A key with a mechanism that it supports.
@@ -40,7 +40,7 @@ impl Keyed {
     /// # Errors
     ///
     /// `CKR_MECHANISM_INVALID`, `CKR_KEY_HANDLE_INVALID`, `CKR_KEY_TYPE_INCONSISTENT`,
-    /// `CKR_KEY_FUNCTION_NOT_PERMITTED`, and those of [`sizes::check_key`].
+    /// `CKR_KEY_FUNCTION_NOT_PERMITTED`, and those of [`size_checks::check_key`].
     pub(super) fn new(
         nodes: &dyn Nodes,
         purpose: impl Into<Purpose>,
@@ -69,7 +69,7 @@ impl Keyed {
                 Err(_) => return Err(refusal),
             },
         };
-        sizes::check_key(purpose, spec, &mechanism.params, &key)?;
+        size_checks::check_key(purpose, spec, &mechanism.params, &key)?;
         Ok(Self { key, mechanism })
     }
 

@@ -3,8 +3,8 @@
 
 use strongroom_model::{Algorithm, Blob, Error, Handle, Mechanism, Result, ReturnCode};
 
-use super::ciphering::{Ciphering, kind};
-use super::keyed::Keyed;
+use super::checked_key::Keyed;
+use super::cipher::{Ciphering, kind};
 use super::lengths::Direction;
 use super::nonces::Nonces;
 use super::{After, Nodes, Running, Uses};

@@ -7,7 +7,7 @@ use strongroom_model::{
     SignContext, leniency,
 };
 
-use super::keyed::Purpose;
+use super::checked_key::Purpose;
 
 /// Checks that a mechanism with these parameters can use a key of this size.
 ///

@@ -5,7 +5,7 @@ use strongroom_model::{
     Attributes, Blob, Error, Handle, Mechanism, MechanismType, Result, ReturnCode, limits,
 };
 
-use super::messages::seal;
+use super::message_cipher::seal;
 use super::nonces::Nonces;
 use super::{Nodes, keys};
 use crate::abi::params::message::{Generator, MessageParams, refusal};

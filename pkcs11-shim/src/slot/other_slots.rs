@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use cryptoki_sys::{CK_SLOT_ID, CK_SLOT_INFO, CK_TOKEN_INFO, CKF_REMOVABLE_DEVICE, CKF_TOKEN_PRESENT};
 use strongroom_model::{Error, ReturnCode};
 
-use crate::slots::{blank_slot, blank_token, padded};
+use crate::slot::info::{blank_slot, blank_token, padded};
 
 const EMPTY: CK_SLOT_ID = 0x7fff_fff0;
 const UNINITIALIZED: CK_SLOT_ID = 0x7fff_fff1;

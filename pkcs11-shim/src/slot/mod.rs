@@ -1,6 +1,12 @@
 //! A slot: a cluster, its login and its cached objects.
 
+pub(crate) mod events;
+pub(crate) mod info;
+pub(crate) mod list;
+mod login_state;
+mod object_cache;
 mod objects;
+pub(crate) mod other_slots;
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
@@ -12,13 +18,13 @@ use strongroom_wire::{ClusterInfo, MechanismEntry, Request};
 
 use crate::configuration;
 use crate::device::{DeviceChoice, Startup};
-use crate::events::ReportedPresence;
 use crate::handles::{HandleTable, Logouts, Rotation};
 use crate::library_name;
 use crate::log::{self, Level};
-use crate::login_state::{LoginState, User};
 use crate::lost_sessions::LostSessions;
-use crate::object_cache::ObjectCache;
+use crate::slot::events::ReportedPresence;
+use crate::slot::login_state::{LoginState, User};
+use crate::slot::object_cache::ObjectCache;
 use crate::state;
 use crate::sync::{read, write};
 use crate::token_directory::{self, DirectorySlot};

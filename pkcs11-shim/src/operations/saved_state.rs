@@ -5,7 +5,7 @@
 use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::{Blob, Error, Hash, MechanismType, Result, ReturnCode};
 
-use super::digesting::Digesting;
+use super::digest::Digesting;
 use super::hasher::Hasher;
 use crate::abi::{In, Out};
 use crate::session::Session;

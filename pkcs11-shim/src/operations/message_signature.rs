@@ -3,7 +3,7 @@
 use strongroom_model::{Error, Handle, Result, ReturnCode};
 use strongroom_wire::StreamKind;
 
-use super::signing::Signing;
+use super::signature::Signing;
 use super::{After, Nodes, Running, Uses};
 use crate::abi::params::Parsed;
 use crate::abi::{Block, In, Out};

@@ -8,7 +8,7 @@ use super::cryptography::*;
 use super::functions::*;
 use super::interfaces::{C_GetInterface, C_GetInterfaceList};
 use super::messages::*;
-use super::newer::*;
+use super::version_3::*;
 
 /// The functions of PKCS#11 2.40.
 pub(super) static FUNCTIONS: CK_FUNCTION_LIST =

@@ -3,9 +3,9 @@
 use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
 use strongroom_wire::Request;
 
-use super::keyed::{Keyed, Purpose};
+use super::checked_key::{Keyed, Purpose};
 use super::stream::bytes;
-use super::{After, Nodes, Route, Running, Uses, sizes};
+use super::{After, Nodes, Route, Running, Uses, size_checks};
 use crate::abi::params::Parsed;
 use crate::abi::{In, Out};
 
@@ -39,7 +39,7 @@ impl Recovering {
         self.keyed.check_login(nodes)?;
         let data = data.bytes()?;
         let Keyed { key, mechanism } = &self.keyed;
-        sizes::check_signed(self.algorithm, &mechanism.params, key, data.len())?;
+        size_checks::check_signed(self.algorithm, &mechanism.params, key, data.len())?;
         if !out.size(self.len)? {
             return Ok(After::GoesOn);
         }

@@ -13,7 +13,7 @@ use strongroom_client::{CONFIG_VARIABLE, Choice, Config, ConfigError, HOME_VARIA
 use crate::sync::lock;
 use crate::{library_name, log, state};
 
-/// The latest configuration of this process or an ancestor. Lock it only while holding [`state::changing`].
+/// The latest configuration of this process or an ancestor. Lock it only while holding [`state::block_forks`].
 static LATEST: Mutex<Option<Arc<Loaded>>> = Mutex::new(None);
 
 /// A configuration, and the circumstances in which it was chosen.
@@ -34,18 +34,18 @@ pub(crate) fn load(named: Option<&Path>) -> Result<Config, ConfigError> {
         log::configured(logging);
     }
 
-    let _changing = state::changing();
+    let _fork_guard = state::block_forks();
     Ok(lock(&LATEST).insert(loaded).config.clone())
 }
 
 /// Returns the configuration that `C_Initialize` would use without arguments.
 pub(crate) fn preview() -> Result<Config, ConfigError> {
-    Ok(current(library_name::config_path().as_deref())?.config.clone())
+    Ok(current(library_name::bound_config_path().as_deref())?.config.clone())
 }
 
 fn current(named: Option<&Path>) -> Result<Arc<Loaded>, ConfigError> {
     let latest = {
-        let _changing = state::changing();
+        let _fork_guard = state::block_forks();
         lock(&LATEST).clone()
     };
     let latest = latest.filter(|latest| latest.named() == named);

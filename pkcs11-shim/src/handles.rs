@@ -11,16 +11,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use strongroom_model::{Handle, ObjectInfo, ObjectLocation};
 
-pub(crate) use self::rotation::Rotation;
+pub(crate) use self::rotation::HandleRotation;
 pub(crate) use self::table::{HandleTable, is_unknown};
 
 /// The number of logouts.
 #[derive(Default)]
-pub(crate) struct Logouts(AtomicU64);
+pub(crate) struct LogoutCounter(AtomicU64);
 
 /// What the mark of a handle says.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Marked {
+pub(crate) enum MarkedHandle {
     /// The object's handle in the cluster.
     Valid(Handle),
     /// This handle is valid only if the object is public.
@@ -33,7 +33,7 @@ pub(crate) enum Marked {
 const SHIFT: u32 = 40;
 const MARKS: u64 = (1 << 20) - 1;
 
-impl Logouts {
+impl LogoutCounter {
     /// Makes the handles of private objects invalid.
     pub(crate) fn count(&self) {
         self.0.fetch_add(1, Ordering::AcqRel);
@@ -45,7 +45,7 @@ impl Logouts {
     }
 
     /// Returns the same number for a forked child, which inherits the handles.
-    pub(crate) fn in_child(&self) -> Self {
+    pub(crate) fn for_forked_child(&self) -> Self {
         Self(AtomicU64::new(self.0.load(Ordering::Acquire)))
     }
 
@@ -57,17 +57,17 @@ impl Logouts {
     }
 
     /// Reads a handle from the application.
-    pub(crate) fn read(&self, handle: Handle) -> Marked {
+    pub(crate) fn read(&self, handle: Handle) -> MarkedHandle {
         let (current, mark) = (self.current(), handle.0 >> SHIFT & MARKS);
         if current == 0 || handle.location() != ObjectLocation::Cluster || handle.0 >= Handle::FIRST_BUILT_IN
         {
-            Marked::Valid(handle)
+            MarkedHandle::Valid(handle)
         } else if mark == 0 {
-            Marked::IfPublic(handle)
+            MarkedHandle::IfPublic(handle)
         } else if mark == current {
-            Marked::Valid(Handle(handle.0 & !(MARKS << SHIFT)))
+            MarkedHandle::Valid(Handle(handle.0 & !(MARKS << SHIFT)))
         } else {
-            Marked::Outdated
+            MarkedHandle::Outdated
         }
     }
 
@@ -91,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    fn marked(logouts: &Logouts, handle: Handle, private: bool) -> Handle {
+    fn marked(logouts: &LogoutCounter, handle: Handle, private: bool) -> Handle {
         let mut object = ObjectInfo {
             handle,
             class: ObjectClass::Data,
@@ -110,23 +110,23 @@ mod tests {
 
     #[test]
     fn a_logout_outdates_the_handles_of_private_token_objects() {
-        let (logouts, object) = (Logouts::default(), Handle(7));
+        let (logouts, object) = (LogoutCounter::default(), Handle(7));
         assert_eq!(marked(&logouts, object, true), object);
-        assert_eq!(logouts.read(object), Marked::Valid(object));
+        assert_eq!(logouts.read(object), MarkedHandle::Valid(object));
         let mut before = Vec::new();
         for _ in 0..3 {
             logouts.count();
             let now = marked(&logouts, object, true);
             assert!(now != object && !before.contains(&now));
-            assert_eq!(logouts.read(now), Marked::Valid(object));
-            assert!(before.iter().all(|handle| logouts.read(*handle) == Marked::Outdated));
+            assert_eq!(logouts.read(now), MarkedHandle::Valid(object));
+            assert!(before.iter().all(|handle| logouts.read(*handle) == MarkedHandle::Outdated));
             before.push(now);
             assert_eq!(marked(&logouts, object, false), object);
-            assert_eq!(logouts.read(object), Marked::IfPublic(object));
+            assert_eq!(logouts.read(object), MarkedHandle::IfPublic(object));
         }
         for other in [Handle::session(NodeId(3), 1, 9), Handle(Handle::FIRST_BUILT_IN | 5)] {
             assert_eq!(marked(&logouts, other, true), other);
-            assert_eq!(logouts.read(other), Marked::Valid(other));
+            assert_eq!(logouts.read(other), MarkedHandle::Valid(other));
         }
     }
 }

@@ -13,19 +13,19 @@ const FILE_STEM: &str = "strongroom-bound";
 const AWS_STEMS: [&str; 2] = ["libcloudhsm_pkcs11", "cloudhsm_pkcs11"];
 
 /// Reports whether the application has loaded the module as AWS's library.
-pub(crate) fn is_of_aws() -> bool {
+pub(crate) fn has_aws_name() -> bool {
     let path = strongroom_os::library::loaded_path().unwrap_or_default();
     path.file_stem().is_some_and(|stem| AWS_STEMS.iter().any(|name| stem == *name))
 }
 
 /// Returns the path of the configuration, if this library is a bound copy.
-pub(crate) fn config_path() -> Option<PathBuf> {
+pub(crate) fn bound_config_path() -> Option<PathBuf> {
     config_beside(&strongroom_os::library::loaded_path()?)
 }
 
 /// Returns whose search order belongs to the library's name.
 pub(crate) fn caller() -> Caller<'static> {
-    if is_of_aws() {
+    if has_aws_name() {
         Caller::AwsName { file: CLOUDHSM_FILE, tool: "configure-pkcs11" }
     } else {
         Caller::Module

@@ -7,7 +7,7 @@ use strongroom_client::{Route, SendOptions, process_log};
 use strongroom_model::{Blob, Error, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Login, Request};
 
-use crate::abi::In;
+use crate::abi::InBytes;
 use crate::device::call_details;
 use crate::module::Module;
 use crate::session::Session;
@@ -23,12 +23,17 @@ const OFFICER: &str = "admin";
 const PIN_PAD_VARIABLE: &str = "STRONGROOM_PIN";
 
 /// `C_Login`.
-pub(crate) fn login(session: &Session, user: CK_USER_TYPE, pin: In<'_>) -> Result<()> {
+pub(crate) fn login(session: &Session, user: CK_USER_TYPE, pin: InBytes<'_>) -> Result<()> {
     log_in(session, user, || Pin(&entered_pin(session, &pin)?).into_parts(ReturnCode::PIN_INCORRECT))
 }
 
 /// `C_LoginUser`. With a name, the PIN is the password alone. Without one, it has the same format as in `C_Login`.
-pub(crate) fn login_user(session: &Session, user: CK_USER_TYPE, pin: In<'_>, name: In<'_>) -> Result<()> {
+pub(crate) fn login_user(
+    session: &Session,
+    user: CK_USER_TYPE,
+    pin: InBytes<'_>,
+    name: InBytes<'_>,
+) -> Result<()> {
     log_in(session, user, || {
         let entered = entered_pin(session, &pin)?;
         let name = name.bytes()?;
@@ -52,7 +57,7 @@ pub(crate) fn login_user(session: &Session, user: CK_USER_TYPE, pin: In<'_>, nam
 /// # Errors
 ///
 /// `FUNCTION_CANCELED` if the PIN pad has no entry, and those of [`Pin::read`].
-fn entered_pin(session: &Session, pin: &In<'_>) -> Result<Blob> {
+fn entered_pin(session: &Session, pin: &InBytes<'_>) -> Result<Blob> {
     if !pin.is_null() || !session.device().has_pin_pad() {
         return Ok(Blob::from(Pin::read(pin, ReturnCode::PIN_INCORRECT)?.0));
     }
@@ -87,18 +92,18 @@ fn log_in(
     session.client().renew_if_due();
     check_no_login(slot, role, name.as_ref())?;
     if role == Role::Admin {
-        slot.login_state.begin_officer_login()?;
+        slot.login_state.start_officer_login()?;
     }
 
-    let result = token::with_pin(slot, role, || {
+    let result = token::track_pin_check(slot, role, || {
         session
             .client()
             .login(session.handle(), Login { role, user: name.clone(), password: password.clone() })
     });
     if result.is_ok() {
-        token::note_login(slot, Some((role, &password)));
+        token::record_login(slot, Some((role, &password)));
         let login = Login { role, user: name.clone(), password: Blob::new() };
-        call_details::request(session, &Request::Login(login), &[], None);
+        call_details::record_request(session, &Request::Login(login), &[], None);
     }
 
     slot.set_user(result.is_ok().then_some((role, name)));
@@ -115,7 +120,7 @@ fn log_in(
 /// Authenticates the user for the active operation, whose key needs that for each use. Only the user who is logged in
 /// can do that.
 fn authenticate(session: &Session, name: Option<UserName>, password: Blob) -> Result<()> {
-    let Some(key) = lock(&session.ops).wants_login() else {
+    let Some(key) = lock(&session.operations).key_needing_login() else {
         let message = "no active operation needs an authentication of its own";
         return Err(Error::new(ReturnCode::OPERATION_NOT_INITIALIZED, message));
     };
@@ -135,7 +140,7 @@ pub(crate) fn logout(session: &Session) -> Result<()> {
     let _login = lock(&slot.login_lock);
     let result = session.client().logout();
     slot.set_user(None);
-    token::note_login(slot, None);
+    token::record_login(slot, None);
     result
 }
 
@@ -151,17 +156,22 @@ fn log_out_without_sessions(slot: &Slot) -> bool {
     if slot.has_sessions() {
         return false;
     }
-    if let Some(client) = slot.connected() {
+    if let Some(client) = slot.existing_client() {
         // It fails if no user is logged in any more, which is fine.
         let _ = client.logout();
         slot.set_user(None);
-        token::note_login(slot, None);
+        token::record_login(slot, None);
     }
     true
 }
 
 /// `C_InitToken`. The label is 32 bytes, padded with spaces.
-pub(crate) fn init_token(module: &Module, slot: CK_SLOT_ID, pin: In<'_>, label: In<'_>) -> Result<()> {
+pub(crate) fn init_token(
+    module: &Module,
+    slot: CK_SLOT_ID,
+    pin: InBytes<'_>,
+    label: InBytes<'_>,
+) -> Result<()> {
     let slot = module.slot(slot)?;
     let password = Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.of_officer()?;
     if label.is_null() {
@@ -180,14 +190,14 @@ pub(crate) fn init_token(module: &Module, slot: CK_SLOT_ID, pin: In<'_>, label: 
     let label = String::from_utf8_lossy(label).trim_end_matches(' ').to_owned();
     let client = slot.client()?;
     client.send(&Request::InitToken { password, label }, SendOptions::default())?;
-    slot.forget_all();
+    slot.clear_cache();
     // Updates the token's information for the application's next call.
     client.probe()?;
     Ok(())
 }
 
 /// `C_InitPIN`.
-pub(crate) fn init_pin(session: &Session, pin: In<'_>) -> Result<()> {
+pub(crate) fn init_pin(session: &Session, pin: InBytes<'_>) -> Result<()> {
     let (user, password) = Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.into_parts(ReturnCode::PIN_INVALID)?;
     if session.slot().role() != Some(Role::Admin) {
         return Err(Error::new(
@@ -197,11 +207,11 @@ pub(crate) fn init_pin(session: &Session, pin: In<'_>) -> Result<()> {
     }
     session.call(Route::Any, &Request::InitPin { user, password })?;
     refresh(session);
-    token::note_user_pin(session.slot())
+    token::record_user_pin(session.slot())
 }
 
 /// `C_SetPIN`. The new PIN may contain the user's name, too.
-pub(crate) fn set_pin(session: &Session, old: In<'_>, new: In<'_>) -> Result<()> {
+pub(crate) fn set_pin(session: &Session, old: InBytes<'_>, new: InBytes<'_>) -> Result<()> {
     let old = Pin::read(&old, ReturnCode::PIN_INCORRECT)?;
     let new = Pin::read(&new, ReturnCode::PIN_LEN_RANGE)?;
     if !session.is_read_write() {
@@ -212,11 +222,11 @@ pub(crate) fn set_pin(session: &Session, old: In<'_>, new: In<'_>) -> Result<()>
     let role = slot.role().unwrap_or(Role::CryptoUser);
     let (user, password) = old.into_parts(ReturnCode::PIN_INCORRECT)?;
     let new = new.of(user.as_ref());
-    token::with_pin(slot, role, || {
+    token::track_pin_check(slot, role, || {
         let login = Login { role, user: user.clone(), password: password.clone() };
         session.client().set_pin(session.handle(), login, new.clone())
     })?;
-    token::note_login(slot, slot.role().map(|role| (role, &*new)));
+    token::record_login(slot, slot.role().map(|role| (role, &*new)));
     refresh(session);
     Ok(())
 }
@@ -251,7 +261,7 @@ impl<'a> Pin<'a> {
     /// # Errors
     ///
     /// `ARGUMENTS_BAD` for a null pointer; `too_long` for more than [`MAX_PIN`] bytes.
-    fn read(pin: &In<'a>, too_long: ReturnCode) -> Result<Self> {
+    fn read(pin: &InBytes<'a>, too_long: ReturnCode) -> Result<Self> {
         if pin.is_null() {
             return Err(Error::new(
                 ReturnCode::ARGUMENTS_BAD,
@@ -274,7 +284,7 @@ impl<'a> Pin<'a> {
     ///
     /// `invalid` for an invalid name.
     fn into_parts(self, invalid: ReturnCode) -> Result<(Option<UserName>, Blob)> {
-        if token_directory::is_on() { Ok((None, exact(self.0))) } else { split_pin(self.0, invalid) }
+        if token_directory::is_enabled() { Ok((None, exact(self.0))) } else { split_pin(self.0, invalid) }
     }
 
     /// Returns the password for the officer that `C_InitToken` creates.
@@ -297,7 +307,7 @@ impl<'a> Pin<'a> {
 
     /// Returns the password without `name` and the colon before it.
     fn of(self, name: Option<&UserName>) -> Blob {
-        if token_directory::is_on() {
+        if token_directory::is_enabled() {
             return exact(self.0);
         }
         let new = without_mark(self.0);
@@ -355,14 +365,14 @@ mod tests {
     #[test]
     fn a_pin_must_be_there() {
         // SAFETY: a null pointer isn't read.
-        let none = unsafe { In::new(std::ptr::null(), 0) };
+        let none = unsafe { InBytes::new(std::ptr::null(), 0) };
         assert_eq!(
             Pin::read(&none, ReturnCode::PIN_LEN_RANGE).err().map(|error| error.code),
             Some(ReturnCode::ARGUMENTS_BAD)
         );
         let long = vec![b'x'; MAX_PIN + 1];
         // SAFETY: the bytes are there.
-        let long = unsafe { In::new(long.as_ptr(), crate::abi::ulong(long.len())) };
+        let long = unsafe { InBytes::new(long.as_ptr(), crate::abi::ulong(long.len())) };
         assert_eq!(
             Pin::read(&long, ReturnCode::PIN_LEN_RANGE).err().map(|error| error.code),
             Some(ReturnCode::PIN_LEN_RANGE)

@@ -16,7 +16,7 @@ const MAX_REMEMBERED: usize = 2048;
 
 /// Why a session has ended although the application didn't close it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Loss {
+pub(crate) enum LossCause {
     /// Sessions end when the token is removed from its slot (PKCS#11 3.2, section 5.6).
     Removal,
     Restart,
@@ -27,13 +27,13 @@ pub(crate) enum Loss {
 #[derive(Default)]
 pub(crate) struct LostSessions {
     /// The handles and the causes, the newest first.
-    causes: Mutex<VecDeque<(u64, Loss)>>,
+    causes: Mutex<VecDeque<(u64, LossCause)>>,
     /// Held while a thread checks for a removal and closes the sessions. A session that another thread opened
     /// meanwhile would be closed, too.
     checking: Mutex<()>,
 }
 
-impl Loss {
+impl LossCause {
     /// Returns the error of a call whose session has ended for this cause.
     pub(crate) fn error(self, code: ReturnCode) -> Error {
         let message = match self {
@@ -47,28 +47,28 @@ impl Loss {
 
 impl LostSessions {
     /// Returns why a session was lost, if it was.
-    pub(crate) fn cause(&self, handle: u64) -> Option<Loss> {
+    pub(crate) fn cause(&self, handle: u64) -> Option<LossCause> {
         lock(&self.causes).iter().find(|(lost, _)| *lost == handle).map(|(_, loss)| *loss)
     }
 
-    pub(crate) fn remember(&self, handle: u64, loss: Loss) {
-        let _changing = state::changing();
+    pub(crate) fn record(&self, handle: u64, loss: LossCause) {
+        let _fork_guard = state::block_forks();
         let mut causes = lock(&self.causes);
         causes.truncate(MAX_REMEMBERED - 1);
         causes.push_front((handle, loss));
     }
 
     /// Returns the state for a forked child.
-    pub(crate) fn in_child(&self) -> Self {
+    pub(crate) fn for_forked_child(&self) -> Self {
         let causes = self.causes.try_lock().map(|causes| causes.clone()).unwrap_or_default();
         Self { causes: Mutex::new(causes), checking: Mutex::default() }
     }
 }
 
 /// Ends all sessions of a slot, and gives its objects new handles.
-pub(crate) fn lose_all(module: &Module, slot: &Arc<Slot>, loss: Loss) {
-    module.close_sessions_of(slot, |handle| slot.lost_sessions.remember(handle, loss));
-    slot.rotation.renew();
+pub(crate) fn close_all(module: &Module, slot: &Arc<Slot>, loss: LossCause) {
+    module.close_slot_sessions(slot, |handle| slot.lost_sessions.record(handle, loss));
+    slot.rotation.randomize();
 }
 
 /// Ends the sessions of a slot if its token was removed since they were opened.
@@ -86,10 +86,10 @@ pub(crate) fn check_removal(module: &Module, slot: &Arc<Slot>, client: &Client) 
 
     let mut result = Ok(());
     client.check_removal(slot.has_sessions(), |removal| {
-        lose_all(module, slot, Loss::Removal);
+        close_all(module, slot, LossCause::Removal);
         let code =
             if removal.is_removed { ReturnCode::DEVICE_REMOVED } else { ReturnCode::SESSION_HANDLE_INVALID };
-        result = Err(Loss::Removal.error(code));
+        result = Err(LossCause::Removal.error(code));
     });
     result
 }
@@ -110,7 +110,7 @@ pub(crate) fn before_new_session(module: &Module, slot: &Arc<Slot>, client: &Cli
 
 /// Ends the sessions of a slot after a node has refused a request because of a removal.
 #[cold]
-pub(crate) fn after_refusal(module: &Module, slot: &Arc<Slot>, client: &Client) {
+pub(crate) fn after_device_removed(module: &Module, slot: &Arc<Slot>, client: &Client) {
     client.renew_removal_check();
     // The call returns the node's error.
     let _ = check_removal(module, slot, client);

@@ -9,8 +9,8 @@ use std::sync::{Arc, RwLock};
 use cryptoki_sys::{CK_SESSION_HANDLE, CK_SLOT_ID};
 use strongroom_model::{Error, Result, ReturnCode, slot_alias};
 
-use crate::abi::{Call, Dest, IS_NARROW, narrow, widen};
-use crate::lost_sessions::{self, Loss};
+use crate::abi::{Call, IS_NARROW, OutPtr, narrow, widen};
+use crate::lost_sessions::{self, LossCause};
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::slot::list::SlotList;
@@ -42,7 +42,7 @@ impl Module {
     pub(crate) fn new(config: Option<Arc<Path>>) -> Result<Self> {
         let slots = match token_directory::mode() {
             Some(mode) => token_directory::slots(mode)?,
-            None => Slot::from_config(config.or_else(|| library_name::config_path().map(Arc::from)))?,
+            None => Slot::from_config(config.or_else(|| library_name::bound_config_path().map(Arc::from)))?,
         };
         Ok(Self::with(slots.into_iter().map(Arc::new).collect(), false))
     }
@@ -73,7 +73,7 @@ impl Module {
     pub(crate) fn slot(&self, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
         let found = self.slots().iter().find(|slot| [slot.id(), slot_alias(slot.id())].contains(&widen(id)));
         found.ok_or_else(|| {
-            OtherSlot::with_id(id).map_or_else(|| device::unknown_slot(self, id), OtherSlot::refusal)
+            OtherSlot::from_id(id).map_or_else(|| device::unknown_slot(self, id), OtherSlot::error)
         })
     }
 
@@ -93,15 +93,15 @@ impl Module {
         &self,
         slot: CK_SLOT_ID,
         call: &Call<'_>,
-        output: Dest<CK_SESSION_HANDLE>,
+        output: OutPtr<CK_SESSION_HANDLE>,
     ) -> Result<()> {
-        output.check()?;
+        output.check_not_null()?;
         let handle = self.unused_handle(next_number);
         let session = Arc::new(Session::open(self.slot(slot)?, call, handle)?);
         lost_sessions::before_new_session(self, session.slot(), session.client());
         {
-            let _changing = state::changing();
-            session.slot().count_session(session.is_read_write())?;
+            let _fork_guard = state::block_forks();
+            session.slot().register_session(session.is_read_write())?;
             write(&self.shard(handle).0).insert(handle, session);
         }
         output.put(narrow(handle)?)
@@ -111,7 +111,7 @@ impl Module {
     pub(crate) fn close_session(&self, handle: CK_SESSION_HANDLE) -> Result<()> {
         let handle = widen(handle);
         let removed = {
-            let _changing = state::changing();
+            let _fork_guard = state::block_forks();
             write(&self.shard(handle).0).remove(&handle)
         };
         let session = removed.ok_or_else(|| self.no_session(handle))?;
@@ -121,15 +121,15 @@ impl Module {
 
     /// `C_CloseAllSessions`.
     pub(crate) fn close_all_sessions(&self, slot: CK_SLOT_ID) -> Result<()> {
-        self.close_sessions_of(self.slot(slot)?, |_| ());
+        self.close_slot_sessions(self.slot(slot)?, |_| ());
         Ok(())
     }
 
     /// Closes all sessions of a slot. `on_close` gets the handle of each.
-    pub(crate) fn close_sessions_of(&self, slot: &Arc<Slot>, on_close: impl Fn(u64)) {
+    pub(crate) fn close_slot_sessions(&self, slot: &Arc<Slot>, on_close: impl Fn(u64)) {
         for shard in &self.sessions {
             let closed: Vec<_> = {
-                let _changing = state::changing();
+                let _fork_guard = state::block_forks();
                 let of_slot = |_: &u64, session: &mut Arc<Session>| Arc::ptr_eq(session.slot(), slot);
                 write(&shard.0).extract_if(of_slot).collect()
             };
@@ -141,7 +141,7 @@ impl Module {
     }
 
     /// Returns the slot of a session that a fault plan has ended, and the cause.
-    pub(crate) fn lost_session(&self, handle: u64) -> Option<(&Arc<Slot>, Loss)> {
+    pub(crate) fn lost_session(&self, handle: u64) -> Option<(&Arc<Slot>, LossCause)> {
         self.slots().iter().find_map(|slot| Some((slot, slot.lost_sessions.cause(handle)?)))
     }
 
@@ -156,7 +156,7 @@ impl Module {
     }
 
     /// Reports whether this is the first `C_Initialize` in a child that inherited its parent's module.
-    pub(crate) fn first_call_in_child(&self) -> bool {
+    pub(crate) fn take_inherited(&self) -> bool {
         self.inherited.swap(false, Ordering::AcqRel)
     }
 
@@ -171,14 +171,14 @@ impl Module {
     }
 
     /// Creates a forked child's module, with the parent's slots and sessions and its own connections.
-    pub(crate) fn in_child(parent: &Self) -> Self {
-        let slots: Vec<_> = parent.slots().iter().map(|slot| Arc::new(slot.in_child())).collect();
+    pub(crate) fn for_forked_child(parent: &Self) -> Self {
+        let slots: Vec<_> = parent.slots().iter().map(|slot| Arc::new(slot.for_forked_child())).collect();
         let child = Self::with(slots, true);
         for (old, new) in parent.sessions.iter().zip(&child.sessions) {
             let Ok(old) = old.0.try_read() else { continue };
             let sessions = old.iter().filter_map(|(handle, session)| {
                 let slot = child.slots().get(session.slot().index())?;
-                Some((*handle, Arc::new(session.in_child(slot)?)))
+                Some((*handle, Arc::new(session.for_forked_child(slot)?)))
             });
             write(&new.0).extend(sessions);
         }
@@ -216,7 +216,7 @@ impl Module {
 fn close(session: &Session) {
     session.close();
     let last = {
-        let _changing = state::changing();
+        let _fork_guard = state::block_forks();
         session.slot().login_state.remove_session(session.is_read_write())
     };
     if last {

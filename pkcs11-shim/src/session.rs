@@ -13,8 +13,8 @@ use strongroom_client::{Client, NodeResponse, Route, SendOptions};
 use strongroom_model::{AttributeType, Attributes, Blob, Error, Handle, NodeId, Result, ReturnCode, Role};
 use strongroom_wire::{Destination, Request, Response};
 
-use crate::abi::{Call, Dest, narrow};
-use crate::device::{Deferred, Device, Target, call_details};
+use crate::abi::{Call, OutPtr, narrow};
+use crate::device::{DeferredRejections, Device, Target, call_details};
 use crate::objects::Search;
 use crate::operations::{Operations, RandomBlock};
 use crate::slot::Slot;
@@ -28,13 +28,13 @@ pub(crate) struct Session {
     device: Arc<dyn Device>,
     read_write: bool,
     /// The active operations. Boxed, since they are large and applications have threads with small stacks.
-    pub(crate) ops: Mutex<Box<Operations>>,
+    pub(crate) operations: Mutex<Box<Operations>>,
     /// The active search.
     pub(crate) search: Mutex<Option<Search>>,
     /// The key that the user authenticated to use once, and the node that knows it.
     authenticated: Mutex<Option<(Handle, NodeId)>>,
     /// What the device will refuse in the active operations.
-    pub(crate) deferred: Mutex<Deferred>,
+    pub(crate) deferred: Mutex<DeferredRejections>,
     /// Random bytes for the next calls.
     pub(crate) random: Mutex<RandomBlock>,
     /// When the session was opened, or its last call under a fault plan or a recording ended.
@@ -84,7 +84,7 @@ impl Session {
         slot: Arc<Slot>,
         client: Arc<Client>,
         read_write: bool,
-        ops: Box<Operations>,
+        operations: Box<Operations>,
     ) -> Self {
         Self {
             handle,
@@ -92,7 +92,7 @@ impl Session {
             slot,
             client,
             read_write,
-            ops: Mutex::new(ops),
+            operations: Mutex::new(operations),
             search: Mutex::default(),
             authenticated: Mutex::default(),
             deferred: Mutex::default(),
@@ -149,7 +149,7 @@ impl Session {
 
         let answer = self.device.send(self, request, options)?;
         if strongroom_client::is_watched() {
-            call_details::request(self, request, long_data, Some(&answer));
+            call_details::record_request(self, request, long_data, Some(&answer));
         }
         Ok(answer)
     }
@@ -159,18 +159,18 @@ impl Session {
         if request.leaves_session_state() {
             self.has_node_state.store(true, Ordering::SeqCst);
         }
-        let request = &*self.slot.for_cluster(request)?;
+        let request = &*self.slot.to_cluster_request(request)?;
         let mut result = self.client.send(request, options);
 
         // This comes before the clean-up, so that a session that was closed meanwhile leaves no handles behind.
         for object in result.iter_mut().flat_map(|answer| answer.response.objects_mut()) {
-            self.slot.for_application(object, request.leaves_session_state().then_some(self.handle));
+            self.slot.register_object(object, request.leaves_session_state().then_some(self.handle));
         }
         self.clean_up_if_closed(request, result.as_ref().ok().map(|answer| &answer.response))?;
 
         let mut answer = result?;
         for object in answer.response.objects_mut() {
-            self.slot.remember(object.clone());
+            self.slot.cache_object(object.clone());
         }
         Ok(answer)
     }
@@ -219,7 +219,7 @@ impl Session {
             return Ok(());
         }
         self.client.close_session(self.handle);
-        self.slot.forget_session_objects(self.handle);
+        self.slot.remove_session_objects(self.handle);
         if response.is_some_and(|response| response.objects().any(|object| object.token)) {
             return Ok(());
         }
@@ -270,17 +270,21 @@ impl Session {
         self.closed.store(true, Ordering::SeqCst);
         if self.has_node_state.load(Ordering::SeqCst) {
             self.client.close_session(self.handle);
-            self.slot.forget_session_objects(self.handle);
+            self.slot.remove_session_objects(self.handle);
         }
     }
 
     /// Returns the session for a forked child. The parent's session objects stay when the child closes it.
-    pub(crate) fn in_child(&self, slot: &Arc<Slot>) -> Option<Self> {
-        let ops = self.ops.try_lock().map(|mut ops| std::mem::take(&mut *ops).in_child()).unwrap_or_default();
-        let client = slot.connected()?.clone();
-        slot.count_session(self.read_write).ok()?;
+    pub(crate) fn for_forked_child(&self, slot: &Arc<Slot>) -> Option<Self> {
+        let operations = self
+            .operations
+            .try_lock()
+            .map(|mut operations| std::mem::take(&mut *operations).for_forked_child())
+            .unwrap_or_default();
+        let client = slot.existing_client()?.clone();
+        slot.register_session(self.read_write).ok()?;
         let search = self.search.try_lock().ok().and_then(|mut search| search.take());
-        let child = Self::with(self.handle, slot.clone(), client, self.read_write, ops);
+        let child = Self::with(self.handle, slot.clone(), client, self.read_write, operations);
         let deferred = self.deferred.try_lock().map(|deferred| deferred.clone()).unwrap_or_default();
         let last_call = self.last_call.try_lock().map_or_else(|_| Instant::now(), |last_call| *last_call);
         Some(Self {
@@ -294,8 +298,11 @@ impl Session {
 }
 
 /// `C_GetSessionValidationFlags` (PKCS#11 3.2, section 5.6). Strongroom has no validated operations, so the flags are 0.
-pub(crate) fn validation_flags(kind: CK_SESSION_VALIDATION_FLAGS_TYPE, flags: Dest<CK_FLAGS>) -> Result<()> {
-    flags.check()?;
+pub(crate) fn validation_flags(
+    kind: CK_SESSION_VALIDATION_FLAGS_TYPE,
+    flags: OutPtr<CK_FLAGS>,
+) -> Result<()> {
+    flags.check_not_null()?;
     if kind != CKS_LAST_VALIDATION_OK {
         let message = format!("there are no validation flags of type {kind}");
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));

@@ -9,14 +9,14 @@
 //! use it in the child. But a fork copies locks in their current state. If another thread holds one, it stays locked
 //! in the child. So:
 //!
-//! 1. A thread that changes anything that a child inherits holds [`changing`] meanwhile, and does no I/O.
+//! 1. A thread that changes anything that a child inherits holds [`block_forks`] meanwhile, and does no I/O.
 //! 2. Before a fork, [`before_fork`] waits for these threads and keeps new ones out. It does the same for the threads
 //!    that change a client's login or nodes (`crates/client/src/fork_safe.rs`).
 //! 3. After the fork, the parent lets them continue ([`after_in_parent`]).
 //! 4. The child leaves the parent's locks as they are ([`after_in_child`]). It never locks, changes or frees the
 //!    parent's [`ProcessState`].
 //! 5. At its first call, the child notices that it's another process ([`ForkDetector`]). It creates a `ProcessState`
-//!    of its own and copies slots, sessions and logins from the parent's ([`Module::in_child`]).
+//!    of its own and copies slots, sessions and logins from the parent's ([`Module::for_forked_child`]).
 //! 6. Each slot gets a new client with its own connections (`Client::fork_child`). The client exchanges the parent's
 //!    ticket for its own with its first request.
 //!
@@ -44,7 +44,7 @@ use crate::{log, token_directory};
 
 /// The number of references to the module.
 const REFERENCES: usize = 16;
-/// How often a fork tries to get the lock of [`changing`], with a [`FORK_PAUSE`] before each further attempt.
+/// How often a fork tries to get the lock of [`block_forks`], with a [`FORK_PAUSE`] before each further attempt.
 const FORK_ATTEMPTS: u32 = 5000;
 const FORK_PAUSE: Duration = Duration::from_micros(20);
 /// The pause of a thread while another one creates the process's state.
@@ -88,7 +88,7 @@ pub(crate) fn module() -> Result<Arc<Current>> {
 }
 
 /// Locks out forks. Hold the result while changing anything that a forked child inherits, but never during I/O.
-pub(crate) fn changing() -> RwLockReadGuard<'static, ()> {
+pub(crate) fn block_forks() -> RwLockReadGuard<'static, ()> {
     read(&process_state().changes)
 }
 
@@ -109,10 +109,10 @@ pub(crate) fn initialize(
         if module.is_inherited() {
             announce(&module)?;
         }
-        return if module.first_call_in_child() { Ok(()) } else { Err(already()) };
+        return if module.take_inherited() { Ok(()) } else { Err(already()) };
     }
     {
-        let _changing = changing();
+        let _fork_guard = block_forks();
         log::set_up();
         trace_file::set_up();
     }
@@ -190,7 +190,7 @@ impl ProcessState {
 
     /// Replaces the module in all references.
     fn publish(&self, module: Option<Arc<Module>>) {
-        let _changing = read(&self.changes);
+        let _fork_guard = read(&self.changes);
         for reference in &self.references {
             *write(&reference.0) = current(module.as_ref());
         }
@@ -240,7 +240,7 @@ fn replace(current: *mut ProcessState, old: Option<&'static ProcessState>) {
             if token_directory::resets_on_fork(parents.slots()) {
                 return None;
             }
-            Some(Arc::new(Module::in_child(&parents)))
+            Some(Arc::new(Module::for_forked_child(&parents)))
         });
         PROCESS_STATE.store(ProcessState::new(module), Ordering::Release);
     }
@@ -269,7 +269,7 @@ thread_local! {
 fn register_fork_handlers() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        if token_directory::is_on() {
+        if token_directory::is_enabled() {
             unload::register_handler(|| {
                 let _ = std::panic::catch_unwind(|| finalize(false));
                 release_output_files();

@@ -18,7 +18,7 @@ use strongroom_wire::{AnnouncedCall, Argument, CallFacts, CallQuery, CallRecord}
 
 use crate::abi::{Call, RawMechanism, narrow, widen};
 use crate::device::{Target, call_details};
-use crate::lost_sessions::{self, Loss};
+use crate::lost_sessions::{self, LossCause};
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
@@ -69,7 +69,7 @@ impl<'a> WatchedCall<'a> {
     /// # Errors
     ///
     /// The error that the function must return.
-    pub(crate) fn announce(&mut self) -> Result<()> {
+    pub(crate) fn notify(&mut self) -> Result<()> {
         let Ok(module) = state::module() else { return Ok(()) };
         self.find_session_and_slot(&module);
         self.is_inherited =
@@ -80,7 +80,7 @@ impl<'a> WatchedCall<'a> {
         let can_fail =
             self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
         let question = match &self.session {
-            _ if !can_fail || self.call.asks_for_length() => CallQuery::Facts,
+            _ if !can_fail || self.call.is_length_query() => CallQuery::Facts,
             Some(session) if skip_announcement(session, function) => return Ok(()),
             Some(session) => {
                 let idle = lock(&session.last_call).elapsed();
@@ -106,22 +106,22 @@ impl<'a> WatchedCall<'a> {
     fn apply_losses(&self, module: &Module, error: Option<&Error>) -> Result<()> {
         let Some(slot) = &self.slot else { return Ok(()) };
         if self.has_restarted {
-            lost_sessions::lose_all(module, slot, Loss::Restart);
+            lost_sessions::close_all(module, slot, LossCause::Restart);
         }
 
         match (error, &self.session) {
             (Some(error), Some(_)) if error.code == ReturnCode::DEVICE_REMOVED => {
-                lost_sessions::lose_all(module, slot, Loss::Removal);
+                lost_sessions::close_all(module, slot, LossCause::Removal);
             }
             (Some(error), Some(session)) if error.message == IDLE_SESSION_ENDED => {
-                slot.lost_sessions.remember(session.handle(), Loss::Idle);
+                slot.lost_sessions.record(session.handle(), LossCause::Idle);
                 // Another thread may have closed the session.
                 let _ = module.close_session(narrow(session.handle())?);
             }
             (Some(error), _)
                 if error.message == NEEDS_REINITIALIZATION || error.message == HANDLES_CHANGED =>
             {
-                slot.rotation.renew();
+                slot.rotation.randomize();
             }
             _ => {}
         }
@@ -163,12 +163,12 @@ impl<'a> WatchedCall<'a> {
     /// # Errors
     ///
     /// The error that the function must return.
-    pub(crate) fn announce_initialization(&mut self, module: &Module) -> Result<()> {
+    pub(crate) fn notify_initialization(&mut self, module: &Module) -> Result<()> {
         self.announce_to(module.slots(), Scope::Module, CallQuery::Verdict)
     }
 
     /// Prepares the record of a `C_Initialize` that failed by itself, since the module is initialised already. No plan counts it.
-    pub(crate) fn note_refused_initialization(&mut self) {
+    pub(crate) fn prepare_rejected_initialization(&mut self) {
         if let (true, Ok(module)) = (self.clusters.is_empty(), state::module()) {
             // No fault happens after this question.
             let _ = self.announce_to(module.slots(), Scope::Module, CallQuery::Facts);
@@ -177,13 +177,13 @@ impl<'a> WatchedCall<'a> {
 
     /// Asks the daemons of slots, until one makes the call fail. It leaves out those without a plan, unless the call is recorded.
     fn announce_to(&mut self, slots: &[Arc<Slot>], scope: Scope, question: CallQuery) -> Result<()> {
-        let clients = slots.iter().filter_map(|slot| slot.connected());
+        let clients = slots.iter().filter_map(|slot| slot.existing_client());
         self.clusters = clients.map(|client| (client.clone(), CallFacts::default())).collect();
         self.is_recorded =
             trace_file::is_on() || self.clusters.iter().any(|(client, _)| client.wants_records());
         let is_recorded = self.is_recorded;
         if is_recorded {
-            call_details::begin();
+            call_details::start();
         }
 
         // A plan can change the number of slots.
@@ -199,13 +199,13 @@ impl<'a> WatchedCall<'a> {
             return Ok(());
         }
 
-        let (mechanism, key) = self.uses();
+        let (mechanism, key) = self.mechanism_and_key();
         self.mechanism = mechanism;
         let session = self.session.as_ref().map_or(0, |session| session.handle());
         let options = SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
         let (question, key) = match (&self.session, key) {
             (Some(session), Some(key)) if question == CallQuery::Facts => {
-                (question, session.slot().known_handle(key))
+                (question, session.slot().cluster_handle_if_known(key))
             }
             (Some(session), Some(key)) => match session.slot().cluster_handle(key) {
                 Ok(key) => (question, Some(key)),
@@ -238,7 +238,7 @@ impl<'a> WatchedCall<'a> {
     pub(crate) fn end(self, result: ReturnCode) {
         ANSWER.set(None);
         if let Some(session) = &self.session
-            && !self.call.asks_for_length()
+            && !self.call.is_length_query()
         {
             *lock(&session.last_call) = Instant::now();
         }
@@ -247,7 +247,7 @@ impl<'a> WatchedCall<'a> {
         }
 
         let function = self.call.function();
-        let mut arguments = self.call.recorded();
+        let mut arguments = self.call.recorded_arguments();
         let mut handles = Vec::new();
         if result == ReturnCode::OK {
             if function.stage() == Stage::Final
@@ -271,7 +271,7 @@ impl<'a> WatchedCall<'a> {
             record.note_inherited();
         }
         let target = self.slot.as_deref().map(|slot| Target { slot, session: self.session.as_deref() });
-        let record = call_details::complete(record.with_handles(&handles), self.call, target);
+        let record = call_details::complete_record(record.with_handles(&handles), self.call, target);
 
         if trace_file::is_on() {
             trace_file::write(&record);
@@ -289,16 +289,16 @@ impl<'a> WatchedCall<'a> {
     }
 
     /// Returns the mechanism and the key.
-    fn uses(&self) -> (Option<MechanismType>, Option<Handle>) {
+    fn mechanism_and_key(&self) -> (Option<MechanismType>, Option<Handle>) {
         let named = self.call.object().map(|handle| match &self.session {
-            Some(session) => session.slot().object(handle),
+            Some(session) => session.slot().resolve_handle(handle),
             None => Handle(widen(handle)),
         });
 
         // Another thread may be in a call with the same session.
         if let (Some(session), Some(init)) = (&self.session, self.call.function().continues().first())
-            && let Ok(operations) = session.ops.try_lock()
-            && let Some(running) = operations.begun_by(*init)
+            && let Ok(operations) = session.operations.try_lock()
+            && let Some(running) = operations.started_by(*init)
         {
             return (Some(running.mechanism), running.key.or(named));
         }
@@ -307,12 +307,12 @@ impl<'a> WatchedCall<'a> {
 }
 
 /// Reports whether a fault plan wants this answer for the present call.
-pub(crate) fn must_answer(answer: UnusualAnswer) -> bool {
+pub(crate) fn plan_demands(answer: UnusualAnswer) -> bool {
     ANSWER.get() == Some(answer)
 }
 
 /// Lets a call begin without an announcement if possible, and returns true then.
 fn skip_announcement(session: &Session, function: Function) -> bool {
     !session.had_fault.load(Ordering::Relaxed)
-        && session.slot().connected().is_some_and(|client| client.skip_announcement(function.name()))
+        && session.slot().existing_client().is_some_and(|client| client.skip_announcement(function.name()))
 }

@@ -12,7 +12,7 @@ use strongroom_wire::{Argument, MAX_RECORDED_HANDLES, MAX_TEXT, TemplateValue};
 
 use super::params::message::{Aead, MessageParams};
 use super::template::Template;
-use super::{Block, InitializeArguments, RawMechanism, length, widen};
+use super::{InitializeArguments, ParamBlock, RawMechanism, to_usize, widen};
 
 /// The length of a single-part operation's input.
 pub(super) type DataLength = CK_ULONG;
@@ -100,7 +100,7 @@ impl<'a> Call<'a> {
             return None;
         };
         // SAFETY: guaranteed by the constructor's caller.
-        MessageParams::read(Aead::of(cipher)?, unsafe { Block::new(start, len) }).ok()
+        MessageParams::read(Aead::from_mechanism(cipher)?, unsafe { ParamBlock::new(start, len) }).ok()
     }
 
     /// Reports whether `C_OpenSession` has `Notify`.
@@ -114,7 +114,7 @@ impl<'a> Call<'a> {
     }
 
     /// Reports whether the application only asks for the length of an output.
-    pub(crate) fn asks_for_length(&self) -> bool {
+    pub(crate) fn is_length_query(&self) -> bool {
         self.output(true).is_some()
     }
 
@@ -137,7 +137,7 @@ impl<'a> Call<'a> {
 
     /// Returns the first handles that the function has returned, after it has succeeded.
     pub(crate) fn returned_handles(&self) -> Vec<u64> {
-        let count = self.returned_count().map_or(1, length).min(MAX_RECORDED_HANDLES);
+        let count = self.returned_count().map_or(1, to_usize).min(MAX_RECORDED_HANDLES);
 
         let mut handles = Vec::new();
         for argument in self.values() {
@@ -152,7 +152,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the arguments as a recording has them. Data and results are left out.
-    pub(crate) fn recorded(&self) -> Vec<(String, Argument)> {
+    pub(crate) fn recorded_arguments(&self) -> Vec<(String, Argument)> {
         let mut recorded = Vec::with_capacity(self.arguments.len());
         for (at, &(name, argument)) in self.arguments.iter().enumerate() {
             let value = match (argument, self.arguments.get(at + 1)) {

@@ -9,13 +9,13 @@ use std::marker::PhantomData;
 use cryptoki_sys::{CK_BYTE, CK_C_INITIALIZE_ARGS, CK_FLAGS, CK_ULONG};
 use strongroom_model::{Error, Result, ReturnCode};
 
-use super::{IS_NARROW, length};
+use super::{IS_NARROW, to_usize};
 
 /// The lowest length that no buffer has: the size of the address space. In 32 bits, it's the lowest number that a
 /// negative `int` turns into.
-pub(super) const ABSURD: usize = 1 << if IS_NARROW { 31 } else { 47 };
+pub(super) const IMPOSSIBLE_LEN: usize = 1 << if IS_NARROW { 31 } else { 47 };
 /// The message for such a length.
-pub(super) const TOO_LONG: &str = if IS_NARROW {
+pub(super) const IMPOSSIBLE_LEN_MESSAGE: &str = if IS_NARROW {
     "a length is negative, or 2 GiB or more"
 } else {
     "a length is larger than the address space"
@@ -23,24 +23,24 @@ pub(super) const TOO_LONG: &str = if IS_NARROW {
 
 /// Bytes from the application.
 #[derive(Clone, Copy)]
-pub(crate) struct In<'a> {
+pub(crate) struct InBytes<'a> {
     start: *const CK_BYTE,
     len: usize,
     life: PhantomData<&'a [u8]>,
 }
 
-impl<'a> In<'a> {
+impl<'a> InBytes<'a> {
     /// Wraps a pointer and a length from the application.
     ///
     /// # Safety
     ///
     /// If `start` isn't null, `len` bytes there are readable and unchanged during `'a`.
     pub(crate) unsafe fn new(start: *const CK_BYTE, len: CK_ULONG) -> Self {
-        Self { start, len: length(len), life: PhantomData }
+        Self { start, len: to_usize(len), life: PhantomData }
     }
 
     /// Wraps the module's own bytes.
-    pub(crate) const fn of(bytes: &'a [u8]) -> Self {
+    pub(crate) const fn from_slice(bytes: &'a [u8]) -> Self {
         Self { start: bytes.as_ptr(), len: bytes.len(), life: PhantomData }
     }
 
@@ -52,12 +52,12 @@ impl<'a> In<'a> {
     pub(crate) fn bytes(&self) -> Result<&'a [u8]> {
         match (self.start.is_null(), self.len) {
             (_, 0) => Ok(&[]),
-            (false, len) if len < ABSURD => {
+            (false, len) if len < IMPOSSIBLE_LEN => {
                 // SAFETY: guaranteed by the constructor's caller; the length is below isize::MAX.
                 Ok(unsafe { std::slice::from_raw_parts(self.start, len) })
             }
-            (true, _) => Err(bad("a pointer is NULL, but its length isn't 0")),
-            (false, _) => Err(bad(TOO_LONG)),
+            (true, _) => Err(bad_arguments("a pointer is NULL, but its length isn't 0")),
+            (false, _) => Err(bad_arguments(IMPOSSIBLE_LEN_MESSAGE)),
         }
     }
 
@@ -66,9 +66,9 @@ impl<'a> In<'a> {
     /// # Errors
     ///
     /// Those of [`Self::bytes`], and `ARGUMENTS_BAD` for more than `limit`.
-    pub(crate) fn at_most(&self, limit: usize) -> Result<&'a [u8]> {
+    pub(crate) fn bytes_at_most(&self, limit: usize) -> Result<&'a [u8]> {
         if self.len > limit {
-            return Err(bad(format!("{} bytes where at most {limit} are allowed", self.len)));
+            return Err(bad_arguments(format!("{} bytes where at most {limit} are allowed", self.len)));
         }
         self.bytes()
     }
@@ -81,7 +81,7 @@ impl<'a> In<'a> {
 
 /// A pointer to a structure or number from the application.
 #[derive(Clone, Copy)]
-pub(crate) struct Src<T>(*const T);
+pub(crate) struct InPtr<T>(*const T);
 
 /// What the module uses of `CK_C_INITIALIZE_ARGS`.
 #[derive(Default)]
@@ -104,7 +104,7 @@ impl InitializeArguments {
     /// `arguments` is null or points to the structure. A pointer in `pReserved` is one to a string, since
     /// nothing else has been in use.
     pub(super) unsafe fn read(arguments: *const c_void) -> Self {
-        let Some(ck) = Src(arguments.cast::<CK_C_INITIALIZE_ARGS>()).get() else { return Self::default() };
+        let Some(ck) = InPtr(arguments.cast::<CK_C_INITIALIZE_ARGS>()).get() else { return Self::default() };
 
         Self {
             // The braces copy the fields, since the structure is packed on Windows.
@@ -153,7 +153,7 @@ unsafe fn string_after(prefix: &CStr, text: *const u8) -> Option<Vec<u8>> {
     None
 }
 
-impl<T: Copy> Src<T> {
+impl<T: Copy> InPtr<T> {
     /// Wraps a pointer from the application.
     ///
     /// # Safety
@@ -174,19 +174,19 @@ impl<T: Copy> Src<T> {
     /// # Errors
     ///
     /// `ARGUMENTS_BAD` for a null pointer.
-    pub(crate) fn demand(&self) -> Result<T> {
-        self.get().ok_or_else(|| bad("a pointer to a structure is NULL"))
+    pub(crate) fn get_required(&self) -> Result<T> {
+        self.get().ok_or_else(|| bad_arguments("a pointer to a structure is NULL"))
     }
 }
 
 /// A structure with parameters. Its type depends on the mechanism.
 #[derive(Clone, Copy)]
-pub(crate) struct Block {
+pub(crate) struct ParamBlock {
     start: *const u8,
     len: CK_ULONG,
 }
 
-impl Block {
+impl ParamBlock {
     /// Wraps a pointer and a length from the application.
     ///
     /// # Safety
@@ -208,14 +208,14 @@ impl Block {
     ///
     /// Any bytes must be a valid `T`, as for structures of integers and pointers.
     pub(crate) unsafe fn structure<T: Copy>(self) -> Option<T> {
-        let fits = !self.start.is_null() && length(self.len) == size_of::<T>();
+        let fits = !self.start.is_null() && to_usize(self.len) == size_of::<T>();
         // SAFETY: the constructor's caller guarantees that many bytes.
         fits.then(|| unsafe { self.start.cast::<T>().read_unaligned() })
     }
 }
 
 /// Returns the error for arguments that violate the standard.
-pub(crate) fn bad(message: impl Into<String>) -> Error {
+pub(crate) fn bad_arguments(message: impl Into<String>) -> Error {
     Error::new(ReturnCode::ARGUMENTS_BAD, message)
 }
 
@@ -225,19 +225,22 @@ mod tests {
 
     #[test]
     fn impossible_lengths_are_refused() {
-        let code = |input: In<'_>| input.bytes().unwrap_err().code;
+        let code = |input: InBytes<'_>| input.bytes().unwrap_err().code;
         // SAFETY: null pointers and absurd lengths are never read.
         unsafe {
-            assert_eq!(In::new(std::ptr::null(), 0).bytes().unwrap(), b"");
-            assert_eq!(code(In::new(std::ptr::null(), 1)), ReturnCode::ARGUMENTS_BAD);
-            assert_eq!(code(In::new(b"x".as_ptr(), CK_ULONG::MAX)), ReturnCode::ARGUMENTS_BAD);
-            assert_eq!(code(In::new(b"x".as_ptr(), 1 << (CK_ULONG::BITS - 1))), ReturnCode::ARGUMENTS_BAD);
+            assert_eq!(InBytes::new(std::ptr::null(), 0).bytes().unwrap(), b"");
+            assert_eq!(code(InBytes::new(std::ptr::null(), 1)), ReturnCode::ARGUMENTS_BAD);
+            assert_eq!(code(InBytes::new(b"x".as_ptr(), CK_ULONG::MAX)), ReturnCode::ARGUMENTS_BAD);
             assert_eq!(
-                code(In::new(b"x".as_ptr(), crate::abi::narrow_limit(1 << 62))),
+                code(InBytes::new(b"x".as_ptr(), 1 << (CK_ULONG::BITS - 1))),
                 ReturnCode::ARGUMENTS_BAD
             );
-            assert_eq!(In::new(b"xy".as_ptr(), 2).at_most(2).unwrap(), b"xy");
-            assert!(In::new(b"xy".as_ptr(), 2).at_most(1).is_err());
+            assert_eq!(
+                code(InBytes::new(b"x".as_ptr(), crate::abi::narrow_limit(1 << 62))),
+                ReturnCode::ARGUMENTS_BAD
+            );
+            assert_eq!(InBytes::new(b"xy".as_ptr(), 2).bytes_at_most(2).unwrap(), b"xy");
+            assert!(InBytes::new(b"xy".as_ptr(), 2).bytes_at_most(1).is_err());
         }
     }
 
@@ -246,8 +249,11 @@ mod tests {
         let room = [0u8, 7, 0, 0, 0, 0, 0, 0, 0];
         // SAFETY: the 8 bytes after the first are inside `room`.
         unsafe {
-            assert_eq!(Src::new(room.as_ptr().wrapping_add(1).cast::<CK_ULONG>()).demand().unwrap(), 7);
-            assert!(Src::<CK_ULONG>::new(std::ptr::null()).get().is_none());
+            assert_eq!(
+                InPtr::new(room.as_ptr().wrapping_add(1).cast::<CK_ULONG>()).get_required().unwrap(),
+                7
+            );
+            assert!(InPtr::<CK_ULONG>::new(std::ptr::null()).get().is_none());
         }
     }
 }

@@ -6,7 +6,7 @@ use cryptoki_sys::{CK_FLAGS, CK_INTERFACE, CK_RV, CK_ULONG, CK_UTF8CHAR, CK_VERS
 use strongroom_model::{Function, Result, ReturnCode};
 
 use super::function_lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
-use super::{Call, Dest, List, Src, bare};
+use super::{Call, InPtr, OutList, OutPtr, standalone};
 use crate::device;
 
 /// The name of the standard's interface.
@@ -52,8 +52,8 @@ impl Interface {
 #[allow(non_snake_case)]
 pub(crate) unsafe extern "C" fn C_GetInterfaceList(list: *mut CK_INTERFACE, count: *mut CK_ULONG) -> CK_RV {
     // SAFETY: guaranteed by the caller.
-    let list = unsafe { List::new(list, count) };
-    bare(&Call::without_arguments(Function::C_GetInterfaceList), || {
+    let list = unsafe { OutList::new(list, count) };
+    standalone(&Call::without_arguments(Function::C_GetInterfaceList), || {
         list.fill(&offered().map(|interface| interface.0).collect::<Vec<_>>())
     })
 }
@@ -74,8 +74,10 @@ pub(crate) unsafe extern "C" fn C_GetInterface(
     // SAFETY: not null, so the caller guarantees a C string.
     let name = (!name.is_null()).then(|| unsafe { CStr::from_ptr(name.cast()) });
     // SAFETY: guaranteed by the caller.
-    let (version, interface) = unsafe { (Src::new(version.cast_const()), Dest::new(interface)) };
-    bare(&Call::without_arguments(Function::C_GetInterface), || get(name, version.get(), flags, &interface))
+    let (version, interface) = unsafe { (InPtr::new(version.cast_const()), OutPtr::new(interface)) };
+    standalone(&Call::without_arguments(Function::C_GetInterface), || {
+        get(name, version.get(), flags, &interface)
+    })
 }
 
 /// Finds an interface. Returns `ARGUMENTS_BAD` if there is none; applications then ask for an older version,
@@ -84,9 +86,9 @@ fn get(
     name: Option<&CStr>,
     version: Option<CK_VERSION>,
     flags: CK_FLAGS,
-    output: &Dest<*mut CK_INTERFACE>,
+    output: &OutPtr<*mut CK_INTERFACE>,
 ) -> Result<()> {
-    output.check()?;
+    output.check_not_null()?;
     let numbers = |version: CK_VERSION| (version.major, version.minor);
     let fits = |interface: &&Interface| {
         name.is_none_or(|name| name == NAME)

@@ -7,8 +7,8 @@ use strongroom_model::function::{Operation, Stage};
 use strongroom_model::{Blob, Error, Function, MechanismType, Result, ReturnCode};
 
 use super::params::message::{Aead, MessageParams};
-use super::params::{self, ParamOutputs, Parsed};
-use super::{Block, OutBuffer, length, widen};
+use super::params::{self, ParamOutputs, ParsedMechanism};
+use super::{OutBuffer, ParamBlock, to_usize, widen};
 
 /// A mechanism that is still the application's. Its type and the function decide which structure its
 /// parameter is, and no method follows the pointers of another one.
@@ -39,7 +39,7 @@ impl RawMechanism<'_> {
     }
 
     pub(crate) fn parameter_len(self) -> usize {
-        length(self.ck().ulParameterLen)
+        to_usize(self.ck().ulParameterLen)
     }
 
     /// Copies the mechanism with its parameters.
@@ -47,7 +47,7 @@ impl RawMechanism<'_> {
     /// # Errors
     ///
     /// Those of [`params::parse`].
-    pub(crate) fn parse(self) -> Result<Parsed> {
+    pub(crate) fn parse(self) -> Result<ParsedMechanism> {
         let verifies =
             matches!(self.function.operation(), Some(Operation::Verify | Operation::VerifyRecover));
         // SAFETY: the constructor's caller guarantees the usual structure.
@@ -55,17 +55,17 @@ impl RawMechanism<'_> {
     }
 
     /// As [`Self::parse`], and finds the outputs in the parameters.
-    pub(crate) fn parse_with_outputs(self) -> Result<(Parsed, ParamOutputs)> {
+    pub(crate) fn parse_with_outputs(self) -> Result<(ParsedMechanism, ParamOutputs)> {
         let parsed = self.parse()?;
         // SAFETY: `parse` has accepted the structure.
-        let outputs = unsafe { ParamOutputs::of(self.ck(), &parsed)? };
+        let outputs = unsafe { ParamOutputs::find(self.ck(), &parsed)? };
         Ok((parsed, outputs))
     }
 
     /// Returns the cipher, for a function that has parameters for each message.
     pub(crate) fn aead(self) -> Result<Aead> {
         let kind = self.kind();
-        Aead::of(kind).ok_or_else(|| {
+        Aead::from_mechanism(kind).ok_or_else(|| {
             Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} has no parameters for each message"))
         })
     }
@@ -80,7 +80,7 @@ impl RawMechanism<'_> {
 
     /// Reads `CK_GCM_WRAP_PARAMS` or `CK_CCM_WRAP_PARAMS` with its associated data, if the mechanism has one.
     pub(crate) fn wrap_params(self) -> Result<Option<(MessageParams, Blob)>> {
-        match (self.function, Aead::of(self.kind())) {
+        match (self.function, Aead::from_mechanism(self.kind())) {
             (Function::C_WrapKey | Function::C_UnwrapKey, Some(aead)) => {
                 MessageParams::read_for_wrapping(aead, self.block())
             }
@@ -110,7 +110,7 @@ impl RawMechanism<'_> {
     /// It can be written to as long as the result lives, which PKCS#11 doesn't require.
     pub(crate) unsafe fn gcm_iv_buffer(self) -> Result<OutBuffer> {
         // SAFETY: as in `gcm_iv`, and guaranteed by the caller.
-        unsafe { params::iv_room(self.gcm()?) }
+        unsafe { params::gcm_iv_buffer(self.gcm()?) }
     }
 
     fn ck(self) -> CK_MECHANISM {
@@ -134,8 +134,8 @@ impl RawMechanism<'_> {
         Ok(self.ck())
     }
 
-    fn block(self) -> Block {
+    fn block(self) -> ParamBlock {
         // SAFETY: guaranteed by the constructor's caller.
-        unsafe { Block::new(self.ck().pParameter, self.ck().ulParameterLen) }
+        unsafe { ParamBlock::new(self.ck().pParameter, self.ck().ulParameterLen) }
     }
 }

@@ -29,16 +29,16 @@ use crate::watched::WatchedCall;
 use crate::{lost_sessions, state};
 
 pub(crate) use call::Call;
-pub(crate) use input::{Block, In, InitializeArguments, Src};
+pub(crate) use input::{InBytes, InPtr, InitializeArguments, ParamBlock};
 pub(crate) use mechanism::RawMechanism;
 #[cfg(test)]
 pub(crate) use numbers::ulong;
-pub(crate) use numbers::{IS_NARROW, length, narrow, narrow_limit, narrow_value, widen, widen_value};
-pub(crate) use output::{Dest, List, Out, OutBuffer};
+pub(crate) use numbers::{IS_NARROW, narrow, narrow_limit, narrow_value, to_usize, widen, widen_value};
+pub(crate) use output::{OutBuffer, OutBytes, OutList, OutPtr};
 
 /// Defines entry points. The first word names the function below that runs the body.
 ///
-/// The body runs inside `unsafe`, so it can create [`In`], [`Out`], [`Src`], [`Dest`] and templates from the
+/// The body runs inside `unsafe`, so it can create [`InBytes`], [`OutBytes`], [`InPtr`], [`OutPtr`] and templates from the
 /// arguments; a mechanism is wrapped already. The application guarantees that these are valid. So a body only
 /// wraps the arguments and passes them to safe functions: checks and decisions belong there.
 macro_rules! entry_points {
@@ -71,13 +71,13 @@ macro_rules! entry_points {
 pub(crate) use entry_points;
 
 /// Runs the body of a function of a session, through the session's device.
-fn of_session(call: &Call<'_>, mut body: impl FnMut(&Session) -> Result<()>) -> CK_RV {
+fn with_session(call: &Call<'_>, mut body: impl FnMut(&Session) -> Result<()>) -> CK_RV {
     in_session(call, &mut body)
 }
 
 /// Isn't generic, so that it isn't compiled again for each function.
 fn in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> CK_RV {
-    bare(call, || {
+    standalone(call, || {
         let module = state::module()?;
         let handle = call.session().unwrap_or_default();
         let session = module.session(handle)?;
@@ -87,22 +87,22 @@ fn in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> 
             module.session(handle)?;
         }
 
-        let result = session.device().run(call, Target::of(&session), &mut || body(&session));
+        let result = session.device().run(call, Target::for_session(&session), &mut || body(&session));
         if result.as_ref().is_err_and(|error| error.code == ReturnCode::DEVICE_REMOVED) {
-            lost_sessions::after_refusal(&module, session.slot(), session.client());
+            lost_sessions::after_device_removed(&module, session.slot(), session.client());
         }
         result
     })
 }
 
 /// Runs the body of another function that needs `C_Initialize`, through the device of its slot if it has one.
-fn of_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Result<()>) -> CK_RV {
+fn with_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Result<()>) -> CK_RV {
     // It can be the first to use a cluster.
     if !call.function().is_local() {
         observe(|| state::module().iter().for_each(|module| module.look_for_daemons()));
     }
 
-    bare(call, || {
+    standalone(call, || {
         let module = state::module()?;
         let slot = match (call.slot(), module.slots()) {
             (Some(id), _) => module.slot(id).ok(),
@@ -127,14 +127,14 @@ fn initializing(
 ) -> CK_RV {
     let mut watched = WatchedCall::new(call);
     let result = run(call.function(), || {
-        body(&mut |module| watched.announce_initialization(module))
-            .inspect_err(|_| watched.note_refused_initialization())
+        body(&mut |module| watched.notify_initialization(module))
+            .inspect_err(|_| watched.prepare_rejected_initialization())
     });
     finish(watched, &result)
 }
 
 /// Runs the body of a function that works before `C_Initialize`.
-fn bare(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
+fn standalone(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
     if !strongroom_client::is_watched() {
         let Err(error) = run(call.function(), body) else { return narrow_code(ReturnCode::OK) };
         observe(|| WatchedCall::new(call).report_failure(&error));
@@ -142,7 +142,7 @@ fn bare(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
     }
 
     let mut watched = WatchedCall::new(call);
-    let result = run(call.function(), || watched.announce().and_then(|()| body()));
+    let result = run(call.function(), || watched.notify().and_then(|()| body()));
     finish(watched, &result)
 }
 

@@ -25,7 +25,7 @@ pub(crate) fn widen(number: CK_ULONG) -> u64 {
 
 /// Converts a length or a count from the application.
 #[inline]
-pub(crate) fn length(number: CK_ULONG) -> usize {
+pub(crate) fn to_usize(number: CK_ULONG) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 

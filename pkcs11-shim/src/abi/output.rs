@@ -5,17 +5,17 @@ use cryptoki_sys::{CK_BYTE, CK_ULONG};
 use strongroom_model::{Blob, Result, ReturnCode};
 use strongroom_wire::{DATA_CAPACITY, Destination, VolatileSlice};
 
-use super::input::{ABSURD, In, TOO_LONG, bad};
-use super::{length, narrow};
+use super::input::{IMPOSSIBLE_LEN, IMPOSSIBLE_LEN_MESSAGE, InBytes, bad_arguments};
+use super::{narrow, to_usize};
 
 /// An output buffer and its length. The application may first ask for the length and then pass a buffer (PKCS#11 3.2,
 /// section 5.2).
-pub(crate) struct Out {
+pub(crate) struct OutBytes {
     start: *mut CK_BYTE,
     len: *mut CK_ULONG,
 }
 
-impl Out {
+impl OutBytes {
     /// Wraps the pointers from the application.
     ///
     /// # Safety
@@ -30,12 +30,12 @@ impl Out {
     /// # Errors
     ///
     /// `ARGUMENTS_BAD` if the pointer to the length is null.
-    pub(crate) fn is_query(&self) -> Result<bool> {
+    pub(crate) fn is_length_query(&self) -> Result<bool> {
         self.capacity().map(|capacity| capacity.is_none())
     }
 
     /// Reports whether the pointer to the length is null.
-    pub(crate) fn is_absent(&self) -> bool {
+    pub(crate) fn has_null_len(&self) -> bool {
         self.len.is_null()
     }
 
@@ -46,7 +46,7 @@ impl Out {
     /// `ARGUMENTS_BAD` if the pointer to the length is null.
     pub(crate) fn capacity(&self) -> Result<Option<CK_ULONG>> {
         if self.len.is_null() {
-            return Err(bad("the pointer to the output's length is NULL"));
+            return Err(bad_arguments("the pointer to the output's length is NULL"));
         }
         if self.start.is_null() {
             return Ok(None);
@@ -62,9 +62,9 @@ impl Out {
     /// # Errors
     ///
     /// `BUFFER_TOO_SMALL`, after setting the length; `ARGUMENTS_BAD` if the pointer to the length is null.
-    pub(crate) fn size(&self, needed: usize) -> Result<bool> {
+    pub(crate) fn negotiate_len(&self, needed: usize) -> Result<bool> {
         let (size, result) = match self.capacity()? {
-            Some(capacity) if length(capacity) >= needed => return Ok(true),
+            Some(capacity) if to_usize(capacity) >= needed => return Ok(true),
             Some(_) => (needed, Err(ReturnCode::BUFFER_TOO_SMALL.into())),
             // PyKCS11 passes a null pointer again after a length of 0, and would never stop.
             None => (needed.max(1), Ok(false)),
@@ -84,7 +84,7 @@ impl Out {
     pub(crate) fn destination(&self, input: &[u8]) -> Result<Option<Destination<'_>>> {
         let Some(capacity) = self.capacity()? else { return Ok(None) };
         // An application may state more than any buffer can have.
-        let len = length(capacity).min(DATA_CAPACITY);
+        let len = to_usize(capacity).min(DATA_CAPACITY);
         let (start, input) = (self.start.addr(), input.as_ptr_range());
         if start < input.end.addr() && input.start.addr() < start.saturating_add(len) {
             return Ok(None);
@@ -95,7 +95,7 @@ impl Out {
 
     /// Writes the number of bytes that [`Self::destination`] has received. Returns false if there are none.
     pub(crate) fn accept(&self, destination: &Destination<'_>) -> bool {
-        let is_filled = destination.filled() > 0 && !self.is_absent();
+        let is_filled = destination.filled() > 0 && !self.has_null_len();
         if is_filled {
             let filled =
                 narrow(destination.filled()).expect("a destination is at most as long as its buffer");
@@ -109,9 +109,9 @@ impl Out {
     ///
     /// # Errors
     ///
-    /// Those of [`Self::size`].
+    /// Those of [`Self::negotiate_len`].
     pub(crate) fn fill(&self, bytes: &[u8]) -> Result<()> {
-        if self.size(bytes.len())? {
+        if self.negotiate_len(bytes.len())? {
             let len = narrow(bytes.len())?;
             // SAFETY: size() has checked that neither pointer is null and that the bytes fit. copy() allows
             // overlapping memory.
@@ -125,9 +125,9 @@ impl Out {
 }
 
 /// A pointer to memory for a structure, a number, or several of them.
-pub(crate) struct Dest<T>(*mut T);
+pub(crate) struct OutPtr<T>(*mut T);
 
-impl<T: Copy> Dest<T> {
+impl<T: Copy> OutPtr<T> {
     /// Wraps a pointer from the application.
     ///
     /// # Safety
@@ -142,8 +142,8 @@ impl<T: Copy> Dest<T> {
     /// # Errors
     ///
     /// `ARGUMENTS_BAD` for a null pointer.
-    pub(crate) fn check(&self) -> Result<()> {
-        if self.0.is_null() { Err(bad("the pointer to the result is NULL")) } else { Ok(()) }
+    pub(crate) fn check_not_null(&self) -> Result<()> {
+        if self.0.is_null() { Err(bad_arguments("the pointer to the result is NULL")) } else { Ok(()) }
     }
 
     /// Reports whether the pointer is null.
@@ -166,7 +166,7 @@ impl<T: Copy> Dest<T> {
     ///
     /// `ARGUMENTS_BAD` for a null pointer.
     pub(crate) fn put_all(&self, values: &[T]) -> Result<()> {
-        self.check()?;
+        self.check_not_null()?;
         // SAFETY: not null, so guaranteed by the constructor's caller. Bytes have no alignment.
         unsafe { std::ptr::copy(values.as_ptr().cast::<u8>(), self.0.cast::<u8>(), size_of_val(values)) };
         Ok(())
@@ -200,9 +200,11 @@ impl OutBuffer {
     /// `ARGUMENTS_BAD` for a null pointer with a length, and for an impossible length.
     pub(crate) fn len(&self) -> Result<usize> {
         if self.start.is_null() && self.len > 0 {
-            return Err(bad("the pointer to a buffer is NULL, but its length isn't 0"));
+            return Err(bad_arguments("the pointer to a buffer is NULL, but its length isn't 0"));
         }
-        Some(length(self.len)).filter(|len| *len < ABSURD).ok_or_else(|| bad(TOO_LONG))
+        Some(to_usize(self.len))
+            .filter(|len| *len < IMPOSSIBLE_LEN)
+            .ok_or_else(|| bad_arguments(IMPOSSIBLE_LEN_MESSAGE))
     }
 
     /// Copies the content.
@@ -216,7 +218,7 @@ impl OutBuffer {
     /// Those of [`Self::len`].
     pub(crate) unsafe fn content(&self) -> Result<Blob> {
         // SAFETY: guaranteed by the caller; copied at once.
-        unsafe { In::new(self.start, self.len) }.bytes().map(Blob::from)
+        unsafe { InBytes::new(self.start, self.len) }.bytes().map(Blob::from)
     }
 
     /// Writes a part.
@@ -227,7 +229,7 @@ impl OutBuffer {
     pub(crate) fn put(&self, offset: usize, part: &[u8]) -> Result<()> {
         let len = self.len()?;
         if offset > len || part.len() > len - offset {
-            return Err(bad("the result is longer than the buffer"));
+            return Err(bad_arguments("the result is longer than the buffer"));
         }
         // SAFETY: it fits, and the constructor's caller guarantees the memory.
         unsafe { std::ptr::copy(part.as_ptr(), self.start.wrapping_add(offset), part.len()) };
@@ -235,13 +237,13 @@ impl OutBuffer {
     }
 }
 
-/// An output list and its length. As for [`Out`], the application may first ask for the length.
-pub(crate) struct List<T> {
-    items: Dest<T>,
+/// An output list and its length. As for [`OutBytes`], the application may first ask for the length.
+pub(crate) struct OutList<T> {
+    items: OutPtr<T>,
     count: *mut CK_ULONG,
 }
 
-impl<T: Copy> List<T> {
+impl<T: Copy> OutList<T> {
     /// Wraps the pointers from the application.
     ///
     /// # Safety
@@ -249,7 +251,7 @@ impl<T: Copy> List<T> {
     /// `count` is null or readable and writable; if `items` isn't null, `*count` items can be written there.
     pub(crate) const unsafe fn new(items: *mut T, count: *mut CK_ULONG) -> Self {
         // SAFETY: guaranteed by the caller.
-        Self { items: unsafe { Dest::new(items) }, count }
+        Self { items: unsafe { OutPtr::new(items) }, count }
     }
 
     /// Checks the pointer to the number of items. Call this before doing any work.
@@ -257,12 +259,16 @@ impl<T: Copy> List<T> {
     /// # Errors
     ///
     /// `ARGUMENTS_BAD` if the pointer is null.
-    pub(crate) fn check(&self) -> Result<()> {
-        if self.count.is_null() { Err(bad("the pointer to the number of items is NULL")) } else { Ok(()) }
+    pub(crate) fn check_not_null(&self) -> Result<()> {
+        if self.count.is_null() {
+            Err(bad_arguments("the pointer to the number of items is NULL"))
+        } else {
+            Ok(())
+        }
     }
 
     /// Reports whether the application only asks for the number of items.
-    pub(crate) fn only_counts(&self) -> bool {
+    pub(crate) fn is_count_query(&self) -> bool {
         self.items.is_null()
     }
 
@@ -272,7 +278,7 @@ impl<T: Copy> List<T> {
     ///
     /// `BUFFER_TOO_SMALL`, after setting the number; `ARGUMENTS_BAD` if the pointer to the number is null.
     pub(crate) fn fill(&self, items: &[T]) -> Result<()> {
-        self.check()?;
+        self.check_not_null()?;
         // SAFETY: not null, so guaranteed by the constructor's caller.
         let room = unsafe { self.count.read_unaligned() };
         let count = narrow(items.len())?;
@@ -306,7 +312,7 @@ mod tests {
             let mut len = 10;
             // SAFETY: both ranges are within `memory`, and nothing is written to them.
             let (out, input) = unsafe {
-                (Out::new(start.add(at), &raw mut len), std::slice::from_raw_parts(start.add(10), 10))
+                (OutBytes::new(start.add(at), &raw mut len), std::slice::from_raw_parts(start.add(10), 10))
             };
             let destination = out.destination(input).unwrap();
             assert_eq!(destination.is_some(), is_apart, "at {at}");
@@ -321,12 +327,12 @@ mod tests {
         let mut buffer = [0xaa; 4];
         // SAFETY: `len` points into `room`, the buffer has 4 bytes.
         unsafe {
-            let query = Out::new(std::ptr::null_mut(), len);
+            let query = OutBytes::new(std::ptr::null_mut(), len);
             query.fill(b"abc").unwrap();
             assert_eq!(len.read_unaligned(), 3);
 
             len.write_unaligned(2);
-            let out = Out::new(buffer.as_mut_ptr(), len);
+            let out = OutBytes::new(buffer.as_mut_ptr(), len);
             assert_eq!(out.fill(b"abc").unwrap_err().code, ReturnCode::BUFFER_TOO_SMALL);
             assert_eq!((len.read_unaligned(), buffer), (3, [0xaa; 4]));
 
@@ -334,7 +340,7 @@ mod tests {
             out.fill(b"abc").unwrap();
             assert_eq!((len.read_unaligned(), &buffer), (3, b"abc\xaa"));
 
-            let lost = Out::new(buffer.as_mut_ptr(), std::ptr::null_mut());
+            let lost = OutBytes::new(buffer.as_mut_ptr(), std::ptr::null_mut());
             assert_eq!(lost.fill(b"abc").unwrap_err().code, ReturnCode::ARGUMENTS_BAD);
         }
     }
@@ -346,16 +352,16 @@ mod tests {
         let mut count = 9;
         // SAFETY: two items behind `items` are inside `room`.
         unsafe {
-            List::<CK_ULONG>::new(std::ptr::null_mut(), &mut count).fill(&[5, 6]).unwrap();
+            OutList::<CK_ULONG>::new(std::ptr::null_mut(), &mut count).fill(&[5, 6]).unwrap();
             assert_eq!(count, 2);
             count = 1;
-            let list = List::new(items, &mut count);
+            let list = OutList::new(items, &mut count);
             assert_eq!(list.fill(&[5, 6]).unwrap_err().code, ReturnCode::BUFFER_TOO_SMALL);
             assert_eq!(count, 2);
-            List::new(items, &mut count).fill(&[5, 6]).unwrap();
+            OutList::new(items, &mut count).fill(&[5, 6]).unwrap();
             assert_eq!((items.read_unaligned(), items.wrapping_add(1).read_unaligned()), (5, 6));
-            assert!(List::new(items, std::ptr::null_mut()).fill(&[]).is_err());
-            assert!(Dest::<CK_ULONG>::new(std::ptr::null_mut()).put(1).is_err());
+            assert!(OutList::new(items, std::ptr::null_mut()).fill(&[]).is_err());
+            assert!(OutPtr::<CK_ULONG>::new(std::ptr::null_mut()).put(1).is_err());
         }
     }
 

@@ -24,12 +24,17 @@ struct Notes {
 }
 
 /// Begins to take notes about this thread's call.
-pub(crate) fn begin() {
+pub(crate) fn start() {
     NOTES.with(|notes| notes.replace(Some(Notes::default())));
 }
 
 /// Notes a request that has succeeded, as it was before the slot's device adapted it.
-pub(crate) fn request(session: &Session, request: &Request, long_data: &[u8], answer: Option<&NodeResponse>) {
+pub(crate) fn record_request(
+    session: &Session,
+    request: &Request,
+    long_data: &[u8],
+    answer: Option<&NodeResponse>,
+) {
     let is_recorded = change(|notes| notes.node = answer.map(|answer| answer.node));
 
     if is_recorded && session.client().has_forecasts() {
@@ -38,17 +43,17 @@ pub(crate) fn request(session: &Session, request: &Request, long_data: &[u8], an
     }
 }
 
-pub(super) fn twin_refusal(text: &str) {
+pub(super) fn record_twin_rejection(text: &str) {
     change(|notes| notes.twin_refusals.push(text.to_owned()));
 }
 
 /// Adds the notes to the record of a call that has ended.
-pub(crate) fn complete(record: CallRecord, call: &Call<'_>, target: Option<Target<'_>>) -> CallRecord {
+pub(crate) fn complete_record(record: CallRecord, call: &Call<'_>, target: Option<Target<'_>>) -> CallRecord {
     let notes = NOTES.with(|notes| notes.take()).unwrap_or_default();
 
     let mut objections = Vec::new();
     if let Some(target) = target
-        && target.slot.connected().is_some_and(|client| client.has_forecasts())
+        && target.slot.existing_client().is_some_and(|client| client.has_forecasts())
     {
         if record.result == ReturnCode::OK {
             // AWS's library checks a call before it sends any request.

@@ -33,7 +33,7 @@ impl DeviceChoice {
     /// Those of [`TwinDevice::load`].
     pub(crate) fn configure(&self, cluster: &ClusterConfig) -> Result<()> {
         if let Some(twin) = TwinDevice::load(cluster)? {
-            let _changing = state::changing();
+            let _fork_guard = state::block_forks();
             self.twin.get_or_init(|| Arc::new(twin));
             *write(&self.chosen) = None;
         }
@@ -41,8 +41,8 @@ impl DeviceChoice {
     }
 
     /// Returns the choice for a forked child.
-    pub(crate) fn in_child(&self) -> Self {
-        let twin = self.twin.get().map(|twin| OnceLock::from(Arc::new(twin.in_child())));
+    pub(crate) fn for_forked_child(&self) -> Self {
+        let twin = self.twin.get().map(|twin| OnceLock::from(Arc::new(twin.for_forked_child())));
         Self { twin: twin.unwrap_or_default(), ..Self::default() }
     }
 
@@ -69,7 +69,7 @@ impl Slot {
             (None, None) => Arc::new(Plain),
         };
 
-        self.rotation.set(settings.has(Quirk::PerProcessHandles));
+        self.rotation.set_per_process(settings.has(Quirk::PerProcessHandles));
         *chosen = Some((settings, device.clone()));
         device
     }
@@ -81,11 +81,11 @@ pub(crate) fn library_info() -> CK_INFO {
     let cryptoki = CK_VERSION { major, minor };
 
     if cloudhsm::identity::is_for_module() {
-        cloudhsm::identity::library()
-    } else if token_directory::is_on() {
-        softhsm::identity::library(cryptoki)
+        cloudhsm::identity::library_info()
+    } else if token_directory::is_enabled() {
+        softhsm::identity::library_info(cryptoki)
     } else {
-        slot::info::library(cryptoki)
+        slot::info::library_info(cryptoki)
     }
 }
 
@@ -102,14 +102,14 @@ pub(crate) fn cryptoki_version() -> (u8, u8) {
 /// A client chooses its interface before `C_Initialize`, when the module may not know its devices yet.
 /// SunPKCS11 takes an interface of version 3 as the promise of `C_SessionCancel`, and has no fallback. With
 /// the real device, SunPKCS11 would get version 2.40 and cancel in another way.
-pub(crate) fn comes_with_version_3(function: Function) -> bool {
+pub(crate) fn is_required_by_version_3(function: Function) -> bool {
     function == Function::C_SessionCancel
 }
 
 /// Returns the error for a slot that doesn't exist, which says how the others are numbered.
 pub(crate) fn unknown_slot(module: &Module, id: CK_SLOT_ID) -> Error {
     let code = ReturnCode::SLOT_ID_INVALID;
-    if token_directory::is_on() {
+    if token_directory::is_enabled() {
         return Error::new(code, format!("there is no slot {id}; `softhsm2-util --show-slots` lists them"));
     }
 

@@ -16,10 +16,10 @@ use strongroom_model::{AttributeType, Attributes, Error, MechanismType, Result, 
 use strongroom_wire::{MechanismEntry, Request};
 
 pub(crate) use self::choice::{
-    DeviceChoice, comes_with_version_3, cryptoki_version, library_info, unknown_slot,
+    DeviceChoice, cryptoki_version, is_required_by_version_3, library_info, unknown_slot,
 };
 pub(crate) use self::cloudhsm::startup::Startup;
-pub(crate) use self::twin::Deferred;
+pub(crate) use self::twin::DeferredRejections;
 use crate::abi::Call;
 use crate::module::Module;
 use crate::session::Session;
@@ -34,13 +34,13 @@ pub(crate) trait Device: Send + Sync {
     fn describe_token(&self, _module: &Module, _slot: &Slot, _info: &mut CK_TOKEN_INFO) {}
 
     /// Returns the mechanisms that it lists, given those of the nodes.
-    fn mechanisms(&self, of_nodes: &[MechanismEntry]) -> Vec<MechanismEntry> {
-        of_nodes.to_vec()
+    fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
+        node_mechanisms.to_vec()
     }
 
     /// Returns the result of `C_GetMechanismInfo`.
-    fn mechanism(&self, of_nodes: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
-        of_nodes.iter().copied().find(|entry| entry.kind == kind.0).ok_or_else(|| unlisted(kind))
+    fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
+        node_mechanisms.iter().copied().find(|entry| entry.kind == kind.0).ok_or_else(|| unlisted(kind))
     }
 
     /// Refuses a call for its function or its arguments. It changes nothing, and sends no request.
@@ -96,8 +96,13 @@ pub(crate) trait Device: Send + Sync {
     }
 
     /// Reports whether an `Init` function refuses a mechanism, given those of the nodes.
-    fn lacks(&self, of_nodes: &[MechanismEntry], kind: MechanismType, purpose: u64) -> bool {
-        !of_nodes.iter().any(|entry| entry.kind == kind.0 && entry.flags & purpose != 0)
+    fn rejects_mechanism(
+        &self,
+        node_mechanisms: &[MechanismEntry],
+        kind: MechanismType,
+        purpose: u64,
+    ) -> bool {
+        !node_mechanisms.iter().any(|entry| entry.kind == kind.0 && entry.flags & purpose != 0)
     }
 }
 
@@ -112,7 +117,7 @@ pub(crate) struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    pub(crate) fn of(session: &'a Session) -> Self {
+    pub(crate) fn for_session(session: &'a Session) -> Self {
         Self { slot: session.slot(), session: Some(session) }
     }
 }

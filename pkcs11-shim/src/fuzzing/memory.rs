@@ -12,7 +12,7 @@ const HUGE: [u64; 6] = [1 << 24, 1 << 32, 1 << 47, 1 << 61, i64::MAX as u64 + 1,
 /// The deepest nesting of templates, which is deeper than the module allows.
 const DEPTH: usize = 6;
 /// Bytes of a `CK_ATTRIBUTE`.
-const ENTRY: usize = size_of::<CK_ATTRIBUTE>();
+const ATTRIBUTE_SIZE: usize = size_of::<CK_ATTRIBUTE>();
 
 /// The fuzzer's input. After its end come zeros.
 pub(super) struct Input<'a>(&'a [u8]);
@@ -101,13 +101,18 @@ impl Memory {
     ) -> (*mut CK_ATTRIBUTE, u64) {
         let count = match input.byte() % 16 {
             0 => return (ptr::null_mut(), input.number()),
-            1 => return (self.piece(input, ENTRY).cast(), HUGE[usize::from(input.byte()) % HUGE.len()]),
+            1 => {
+                return (
+                    self.piece(input, ATTRIBUTE_SIZE).cast(),
+                    HUGE[usize::from(input.byte()) % HUGE.len()],
+                );
+            }
             2 => usize::from(input.byte()) % 129,
             few => usize::from(few) % 9,
         };
         // Every other array is misaligned.
         let odd = usize::from(input.byte() % 2);
-        let start = self.keep(vec![0; count * ENTRY + odd].into_boxed_slice());
+        let start = self.keep(vec![0; count * ATTRIBUTE_SIZE + odd].into_boxed_slice());
         let start = start.wrapping_add(odd).cast::<CK_ATTRIBUTE>();
         self.arrays.push((start, count as u64));
         for at in 0..count {
@@ -142,7 +147,7 @@ impl Memory {
                 return if honest { (ptr::null_mut(), 0) } else { (self.piece(input, len), len as u64) };
             }
         };
-        let size = count.checked_mul(ENTRY as u64);
+        let size = count.checked_mul(ATTRIBUTE_SIZE as u64);
         // An application must pass the right length for a nested template that the module writes to.
         match size {
             Some(size) if size < HUGE[0] && !start.is_null() => (start.cast(), size),

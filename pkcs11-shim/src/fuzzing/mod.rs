@@ -17,7 +17,7 @@ use strongroom_wire::AttributeResult;
 
 use crate::abi::params::message::{Aead, MessageParams};
 use crate::abi::template::{AttributeQuery, Template};
-use crate::abi::{Block, RawMechanism};
+use crate::abi::{ParamBlock, RawMechanism};
 use memory::{Input, Memory};
 
 /// The allowed errors for a template.
@@ -44,7 +44,7 @@ pub fn template(input: &[u8]) {
             Ok(attributes) => check(&attributes),
             Err(error) => assert!(TEMPLATE_CODES.contains(&error.code), "{error:?}"),
         }
-        if let Ok(Some(wanted)) = template.wanted() {
+        if let Ok(Some(wanted)) = template.search_criteria() {
             check(&wanted);
         }
     } else {
@@ -53,7 +53,7 @@ pub fn template(input: &[u8]) {
         let query = unsafe { AttributeQuery::new(start, count) };
         if query.types().is_ok() {
             let pick = input.byte();
-            let _ = query.answer(|kind| answer(kind, pick));
+            let _ = query.write_results(|kind| answer(kind, pick));
         }
     }
 }
@@ -73,14 +73,14 @@ pub fn parameters(input: &[u8]) {
     let mechanism =
         unsafe { RawMechanism::new(Function::C_DeriveKey, &raw const ck) }.expect("it isn't null");
     match mechanism.parse_with_outputs() {
-        Ok((_, outputs)) => _ = black_box(outputs.gives_key()),
+        Ok((_, outputs)) => _ = black_box(outputs.returns_key()),
         Err(error) => {
             let code = error.code;
             let known = code == ReturnCode::MECHANISM_PARAM_INVALID || TEMPLATE_CODES.contains(&code);
             assert!(known, "{}: {error:?}", row.name);
         }
     }
-    if let Some(aead) = Aead::of(row.kind) {
+    if let Some(aead) = Aead::from_mechanism(row.kind) {
         message(aead, &mut memory, &mut input);
         wrapping(aead, &mut memory, &mut input);
     }
@@ -95,7 +95,7 @@ fn wrapping(aead: Aead, memory: &mut Memory, input: &mut Input<'_>) {
     };
     let (start, len) = memory.parameter(input, &[layout]);
     // SAFETY: the memory is as its own documentation says, and can be written to.
-    let block = unsafe { Block::new(start.cast_const().cast(), len) };
+    let block = unsafe { ParamBlock::new(start.cast_const().cast(), len) };
     if let Ok(Some((params, associated))) = MessageParams::read_for_wrapping(aead, block) {
         black_box((params.nonce().is_ok(), associated.len()));
         let _ = params.put_nonce(&vec![1; params.nonce_len()]);
@@ -106,7 +106,7 @@ fn wrapping(aead: Aead, memory: &mut Memory, input: &mut Input<'_>) {
 fn message(aead: Aead, memory: &mut Memory, input: &mut Input<'_>) {
     let (start, len) = memory.parameter(input, layouts::MESSAGE);
     // SAFETY: the memory is as its own documentation says, and can be written to.
-    let block = unsafe { Block::new(start.cast_const().cast(), len) };
+    let block = unsafe { ParamBlock::new(start.cast_const().cast(), len) };
     if let Ok(params) = MessageParams::read(aead, block) {
         black_box((params.nonce().is_ok(), params.tag().is_ok()));
         let _ = params.put_nonce(&vec![1; params.nonce_len()]);

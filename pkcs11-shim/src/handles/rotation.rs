@@ -20,21 +20,21 @@ const PLAUSIBLE: u64 = 1 << 24;
 static AFTER_FAULT: [AtomicU64; 64] = [const { AtomicU64::new(0) }; 64];
 
 /// Translates the handles of a slot.
-pub(crate) struct Rotation {
+pub(crate) struct HandleRotation {
     /// Zero if the handles are those of the cluster.
     offset: AtomicU64,
     after_fault: &'static AtomicU64,
 }
 
-impl Rotation {
+impl HandleRotation {
     /// Creates the rotation of the slot with this index.
-    pub(crate) fn of_slot(index: usize) -> Self {
+    pub(crate) fn for_slot(index: usize) -> Self {
         let after_fault = &AFTER_FAULT[index % AFTER_FAULT.len()];
         Self { offset: AtomicU64::new(after_fault.load(Ordering::Relaxed)), after_fault }
     }
 
     /// Says whether the handles differ in each process.
-    pub(crate) fn set(&self, is_per_process: bool) {
+    pub(crate) fn set_per_process(&self, is_per_process: bool) {
         let offset = match self.after_fault.load(Ordering::Relaxed) {
             0 if is_per_process => offset_of_process(),
             offset => offset,
@@ -43,25 +43,25 @@ impl Rotation {
     }
 
     /// Changes all handles, because a fault plan has invalidated them.
-    pub(crate) fn renew(&self) {
+    pub(crate) fn randomize(&self) {
         let offset = random_offset();
         self.after_fault.store(offset, Ordering::Relaxed);
         self.offset.store(offset, Ordering::Relaxed);
     }
 
     /// Returns the same offset for a forked child, which inherits the handles.
-    pub(crate) fn in_child(&self) -> Self {
+    pub(crate) fn for_forked_child(&self) -> Self {
         Self { offset: AtomicU64::new(self.offset()), after_fault: self.after_fault }
     }
 
     /// Returns the application's number for a handle of the cluster.
-    pub(crate) fn for_application(&self, handle: u64) -> u64 {
+    pub(crate) fn to_application(&self, handle: u64) -> u64 {
         rotate(handle, self.offset())
     }
 
     /// Returns the cluster's handle for a number of the application.
     #[inline]
-    pub(crate) fn for_cluster(&self, number: u64) -> u64 {
+    pub(crate) fn to_cluster(&self, number: u64) -> u64 {
         rotate(number, COUNT - self.offset())
     }
 
@@ -107,38 +107,38 @@ mod tests {
 
     #[test]
     fn rotation_is_reversible_and_spares_other_handles() {
-        let rotation = Rotation::of_slot(0);
-        assert_eq!([rotation.for_application(7), rotation.for_cluster(7)], [7, 7]);
-        rotation.set(true);
+        let rotation = HandleRotation::for_slot(0);
+        assert_eq!([rotation.to_application(7), rotation.to_cluster(7)], [7, 7]);
+        rotation.set_per_process(true);
         for handle in [1, 7, PLAUSIBLE, ROTATED.end - 1] {
-            let number = rotation.for_application(handle);
+            let number = rotation.to_application(handle);
             assert!(number != handle && ROTATED.contains(&number));
-            assert_eq!(rotation.in_child().for_cluster(number), handle);
+            assert_eq!(rotation.for_forked_child().to_cluster(number), handle);
         }
         for other in [0, ROTATED.end, u64::MAX] {
-            assert_eq!([rotation.for_application(other), rotation.for_cluster(other)], [other, other]);
+            assert_eq!([rotation.to_application(other), rotation.to_cluster(other)], [other, other]);
         }
     }
 
     #[test]
     fn restart_changes_the_handles_of_one_slot_beyond_finalize() {
-        let rotation = Rotation::of_slot(62);
-        rotation.renew();
-        let first = rotation.for_application(7);
-        rotation.renew();
+        let rotation = HandleRotation::for_slot(62);
+        rotation.randomize();
+        let first = rotation.to_application(7);
+        rotation.randomize();
 
-        let initialized_again = Rotation::of_slot(62);
-        initialized_again.set(false);
-        assert_eq!(initialized_again.for_application(7), rotation.for_application(7));
-        assert!(![7, first].contains(&rotation.for_application(7)));
-        assert_eq!(Rotation::of_slot(63).for_application(7), 7);
+        let initialized_again = HandleRotation::for_slot(62);
+        initialized_again.set_per_process(false);
+        assert_eq!(initialized_again.to_application(7), rotation.to_application(7));
+        assert!(![7, first].contains(&rotation.to_application(7)));
+        assert_eq!(HandleRotation::for_slot(63).to_application(7), 7);
     }
 
     #[test]
     fn key_reference_as_handle_is_foreign() {
-        let rotation = Rotation::of_slot(0);
-        rotation.set(true);
-        assert!(rotation.is_foreign(Handle(rotation.for_cluster(7))));
+        let rotation = HandleRotation::for_slot(0);
+        rotation.set_per_process(true);
+        assert!(rotation.is_foreign(Handle(rotation.to_cluster(7))));
         assert!(!rotation.is_foreign(Handle(7)));
     }
 }

@@ -139,7 +139,7 @@ impl HandleTable {
 
     /// Returns the table for a forked child. The parent's session objects stay when the child closes their
     /// session or logs out.
-    pub(crate) fn in_child(&self) -> Self {
+    pub(crate) fn for_forked_child(&self) -> Self {
         let mut entries = self.entries.try_read().map(|entries| entries.clone()).unwrap_or_default();
         for entry in entries.by_handle.values_mut().filter(|entry| entry.session.is_some()) {
             (entry.session, entry.ends_with_login) = (None, false);
@@ -148,7 +148,7 @@ impl HandleTable {
     }
 
     fn change(&self, change: impl FnOnce(&mut Entries)) {
-        let _changing = state::changing();
+        let _fork_guard = state::block_forks();
         change(&mut write(&self.entries));
     }
 
@@ -265,7 +265,7 @@ mod tests {
     fn a_child_keeps_the_objects_of_an_inherited_session() {
         let parent = table_from(FIRST);
         let inherited = added(&parent, session_object(1), Some(7), true);
-        let child = parent.in_child();
+        let child = parent.for_forked_child();
         let own = added(&child, session_object(2), Some(7), false);
         child.end_session(7);
         child.end_login();

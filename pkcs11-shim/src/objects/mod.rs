@@ -10,7 +10,7 @@ use strongroom_model::{AttributeType, Error, Handle, ObjectClass, ObjectLocation
 use strongroom_wire::{Request, Response};
 
 use crate::abi::template::Template;
-use crate::abi::{Dest, narrow};
+use crate::abi::{OutPtr, narrow};
 use crate::handles::is_unknown;
 use crate::session::Session;
 
@@ -21,9 +21,9 @@ pub(crate) use search::{Search, find, find_final, find_init};
 pub(crate) fn create(
     session: &Session,
     template: Template<'_>,
-    object: Dest<CK_OBJECT_HANDLE>,
+    object: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    object.check()?;
+    object.check_not_null()?;
     let template = template.attributes()?;
     session.check_can_create(&template)?;
     put_object(session, session.call(Route::Any, &Request::Create { template }), &object)
@@ -34,9 +34,9 @@ pub(crate) fn copy(
     session: &Session,
     source: CK_OBJECT_HANDLE,
     template: Template<'_>,
-    object: Dest<CK_OBJECT_HANDLE>,
+    object: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    object.check()?;
+    object.check_not_null()?;
     let handle = existing(session, source)?;
     let mut template = template.attributes()?;
     // Set explicitly, so that the client sends the request to the node with the session's other objects.
@@ -52,13 +52,13 @@ pub(crate) fn destroy(session: &Session, object: CK_OBJECT_HANDLE) -> Result<()>
     let handle = existing(session, object)?;
     session.check_can_change(is_token_object(handle))?;
     ask(session, handle, &Request::Destroy { handle })?;
-    session.slot().forget_destroyed(handle);
+    session.slot().remove_destroyed_object(handle);
     Ok(())
 }
 
 /// `C_GetObjectSize`.
-pub(crate) fn size(session: &Session, object: CK_OBJECT_HANDLE, size: Dest<CK_ULONG>) -> Result<()> {
-    size.check()?;
+pub(crate) fn size(session: &Session, object: CK_OBJECT_HANDLE, size: OutPtr<CK_ULONG>) -> Result<()> {
+    size.check_not_null()?;
     let handle = existing(session, object)?;
     let bytes = ask(session, handle, &Request::ObjectSize { handle })?.into_size()?;
     size.put(narrow(bytes)?)
@@ -73,10 +73,10 @@ pub(crate) fn set_attributes(
     let handle = existing(session, object)?;
     let template = template.attributes()?;
     session.check_can_change(is_token_object(handle) || template.bool(AttributeType::TOKEN) == Some(true))?;
-    session.slot().forget(handle);
+    session.slot().evict_object(handle);
     ask(session, handle, &Request::SetAttributes { handle, template })?;
     // Another thread may have cached the old values in the meantime.
-    session.slot().forget(handle);
+    session.slot().evict_object(handle);
     Ok(())
 }
 
@@ -92,9 +92,9 @@ fn is_token_object(handle: Handle) -> bool {
 }
 
 /// Writes the handle of a new object.
-fn put_object(session: &Session, result: Result<Response>, object: &Dest<CK_OBJECT_HANDLE>) -> Result<()> {
+fn put_object(session: &Session, result: Result<Response>, object: &OutPtr<CK_OBJECT_HANDLE>) -> Result<()> {
     let info = result.map_err(object_error)?.into_object()?;
-    object.put(session.slot().handle_of(info.handle)?)
+    object.put(session.slot().application_handle(info.handle)?)
 }
 
 /// Sends a request about an object.
@@ -115,5 +115,5 @@ fn existing(session: &Session, handle: CK_OBJECT_HANDLE) -> Result<Handle> {
     if handle == 0 {
         return Err(Error::new(ReturnCode::OBJECT_HANDLE_INVALID, "0 isn't a valid object handle"));
     }
-    Ok(session.slot().object(handle))
+    Ok(session.slot().resolve_handle(handle))
 }

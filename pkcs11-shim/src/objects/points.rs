@@ -10,7 +10,7 @@ use crate::slot::Slot;
 
 /// Converts the point among a key's attributes if `client.toml` asks for one form.
 pub(super) fn convert(slot: &Slot, handle: Handle, answers: &mut [(AttributeType, AttributeResult)]) {
-    let Some(form) = slot.connected().and_then(|client| client.config().ec_point) else { return };
+    let Some(form) = slot.existing_client().and_then(|client| client.config().ec_point) else { return };
     let point = answers.iter_mut().find(|(kind, _)| *kind == AttributeType::EC_POINT);
     let Some((_, AttributeResult::Value(Value::Bytes(point)))) = point else { return };
     let key_type = slot.key_info(handle).ok().and_then(|info| info.key_type);

@@ -25,7 +25,7 @@ pub(crate) fn get_attributes(
     types.dedup();
 
     let results = AttributeResults::read(session, handle, types)?;
-    query.answer(|kind| results.get(kind).cloned()).map_err(|error| results.explain(session, error))
+    query.write_results(|kind| results.get(kind).cloned()).map_err(|error| results.explain(session, error))
 }
 
 impl AttributeResults {

@@ -7,7 +7,7 @@ use strongroom_client::{Patience, SendOptions};
 use strongroom_model::{Error, Handle, Profile, Result, ReturnCode, Role, UnusualAnswer};
 
 use crate::abi::template::Template;
-use crate::abi::{Dest, length, narrow};
+use crate::abi::{OutPtr, narrow, to_usize};
 use crate::device::call_details;
 use crate::session::Session;
 use crate::sync::lock;
@@ -32,7 +32,8 @@ pub(crate) fn find_init(session: &Session, template: Template<'_>) -> Result<()>
         return Err(Error::new(ReturnCode::OPERATION_ACTIVE, message));
     }
 
-    let templates = template.wanted()?.map(|wanted| session.device().searches(wanted)).unwrap_or_default();
+    let templates =
+        template.search_criteria()?.map(|wanted| session.device().searches(wanted)).unwrap_or_default();
     let rest =
         templates.into_iter().map(|template| strongroom_client::Search::new(session.client(), template));
     let mut search = Search { found: VecDeque::new(), rest: rest.collect() };
@@ -45,18 +46,18 @@ pub(crate) fn find_init(session: &Session, template: Template<'_>) -> Result<()>
 /// where it is.
 pub(crate) fn find(
     session: &Session,
-    objects: Dest<CK_OBJECT_HANDLE>,
+    objects: OutPtr<CK_OBJECT_HANDLE>,
     room: CK_ULONG,
-    count: Dest<CK_ULONG>,
+    count: OutPtr<CK_ULONG>,
 ) -> Result<()> {
-    count.check()?;
+    count.check_not_null()?;
     let counts = objects.is_null() && session.device().counts_found_objects();
     if room > 0 && !counts {
-        objects.check()?;
+        objects.check_not_null()?;
     }
     let mut search = lock(&session.search);
     let search = search.as_mut().ok_or_else(no_search)?;
-    let room = length(room);
+    let room = to_usize(room);
     if counts {
         while search.found.len() < room && search.has_more() {
             search.ask(session)?;
@@ -64,7 +65,7 @@ pub(crate) fn find(
         return count.put(narrow(search.found.len().min(room))?);
     }
 
-    let room = if watched::must_answer(UnusualAnswer::ShortPage) { room.min(1) } else { room };
+    let room = if watched::plan_demands(UnusualAnswer::ShortPage) { room.min(1) } else { room };
     let mut batch: Vec<CK_OBJECT_HANDLE> = Vec::new();
     while batch.len() < room && (!search.found.is_empty() || search.has_more()) {
         if search.found.is_empty() {
@@ -72,7 +73,7 @@ pub(crate) fn find(
         }
         let taken = search.found.len().min(room - batch.len());
         for object in search.found.drain(..taken) {
-            batch.push(session.slot().handle_of(object)?);
+            batch.push(session.slot().application_handle(object)?);
         }
     }
     if !batch.is_empty() {
@@ -101,7 +102,7 @@ impl Search {
             let options =
                 SendOptions { route, session: session.handle(), patience, ..SendOptions::default() };
             let answer = session.client().send(request, options)?;
-            call_details::request(session, request, &[], Some(&answer));
+            call_details::record_request(session, request, &[], Some(&answer));
             Ok(answer.response)
         })?;
         // An SO has access to public objects only (PKCS#11 usage guide, "Read/write session states"). Nodes
@@ -111,10 +112,10 @@ impl Search {
         {
             objects.retain(|object| !object.private);
         }
-        objects.iter_mut().for_each(|object| session.slot().for_application(object, None));
+        objects.iter_mut().for_each(|object| session.slot().register_object(object, None));
         self.found.extend(objects.iter().map(|object| object.handle));
         for object in objects.into_iter().take(REMEMBERED) {
-            session.slot().remember(object);
+            session.slot().cache_object(object);
         }
         Ok(())
     }

@@ -4,24 +4,24 @@
 use cryptoki_sys::{CK_ULONG, CK_UTF8CHAR};
 use strongroom_model::{Error, Result, ReturnCode};
 
-use crate::abi::{Dest, Src};
+use crate::abi::{InPtr, OutPtr};
 
 /// `C_AsyncComplete`.
-pub(crate) fn async_complete(function: Src<CK_UTF8CHAR>) -> Result<()> {
-    function.demand()?;
+pub(crate) fn async_complete(function: InPtr<CK_UTF8CHAR>) -> Result<()> {
+    function.get_required()?;
     Err(none_pending())
 }
 
 /// `C_AsyncGetID`.
-pub(crate) fn async_id(function: Src<CK_UTF8CHAR>, id: &Dest<CK_ULONG>) -> Result<()> {
-    function.demand()?;
-    id.check()?;
+pub(crate) fn async_id(function: InPtr<CK_UTF8CHAR>, id: &OutPtr<CK_ULONG>) -> Result<()> {
+    function.get_required()?;
+    id.check_not_null()?;
     Err(none_pending())
 }
 
 /// `C_AsyncJoin`.
-pub(crate) fn async_join(function: Src<CK_UTF8CHAR>) -> Result<()> {
-    function.demand()?;
+pub(crate) fn async_join(function: InPtr<CK_UTF8CHAR>) -> Result<()> {
+    function.get_required()?;
     Err(Error::new(
         ReturnCode::SAVED_STATE_INVALID,
         "no operation has an ID, since asynchronous sessions aren't supported",

@@ -8,9 +8,9 @@ use strongroom_model::{
 use super::message_cipher::seal;
 use super::nonces::Nonces;
 use super::{Nodes, keys};
-use crate::abi::params::message::{Generator, MessageParams, refusal};
-use crate::abi::params::{MAX_AAD, Parsed};
-use crate::abi::{In, Out, RawMechanism};
+use crate::abi::params::message::{Generator, MessageParams, invalid_params};
+use crate::abi::params::{MAX_AAD, ParsedMechanism};
+use crate::abi::{InBytes, OutBytes, RawMechanism};
 
 /// The parameters of `C_WrapKey` and `C_UnwrapKey` for the same ciphers: `CK_GCM_WRAP_PARAMS` or `CK_CCM_WRAP_PARAMS`.
 pub(super) struct WrapParams {
@@ -21,7 +21,7 @@ pub(super) struct WrapParams {
 
 impl WrapParams {
     /// Reads the parameters. Returns `None` for a mechanism with other ones.
-    pub(super) fn of(mechanism: RawMechanism<'_>) -> Result<Option<Self>> {
+    pub(super) fn read(mechanism: RawMechanism<'_>) -> Result<Option<Self>> {
         Ok(mechanism.wrap_params()?.map(|(message, associated)| Self {
             kind: mechanism.kind(),
             message,
@@ -30,9 +30,9 @@ impl WrapParams {
     }
 
     /// `C_WrapKey`. As [`wrap`], with the tag after the wrapped key.
-    pub(super) fn wrap(&self, nodes: &dyn Nodes, keys: (Handle, Handle), out: &Out) -> Result<()> {
+    pub(super) fn wrap(&self, nodes: &dyn Nodes, keys: (Handle, Handle), out: &OutBytes) -> Result<()> {
         let (nonce, wrapped) = sealed(nodes, self.kind, &self.message, &self.associated, keys)?;
-        if out.size(wrapped.len())? {
+        if out.negotiate_len(wrapped.len())? {
             self.message.put_nonce(&nonce)?;
             out.fill(&wrapped)?;
         }
@@ -40,7 +40,7 @@ impl WrapParams {
     }
 
     /// Returns the mechanism for `C_UnwrapKey`.
-    pub(super) fn to_unwrap(&self) -> Result<Parsed> {
+    pub(super) fn to_unwrap(&self) -> Result<ParsedMechanism> {
         parsed(self.kind, &self.message, self.message.nonce()?, &self.associated, 0)
     }
 }
@@ -51,15 +51,15 @@ pub(super) fn wrap(
     nodes: &dyn Nodes,
     mechanism: RawMechanism<'_>,
     keys: (Handle, Handle),
-    associated: In<'_>,
-    out: &Out,
+    associated: InBytes<'_>,
+    out: &OutBytes,
 ) -> Result<()> {
     out.capacity()?;
-    let associated = associated.at_most(MAX_AAD)?;
+    let associated = associated.bytes_at_most(MAX_AAD)?;
     let (kind, message) = (mechanism.kind(), mechanism.message_params()?);
     let (nonce, wrapped) = sealed(nodes, kind, &message, associated, keys)?;
     let len = wrapped.len().checked_sub(message.tag_len()).ok_or(ReturnCode::DEVICE_ERROR)?;
-    if !out.size(len)? {
+    if !out.negotiate_len(len)? {
         return Ok(());
     }
     message.put_nonce(&nonce)?;
@@ -76,7 +76,7 @@ fn sealed(
 ) -> Result<(Blob, Blob)> {
     message.check_generator()?;
     if matches!(message.generator, Generator::Counter | Generator::CounterXor) {
-        return Err(refusal("can't use a counter for the nonces of wrapped keys: use random ones"));
+        return Err(invalid_params("can't use a counter for the nonces of wrapped keys: use random ones"));
     }
     let whole = message.nonce()?.len() == GENERATED_IV && message.fixed_bits == 0;
     // Without a nonce, the node generates one and returns it before the wrapped key. The profile `strict` requires that.
@@ -95,10 +95,10 @@ pub(super) fn unwrap(
     nodes: &dyn Nodes,
     mechanism: RawMechanism<'_>,
     unwrapping: Handle,
-    [wrapped, associated]: [In<'_>; 2],
+    [wrapped, associated]: [InBytes<'_>; 2],
     template: Attributes,
 ) -> Result<Handle> {
-    let (wrapped, associated) = (wrapped.bytes()?, associated.at_most(MAX_AAD)?);
+    let (wrapped, associated) = (wrapped.bytes()?, associated.bytes_at_most(MAX_AAD)?);
     let (kind, message) = (mechanism.kind(), mechanism.message_params()?);
     if wrapped.len() > limits::MAX_OBJECT {
         return Err(ReturnCode::WRAPPED_KEY_LEN_RANGE.into());
@@ -115,7 +115,10 @@ fn parsed(
     nonce: Blob,
     associated: &[u8],
     len: u64,
-) -> Result<Parsed> {
+) -> Result<ParsedMechanism> {
     let spec = kind.spec().ok_or_else(|| Error::from(ReturnCode::MECHANISM_INVALID))?;
-    Ok(Parsed { mechanism: Mechanism { kind, params: message.for_node(nonce, associated, len) }, spec })
+    Ok(ParsedMechanism {
+        mechanism: Mechanism { kind, params: message.to_params(nonce, associated, len) },
+        spec,
+    })
 }

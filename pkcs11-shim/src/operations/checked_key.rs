@@ -13,12 +13,12 @@ use strongroom_model::{
 };
 use strongroom_wire::{Operation, StreamKind};
 
-use super::{Nodes, Uses, size_checks};
-use crate::abi::params::Parsed;
+use super::{Nodes, OperationInfo, size_checks};
+use crate::abi::params::ParsedMechanism;
 
 /// A key with a mechanism that it supports.
 #[derive(Clone, Debug)]
-pub(super) struct Keyed {
+pub(super) struct CheckedKey {
     pub(super) key: Arc<ObjectInfo>,
     pub(super) mechanism: Mechanism,
 }
@@ -34,7 +34,7 @@ pub(crate) enum Purpose {
     VerifyRecover,
 }
 
-impl Keyed {
+impl CheckedKey {
     /// Checks that the mechanism supports this use, and that the key allows it.
     ///
     /// # Errors
@@ -44,27 +44,27 @@ impl Keyed {
     pub(super) fn new(
         nodes: &dyn Nodes,
         purpose: impl Into<Purpose>,
-        parsed: Parsed,
+        parsed: ParsedMechanism,
         key: Handle,
     ) -> Result<Self> {
-        let Parsed { mechanism, spec } = parsed;
+        let ParsedMechanism { mechanism, spec } = parsed;
         let purpose = purpose.into();
         let (flag, _, verb) = purpose.row();
         if !spec.purposes.contains(flag) {
             return Err(Error::new(ReturnCode::MECHANISM_INVALID, format!("{} can't {verb}", spec.name)));
         }
-        if nodes.lacks(mechanism.kind, flag) {
+        if nodes.rejects_mechanism(mechanism.kind, flag) {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
                 format!("the cluster's profile doesn't allow {} for this", spec.name),
             ));
         }
         let known = nodes.key(key)?;
-        let key = match check_use(purpose, spec, &known) {
+        let key = match check_key_usage(purpose, spec, &known) {
             Ok(()) => known,
             // The key's attributes may have changed since. Without this request the process would never notice.
-            Err(refusal) => match nodes.key_anew(key) {
-                Ok(key) => check_use(purpose, spec, &key).map(|()| key)?,
+            Err(refusal) => match nodes.fetch_key(key) {
+                Ok(key) => check_key_usage(purpose, spec, &key).map(|()| key)?,
                 Err(gone) if gone.code == ReturnCode::KEY_HANDLE_INVALID => return Err(gone),
                 Err(_) => return Err(refusal),
             },
@@ -74,7 +74,7 @@ impl Keyed {
     }
 
     /// Returns the key if it needs an authentication for each use.
-    pub(super) fn wants_login(&self) -> Option<Handle> {
+    pub(super) fn key_needing_login(&self) -> Option<Handle> {
         self.key.always_authenticate.then_some(self.key.handle)
     }
 
@@ -85,7 +85,7 @@ impl Keyed {
     ///
     /// `CKR_USER_NOT_LOGGED_IN`.
     pub(super) fn check_login(&self, nodes: &dyn Nodes) -> Result<()> {
-        match self.wants_login() {
+        match self.key_needing_login() {
             Some(key) if !nodes.is_authenticated_for(key) => Err(Error::new(
                 ReturnCode::USER_NOT_LOGGED_IN,
                 format!(
@@ -97,8 +97,8 @@ impl Keyed {
     }
 
     /// Returns the mechanism and the key.
-    pub(super) fn uses(&self) -> Uses {
-        Uses { mechanism: self.mechanism.kind, key: Some(self.key.handle), signs_unhashed: false }
+    pub(super) fn info(&self) -> OperationInfo {
+        OperationInfo { mechanism: self.mechanism.kind, key: Some(self.key.handle), signs_unhashed: false }
     }
 
     /// Returns the operation for a request. The mechanism's parameters move into it.
@@ -110,7 +110,7 @@ impl Keyed {
 }
 
 /// Checks that a key fits the mechanism and allows this use.
-pub(crate) fn check_use(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo) -> Result<()> {
+pub(crate) fn check_key_usage(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo) -> Result<()> {
     let (_, usage, verb) = purpose.row();
     if !key.class.is_key() {
         return Err(ReturnCode::KEY_HANDLE_INVALID.into());
@@ -139,7 +139,7 @@ pub(crate) fn check_use(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo
 
 impl Purpose {
     /// Returns the use that an `Init` function makes of its key.
-    pub(crate) fn begun_by(function: Function) -> Option<Self> {
+    pub(crate) fn started_by(function: Function) -> Option<Self> {
         if function.stage() != Stage::Init {
             return None;
         }

@@ -7,13 +7,13 @@
 use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
 use strongroom_wire::{Destination, LONG, Request, StreamKind};
 
-use super::checked_key::Keyed;
+use super::checked_key::CheckedKey;
 use super::generated_iv::IvWriteback;
-use super::lengths::{Cipher, Direction};
-use super::stream::{CHUNK, Stream, bytes, split};
-use super::{After, Nodes, Route, Running, Uses};
-use crate::abi::params::Parsed;
-use crate::abi::{In, Out, length};
+use super::lengths::{CipherLengths, Direction};
+use super::stream::{MAX_CHUNK, Stream, bytes, split};
+use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route};
+use crate::abi::params::ParsedMechanism;
+use crate::abi::{InBytes, OutBytes, to_usize};
 
 /// The most bytes that the module collects from several parts. It sends a longer message to a node in parts, or
 /// rejects it if the mechanism doesn't support parts.
@@ -21,10 +21,10 @@ const HELD: usize = 64 * 1024;
 
 /// The encryption or decryption of a message.
 #[derive(Clone)]
-pub(crate) struct Ciphering {
+pub(crate) struct CipherOperation {
     direction: Direction,
-    keyed: Keyed,
-    cipher: Cipher,
+    checked_key: CheckedKey,
+    cipher: CipherLengths,
     /// Where to write the initialisation vector if the cluster generates it.
     iv_writeback: Option<IvWriteback>,
     /// True if the cluster accepts the data in one part only.
@@ -47,25 +47,30 @@ enum State {
         of: Option<Blob>,
         result: Blob,
     },
-    Over,
+    Finished,
 }
 
-impl Ciphering {
+impl CipherOperation {
     /// `C_EncryptInit` and `C_DecryptInit`.
     ///
     /// # Errors
     ///
-    /// As [`Keyed::new`].
-    pub(crate) fn new(nodes: &dyn Nodes, direction: Direction, parsed: Parsed, key: Handle) -> Result<Self> {
+    /// As [`CheckedKey::new`].
+    pub(crate) fn new(
+        nodes: &dyn Nodes,
+        direction: Direction,
+        parsed: ParsedMechanism,
+        key: Handle,
+    ) -> Result<Self> {
         let algorithm = parsed.spec.algorithm;
-        Self::with(direction, Keyed::new(nodes, kind(direction), parsed, key)?, algorithm)
+        Self::with(direction, CheckedKey::new(nodes, kind(direction), parsed, key)?, algorithm)
     }
 
     /// Creates the operation with a checked key.
-    pub(super) fn with(direction: Direction, keyed: Keyed, algorithm: Algorithm) -> Result<Self> {
-        let cipher = Cipher::of(&keyed.mechanism, algorithm, &keyed.key)?;
+    pub(super) fn with(direction: Direction, checked_key: CheckedKey, algorithm: Algorithm) -> Result<Self> {
+        let cipher = CipherLengths::new(&checked_key.mechanism, algorithm, &checked_key.key)?;
         let single_part = cipher.is_single_part();
-        Ok(Self { direction, keyed, cipher, iv_writeback: None, single_part, state: State::Fresh })
+        Ok(Self { direction, checked_key, cipher, iv_writeback: None, single_part, state: State::Fresh })
     }
 
     /// Sets where a generated IV goes. With one, the data must come in one part.
@@ -74,7 +79,12 @@ impl Ciphering {
     }
 
     /// `C_Encrypt` and `C_Decrypt`: PKCS#11 3.2, sections 5.8 and 5.10.
-    pub(crate) fn whole(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn single_part(
+        &mut self,
+        nodes: &dyn Nodes,
+        data: InBytes<'_>,
+        out: &OutBytes,
+    ) -> Result<Progress> {
         let data = data.bytes()?;
         match &self.state {
             State::Fresh => {}
@@ -83,52 +93,62 @@ impl Ciphering {
             _ => return Err(ReturnCode::OPERATION_ACTIVE.into()),
         }
         self.check_login(nodes)?;
-        let size = self.cipher.whole(self.direction, data.len())?;
-        if (out.is_query()? || size.exact) && !out.size(size.max)? {
-            return Ok(After::GoesOn);
+        let size = self.cipher.single_part_len(self.direction, data.len())?;
+        if (out.is_length_query()? || size.exact) && !out.negotiate_len(size.max)? {
+            return Ok(Progress::Continues);
         }
-        let result = if (LONG..=CHUNK).contains(&data.len()) && self.iv_writeback.is_none() {
+        let result = if (LONG..=MAX_CHUNK).contains(&data.len()) && self.iv_writeback.is_none() {
             let destination = out.destination(data)?;
             let result = self.one_shot(nodes, Blob::new(), data, destination.as_ref())?;
             if destination.is_some_and(|destination| out.accept(&destination)) {
-                return Ok(After::Over);
+                return Ok(Progress::Finished);
             }
             result
         } else {
             self.run(nodes, data)?
         };
-        if out.capacity()?.is_some_and(|room| length(room) < result.len()) {
+        if out.capacity()?.is_some_and(|room| to_usize(room) < result.len()) {
             self.state = State::Done { of: Some(Blob::from(data)), result };
             return self.deliver(out);
         }
         out.fill(&result)?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
     /// Encrypts or decrypts a complete message.
     pub(super) fn run(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
-        if data.len() <= CHUNK {
+        if data.len() <= MAX_CHUNK {
             let (data, long_data) = split(data);
             return self.one_shot(nodes, data, long_data, None);
         }
-        let mechanism = self.keyed.mechanism.clone();
+        let mechanism = self.checked_key.mechanism.clone();
         let (stream, mut result) = self.open(nodes, Blob::new(), data)?;
         result.extend(&stream.finish(nodes, Blob::new())?);
-        self.keyed.mechanism = mechanism;
+        self.checked_key.mechanism = mechanism;
         Ok(result)
     }
 
     /// `C_EncryptUpdate` and `C_DecryptUpdate`.
-    pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn update(
+        &mut self,
+        nodes: &dyn Nodes,
+        data: InBytes<'_>,
+        out: &OutBytes,
+    ) -> Result<Progress> {
         if let Some(result) = self.next(nodes, data, out)? {
             out.fill(&result)?;
         }
-        Ok(After::GoesOn)
+        Ok(Progress::Continues)
     }
 
     /// Returns the output for the next part. Returns `None` if the application asks only for the length, and ignores
     /// the part then.
-    pub(super) fn next(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<Option<Blob>> {
+    pub(super) fn next(
+        &mut self,
+        nodes: &dyn Nodes,
+        data: InBytes<'_>,
+        out: &OutBytes,
+    ) -> Result<Option<Blob>> {
         let data = data.bytes()?;
         if self.single_part {
             return Err(Error::new(
@@ -138,15 +158,19 @@ impl Ciphering {
         }
         let total = self.total()?;
         self.check_login(nodes)?;
-        if !out.size(self.cipher.part(self.direction, total, data.len()))? {
+        if !out.negotiate_len(self.cipher.update_len(self.direction, total, data.len()))? {
             return Ok(None);
         }
         self.feed(nodes, data).map(Some)
     }
 
-    /// As [`Keyed::check_login`]. A node that gets the message in parts has used the login already.
+    /// As [`CheckedKey::check_login`]. A node that gets the message in parts has used the login already.
     fn check_login(&self, nodes: &dyn Nodes) -> Result<()> {
-        if matches!(self.state, State::Streaming { .. }) { Ok(()) } else { self.keyed.check_login(nodes) }
+        if matches!(self.state, State::Streaming { .. }) {
+            Ok(())
+        } else {
+            self.checked_key.check_login(nodes)
+        }
     }
 
     /// Returns the number of bytes so far.
@@ -155,7 +179,7 @@ impl Ciphering {
             State::Fresh => Ok(0),
             State::Held(held) => Ok(held.len() as u64),
             State::Streaming { total, .. } => Ok(*total),
-            State::Done { .. } | State::Over => Err(ReturnCode::OPERATION_ACTIVE.into()),
+            State::Done { .. } | State::Finished => Err(ReturnCode::OPERATION_ACTIVE.into()),
         }
     }
 
@@ -172,15 +196,18 @@ impl Ciphering {
     /// `CKR_DATA_LEN_RANGE` or `CKR_ENCRYPTED_DATA_LEN_RANGE` if the message can't end there.
     pub(super) fn size_of_next(&self, len: usize, last: bool) -> Result<usize> {
         let total = self.total()?;
-        let part = self.cipher.part(self.direction, total, len);
-        let end =
-            if last { self.cipher.last(self.direction, total.saturating_add(len as u64))?.max } else { 0 };
+        let part = self.cipher.update_len(self.direction, total, len);
+        let end = if last {
+            self.cipher.final_len(self.direction, total.saturating_add(len as u64))?.max
+        } else {
+            0
+        };
         Ok(part.saturating_add(end))
     }
 
     /// Ends the message and returns the rest of the output.
     pub(super) fn finish(&mut self, nodes: &dyn Nodes) -> Result<Blob> {
-        match std::mem::replace(&mut self.state, State::Over) {
+        match std::mem::replace(&mut self.state, State::Finished) {
             State::Held(held) => self.one_shot(nodes, held, &[], None),
             State::Streaming { stream, .. } => stream.finish(nodes, Blob::new()),
             _ => self.one_shot(nodes, Blob::new(), &[], None),
@@ -188,15 +215,15 @@ impl Ciphering {
     }
 
     /// `C_EncryptFinal` and `C_DecryptFinal`.
-    pub(crate) fn last(&mut self, nodes: &dyn Nodes, out: &Out) -> Result<After> {
+    pub(crate) fn finalize(&mut self, nodes: &dyn Nodes, out: &OutBytes) -> Result<Progress> {
         if matches!(self.state, State::Done { of: None, .. }) {
             return self.deliver(out);
         }
         let total = self.total()?;
         self.check_login(nodes)?;
-        let size = self.cipher.last(self.direction, total)?;
-        if (out.is_query()? || size.exact) && !out.size(size.max)? {
-            return Ok(After::GoesOn);
+        let size = self.cipher.final_len(self.direction, total)?;
+        if (out.is_length_query()? || size.exact) && !out.negotiate_len(size.max)? {
+            return Ok(Progress::Continues);
         }
 
         let result = if self.is_fresh() && size.max == 0 { Ok(Blob::new()) } else { self.finish(nodes) };
@@ -212,12 +239,12 @@ impl Ciphering {
     }
 
     /// Returns a result that was kept.
-    fn deliver(&mut self, out: &Out) -> Result<After> {
+    fn deliver(&mut self, out: &OutBytes) -> Result<Progress> {
         let State::Done { result, .. } = &self.state else {
             return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into());
         };
         out.fill(result)?;
-        Ok(if out.is_query()? { After::GoesOn } else { After::Over })
+        Ok(if out.is_length_query()? { Progress::Continues } else { Progress::Finished })
     }
 
     /// Encrypts or decrypts a message with one request. Keeps the mechanism: if the buffer is too small, the
@@ -229,15 +256,15 @@ impl Ciphering {
         long_data: &[u8],
         destination: Option<&Destination<'_>>,
     ) -> Result<Blob> {
-        let route = Route::Of(self.keyed.key.handle);
-        let operation = self.keyed.operation(data);
+        let route = Route::Of(self.checked_key.key.handle);
+        let operation = self.checked_key.operation(data);
         let request = match self.direction {
             Direction::Encrypt => Request::Encrypt(operation),
             Direction::Decrypt => Request::Decrypt(operation),
         };
         let response = nodes.send(route, &request, long_data, destination).map(|answer| answer.response);
         if let Request::Encrypt(operation) | Request::Decrypt(operation) = request {
-            self.keyed.mechanism = operation.mechanism;
+            self.checked_key.mechanism = operation.mechanism;
         }
         let result = bytes(response?)?;
         match self.iv_writeback {
@@ -251,7 +278,7 @@ impl Ciphering {
         if data.is_empty() {
             return Ok(Blob::new());
         }
-        let held = match std::mem::replace(&mut self.state, State::Over) {
+        let held = match std::mem::replace(&mut self.state, State::Finished) {
             State::Streaming { stream, total } => {
                 let result = stream.update(nodes, data)?;
                 self.state = State::Streaming { stream, total: total.saturating_add(data.len() as u64) };
@@ -279,26 +306,26 @@ impl Ciphering {
     fn open(&mut self, nodes: &dyn Nodes, held: Blob, rest: &[u8]) -> Result<(Stream, Blob)> {
         if self.single_part || !self.cipher.streams() {
             return Err(Error::new(
-                self.direction.length_refusal(),
+                self.direction.length_error(),
                 "the mechanism doesn't support data that is longer than the key",
             ));
         }
-        let operation = self.keyed.operation(held);
+        let operation = self.checked_key.operation(held);
         Stream::open(nodes, kind(self.direction), operation, rest)
     }
 }
 
-impl Running for Ciphering {
-    fn uses(&self) -> Uses {
-        self.keyed.uses()
+impl ActiveOperation for CipherOperation {
+    fn info(&self) -> OperationInfo {
+        self.checked_key.info()
     }
 
-    fn wants_login(&self) -> Option<Handle> {
-        self.keyed.wants_login()
+    fn key_needing_login(&self) -> Option<Handle> {
+        self.checked_key.key_needing_login()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
-        if let State::Streaming { stream, .. } = std::mem::replace(&mut self.state, State::Over) {
+        if let State::Streaming { stream, .. } = std::mem::replace(&mut self.state, State::Finished) {
             stream.abandon(nodes);
         }
     }

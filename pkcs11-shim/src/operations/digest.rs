@@ -6,26 +6,26 @@ use strongroom_model::{
 use strongroom_wire::{AttributeResult, Request};
 
 use super::hasher::Hasher;
-use super::{After, Nodes, Route, Running, Uses};
-use crate::abi::params::Parsed;
-use crate::abi::{In, Out};
+use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route};
+use crate::abi::params::ParsedMechanism;
+use crate::abi::{InBytes, OutBytes};
 
 /// The computation of a digest.
 #[derive(Clone)]
-pub(crate) struct Digesting {
+pub(crate) struct DigestOperation {
     kind: MechanismType,
     hasher: Hasher,
     /// True if there was data already.
     begun: bool,
 }
 
-impl Digesting {
+impl DigestOperation {
     /// `C_DigestInit`.
     ///
     /// # Errors
     ///
     /// `CKR_MECHANISM_INVALID` for a mechanism that doesn't compute a digest.
-    pub(super) fn new(parsed: &Parsed) -> Result<Self> {
+    pub(super) fn new(parsed: &ParsedMechanism) -> Result<Self> {
         let hash = Hash::from_mechanism(parsed.mechanism.kind).ok_or(ReturnCode::MECHANISM_INVALID)?;
         Ok(Self { kind: parsed.mechanism.kind, hasher: Hasher::new(hash), begun: false })
     }
@@ -51,31 +51,31 @@ impl Digesting {
     }
 
     /// `C_Digest`: PKCS#11 3.2, section 5.12.
-    pub(crate) fn whole(&mut self, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn single_part(&mut self, data: InBytes<'_>, out: &OutBytes) -> Result<Progress> {
         if self.begun && !leniency::is_enabled() {
             return Err(ReturnCode::OPERATION_ACTIVE.into());
         }
-        if !out.size(self.hasher.len())? {
-            return Ok(After::GoesOn);
+        if !out.negotiate_len(self.hasher.len())? {
+            return Ok(Progress::Continues);
         }
         if self.begun {
             self.update(data)?;
-            return self.last(out);
+            return self.finalize(out);
         }
         out.fill(&self.hasher.digest(data.bytes()?))?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
     /// `C_DigestUpdate`.
-    pub(crate) fn update(&mut self, data: In<'_>) -> Result<After> {
+    pub(crate) fn update(&mut self, data: InBytes<'_>) -> Result<Progress> {
         self.begun = true;
         self.hasher.update(data.bytes()?);
-        Ok(After::GoesOn)
+        Ok(Progress::Continues)
     }
 
     /// `C_DigestKey`. The module needs the key's value for it, so the key must be readable, except in
     /// SoftHSM's place.
-    pub(crate) fn key(&mut self, nodes: &dyn Nodes, handle: Handle) -> Result<After> {
+    pub(crate) fn key(&mut self, nodes: &dyn Nodes, handle: Handle) -> Result<Progress> {
         let key = nodes.key(handle)?;
         let indigestible = || {
             Error::new(
@@ -102,21 +102,21 @@ impl Digesting {
 
         self.begun = true;
         self.hasher.update(value);
-        Ok(After::GoesOn)
+        Ok(Progress::Continues)
     }
 
     /// `C_DigestFinal`.
-    pub(crate) fn last(&mut self, out: &Out) -> Result<After> {
-        if !out.size(self.hasher.len())? {
-            return Ok(After::GoesOn);
+    pub(crate) fn finalize(&mut self, out: &OutBytes) -> Result<Progress> {
+        if !out.negotiate_len(self.hasher.len())? {
+            return Ok(Progress::Continues);
         }
         out.fill(&self.hasher.clone().finish())?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 }
 
-impl Running for Digesting {
-    fn uses(&self) -> Uses {
-        Uses { mechanism: self.kind, key: None, signs_unhashed: false }
+impl ActiveOperation for DigestOperation {
+    fn info(&self) -> OperationInfo {
+        OperationInfo { mechanism: self.kind, key: None, signs_unhashed: false }
     }
 }

@@ -7,7 +7,7 @@ use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::function::Operation;
 use strongroom_model::{Blob, Error, Mechanism, MechanismType, Params, Result, ReturnCode};
 
-use crate::abi::params::Parsed;
+use crate::abi::params::ParsedMechanism;
 use crate::abi::{OutBuffer, RawMechanism};
 use crate::device::Device;
 
@@ -26,13 +26,15 @@ impl IvWriteback {
     /// # Errors
     ///
     /// `CKR_MECHANISM_PARAM_INVALID` if `pIv` has fewer than 12 bytes.
-    pub(super) fn of(
+    pub(super) fn take(
         device: &dyn Device,
         operation: Operation,
-        parsed: &mut Parsed,
+        parsed: &mut ParsedMechanism,
         mechanism: RawMechanism<'_>,
     ) -> Result<Option<Self>> {
-        let Some(iv) = take_iv(device, operation, &mut parsed.mechanism) else { return Ok(None) };
+        let Some(iv) = take_iv_if_generated(device, operation, &mut parsed.mechanism) else {
+            return Ok(None);
+        };
         if iv.len() != GENERATED_IV {
             return Err(Error::new(
                 ReturnCode::MECHANISM_PARAM_INVALID,
@@ -53,7 +55,11 @@ impl IvWriteback {
 }
 
 /// Takes the application's IV out of a mechanism if the device generates one, which the node then does.
-pub(crate) fn take_iv(device: &dyn Device, operation: Operation, mechanism: &mut Mechanism) -> Option<Blob> {
+pub(crate) fn take_iv_if_generated(
+    device: &dyn Device,
+    operation: Operation,
+    mechanism: &mut Mechanism,
+) -> Option<Blob> {
     match (mechanism.kind, &mut mechanism.params) {
         (MechanismType::AES_GCM, Params::Gcm { iv, .. }) if device.generates_iv(operation) => {
             Some(std::mem::take(iv))

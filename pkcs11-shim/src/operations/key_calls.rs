@@ -12,7 +12,7 @@ use super::keys::CreatedKeys;
 use super::{authenticated_wrap, keys};
 use crate::abi::params::ParamOutputs;
 use crate::abi::template::Template;
-use crate::abi::{Dest, In, Out, RawMechanism, narrow};
+use crate::abi::{InBytes, OutBytes, OutPtr, RawMechanism, narrow};
 use crate::session::Session;
 use crate::slot::Slot;
 
@@ -21,10 +21,10 @@ pub(crate) fn generate_key(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
     template: Template<'_>,
-    key: Dest<CK_OBJECT_HANDLE>,
+    key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let slot = session.slot();
-    key.check()?;
+    key.check_not_null()?;
     let (mechanism, outputs) = required(mechanism)?.parse_with_outputs()?;
     put_keys(slot, &key, &outputs, keys::generate(session, mechanism, template.attributes()?)?)
 }
@@ -35,19 +35,19 @@ pub(crate) fn generate_key_pair(
     mechanism: Option<RawMechanism<'_>>,
     public: Template<'_>,
     private: Template<'_>,
-    public_key: Dest<CK_OBJECT_HANDLE>,
-    private_key: Dest<CK_OBJECT_HANDLE>,
+    public_key: OutPtr<CK_OBJECT_HANDLE>,
+    private_key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let slot = session.slot();
-    public_key.check()?;
-    private_key.check()?;
+    public_key.check_not_null()?;
+    private_key.check_not_null()?;
 
     let mechanism = required(mechanism)?.parse()?;
     let (public, private) =
         keys::generate_pair(session, mechanism, public.attributes()?, private.attributes()?)?;
 
-    public_key.put(slot.handle_of(public)?)?;
-    private_key.put(slot.handle_of(private)?)
+    public_key.put(slot.application_handle(public)?)?;
+    private_key.put(slot.application_handle(private)?)
 }
 
 /// `C_WrapKey`.
@@ -56,21 +56,21 @@ pub(crate) fn wrap_key(
     mechanism: Option<RawMechanism<'_>>,
     wrapping: CK_OBJECT_HANDLE,
     key: CK_OBJECT_HANDLE,
-    out: Out,
+    out: OutBytes,
 ) -> Result<()> {
     let slot = session.slot();
     out.capacity()?;
     let mechanism = required(mechanism)?;
-    if let Some(params) = WrapParams::of(mechanism)? {
-        return params.wrap(session, (slot.object(wrapping), slot.object(key)), &out);
+    if let Some(params) = WrapParams::read(mechanism)? {
+        return params.wrap(session, (slot.resolve_handle(wrapping), slot.resolve_handle(key)), &out);
     }
 
     let mut parsed = mechanism.parse()?;
-    let iv_writeback = IvWriteback::of(session.device(), Operation::Wrap, &mut parsed, mechanism)?;
-    let mut wrapped = keys::wrap(session, parsed, slot.object(wrapping), slot.object(key))?;
+    let iv_writeback = IvWriteback::take(session.device(), Operation::Wrap, &mut parsed, mechanism)?;
+    let mut wrapped = keys::wrap(session, parsed, slot.resolve_handle(wrapping), slot.resolve_handle(key))?;
     if let Some(iv_writeback) = iv_writeback {
         // A query for the length leaves the zeros in `pIv`, which the next call needs.
-        if !out.size(wrapped.len().saturating_sub(GENERATED_IV))? {
+        if !out.negotiate_len(wrapped.len().saturating_sub(GENERATED_IV))? {
             return Ok(());
         }
         wrapped = iv_writeback.deliver(&wrapped)?;
@@ -83,14 +83,14 @@ pub(crate) fn unwrap_key(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
     unwrapping: CK_OBJECT_HANDLE,
-    wrapped: In<'_>,
+    wrapped: InBytes<'_>,
     template: Template<'_>,
-    key: Dest<CK_OBJECT_HANDLE>,
+    key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let slot = session.slot();
-    key.check()?;
+    key.check_not_null()?;
     let mechanism = required(mechanism)?;
-    let mechanism = match WrapParams::of(mechanism)? {
+    let mechanism = match WrapParams::read(mechanism)? {
         Some(params) => params.to_unwrap()?,
         None => mechanism.parse()?,
     };
@@ -98,9 +98,9 @@ pub(crate) fn unwrap_key(
     if wrapped.len() > limits::MAX_OBJECT {
         return Err(ReturnCode::WRAPPED_KEY_LEN_RANGE.into());
     }
-    let (unwrapping, wrapped) = (slot.object(unwrapping), Blob::from(wrapped));
+    let (unwrapping, wrapped) = (slot.resolve_handle(unwrapping), Blob::from(wrapped));
     let created = keys::unwrap(session, mechanism, unwrapping, wrapped, template.attributes()?)?;
-    key.put(slot.handle_of(created)?)
+    key.put(slot.application_handle(created)?)
 }
 
 /// `C_DeriveKey`. If it fails, the outputs in the parameters are set to the values that the standard has for that.
@@ -109,20 +109,20 @@ pub(crate) fn derive_key(
     mechanism: Option<RawMechanism<'_>>,
     base: CK_OBJECT_HANDLE,
     template: Template<'_>,
-    key: Dest<CK_OBJECT_HANDLE>,
+    key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let slot = session.slot();
     let (mut mechanism, outputs) = required(mechanism)?.parse_with_outputs()?;
     // Only the parameters of derivations contain handles.
     for other in mechanism.mechanism.params.keys_mut() {
-        *other = slot.object(narrow(other.0)?);
+        *other = slot.resolve_handle(narrow(other.0)?);
     }
-    if outputs.gives_key() {
-        key.check()?;
+    if outputs.returns_key() {
+        key.check_not_null()?;
     }
     let derived = template
         .attributes()
-        .and_then(|template| keys::derive(session, mechanism, slot.object(base), template))
+        .and_then(|template| keys::derive(session, mechanism, slot.resolve_handle(base), template))
         .and_then(|created| put_keys(slot, &key, &outputs, created));
     if derived.is_err() {
         outputs.invalidate()?;
@@ -134,17 +134,17 @@ pub(crate) fn derive_key(
 /// outputs of the parameters.
 fn put_keys(
     slot: &Slot,
-    key: &Dest<CK_OBJECT_HANDLE>,
+    key: &OutPtr<CK_OBJECT_HANDLE>,
     outputs: &ParamOutputs,
     created: CreatedKeys,
 ) -> Result<()> {
-    let handles = created.keys.iter().map(|key| slot.handle_of(*key)).collect::<Result<Vec<_>>>()?;
+    let handles = created.keys.iter().map(|key| slot.application_handle(*key)).collect::<Result<Vec<_>>>()?;
     match handles.split_first() {
-        Some((first, further)) if outputs.gives_key() => {
+        Some((first, further)) if outputs.returns_key() => {
             outputs.fill(further, &created.written)?;
             key.put(*first)
         }
-        None if outputs.gives_key() => Err(UnexpectedResponse.into()),
+        None if outputs.returns_key() => Err(UnexpectedResponse.into()),
         _ => outputs.fill(&handles, &created.written),
     }
 }
@@ -154,11 +154,11 @@ pub(crate) fn wrap_authenticated(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
     (wrapping, key): (CK_OBJECT_HANDLE, CK_OBJECT_HANDLE),
-    associated: In<'_>,
-    out: Out,
+    associated: InBytes<'_>,
+    out: OutBytes,
 ) -> Result<()> {
     let slot = session.slot();
-    let keys = (slot.object(wrapping), slot.object(key));
+    let keys = (slot.resolve_handle(wrapping), slot.resolve_handle(key));
     authenticated_wrap::wrap(session, required(mechanism)?, keys, associated, &out)
 }
 
@@ -167,17 +167,17 @@ pub(crate) fn unwrap_authenticated(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
     unwrapping: CK_OBJECT_HANDLE,
-    wrapped_and_associated: [In<'_>; 2],
+    wrapped_and_associated: [InBytes<'_>; 2],
     template: Template<'_>,
-    key: Dest<CK_OBJECT_HANDLE>,
+    key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let slot = session.slot();
-    key.check()?;
+    key.check_not_null()?;
     let (mechanism, template) = (required(mechanism)?, template.attributes()?);
-    let unwrapping = slot.object(unwrapping);
+    let unwrapping = slot.resolve_handle(unwrapping);
     let created =
         authenticated_wrap::unwrap(session, mechanism, unwrapping, wrapped_and_associated, template)?;
-    key.put(slot.handle_of(created)?)
+    key.put(slot.application_handle(created)?)
 }
 
 /// `C_EncapsulateKey`.
@@ -186,17 +186,22 @@ pub(crate) fn encapsulate(
     mechanism: Option<RawMechanism<'_>>,
     public: CK_OBJECT_HANDLE,
     template: Template<'_>,
-    ciphertext: Out,
-    key: Dest<CK_OBJECT_HANDLE>,
+    ciphertext: OutBytes,
+    key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let slot = session.slot();
-    if !ciphertext.is_query()? {
-        key.check()?;
+    if !ciphertext.is_length_query()? {
+        key.check_not_null()?;
     }
     let mechanism = required(mechanism)?.parse()?;
-    let created =
-        keys::encapsulate(session, mechanism, slot.object(public), template.attributes()?, &ciphertext)?;
-    created.map_or(Ok(()), |created| key.put(slot.handle_of(created)?))
+    let created = keys::encapsulate(
+        session,
+        mechanism,
+        slot.resolve_handle(public),
+        template.attributes()?,
+        &ciphertext,
+    )?;
+    created.map_or(Ok(()), |created| key.put(slot.application_handle(created)?))
 }
 
 /// `C_DecapsulateKey`.
@@ -205,15 +210,16 @@ pub(crate) fn decapsulate(
     mechanism: Option<RawMechanism<'_>>,
     private: CK_OBJECT_HANDLE,
     template: Template<'_>,
-    ciphertext: In<'_>,
-    key: Dest<CK_OBJECT_HANDLE>,
+    ciphertext: InBytes<'_>,
+    key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let slot = session.slot();
-    key.check()?;
+    key.check_not_null()?;
     let mechanism = required(mechanism)?.parse()?;
-    let (private, ciphertext) = (slot.object(private), Blob::from(ciphertext.at_most(limits::MAX_OBJECT)?));
+    let (private, ciphertext) =
+        (slot.resolve_handle(private), Blob::from(ciphertext.bytes_at_most(limits::MAX_OBJECT)?));
     let created = keys::decapsulate(session, mechanism, private, ciphertext, template.attributes()?)?;
-    key.put(slot.handle_of(created)?)
+    key.put(slot.application_handle(created)?)
 }
 
 fn required(mechanism: Option<RawMechanism<'_>>) -> Result<RawMechanism<'_>> {

@@ -14,8 +14,8 @@ use strongroom_wire::{Request, Response, UnexpectedResponse};
 
 use super::stream::bytes;
 use super::{Nodes, Route};
-use crate::abi::Out;
-use crate::abi::params::Parsed;
+use crate::abi::OutBytes;
+use crate::abi::params::ParsedMechanism;
 
 /// The result of generating or deriving keys.
 pub(super) struct CreatedKeys {
@@ -26,28 +26,37 @@ pub(super) struct CreatedKeys {
 }
 
 /// `C_GenerateKey`: PKCS#11 3.2, section 5.18.
-pub(super) fn generate(nodes: &dyn Nodes, parsed: Parsed, template: Attributes) -> Result<CreatedKeys> {
+pub(super) fn generate(
+    nodes: &dyn Nodes,
+    parsed: ParsedMechanism,
+    template: Attributes,
+) -> Result<CreatedKeys> {
     let mechanism = supporting(parsed, CKF_GENERATE, "generate keys")?;
     let request = Request::GenerateKey { mechanism, template: template.clone() };
-    created_keys(nodes.make(&[&template], &[], &request)?)
+    created_keys(nodes.create_objects(&[&template], &[], &request)?)
 }
 
 /// `C_GenerateKeyPair`. Returns the public and the private key.
 pub(super) fn generate_pair(
     nodes: &dyn Nodes,
-    parsed: Parsed,
+    parsed: ParsedMechanism,
     public: Attributes,
     private: Attributes,
 ) -> Result<(Handle, Handle)> {
     let mechanism = supporting(parsed, CKF_GENERATE_KEY_PAIR, "generate key pairs")?;
     let templates = [public.clone(), private.clone()];
     let request = Request::GeneratePair { mechanism, public, private };
-    let (public, private) = nodes.make(&templates.each_ref(), &[], &request)?.into_pair()?;
+    let (public, private) = nodes.create_objects(&templates.each_ref(), &[], &request)?.into_pair()?;
     Ok((public.handle, private.handle))
 }
 
 /// `C_WrapKey`. Wrapping twice does no harm, so the module wraps the key even if the application asks only for the length.
-pub(super) fn wrap(nodes: &dyn Nodes, parsed: Parsed, wrapping: Handle, key: Handle) -> Result<Blob> {
+pub(super) fn wrap(
+    nodes: &dyn Nodes,
+    parsed: ParsedMechanism,
+    wrapping: Handle,
+    key: Handle,
+) -> Result<Blob> {
     let mechanism = supporting(parsed, CKF_WRAP, "wrap")?;
     // A session key exists on one node only.
     let route =
@@ -58,7 +67,7 @@ pub(super) fn wrap(nodes: &dyn Nodes, parsed: Parsed, wrapping: Handle, key: Han
 /// `C_UnwrapKey`.
 pub(super) fn unwrap(
     nodes: &dyn Nodes,
-    parsed: Parsed,
+    parsed: ParsedMechanism,
     unwrapping: Handle,
     wrapped: Blob,
     template: Attributes,
@@ -75,7 +84,7 @@ pub(super) fn unwrap(
 /// `C_DeriveKey`.
 pub(super) fn derive(
     nodes: &dyn Nodes,
-    parsed: Parsed,
+    parsed: ParsedMechanism,
     base: Handle,
     template: Attributes,
 ) -> Result<CreatedKeys> {
@@ -87,7 +96,7 @@ pub(super) fn derive(
     let templates: Vec<_> = std::iter::once(&template).chain(&further).collect();
     let uses: Vec<_> = std::iter::once(base).chain(mechanism.params.keys()).collect();
     let request = Request::Derive { mechanism, base, template: template.clone() };
-    created_keys(nodes.make(&templates, &uses, &request)?)
+    created_keys(nodes.create_objects(&templates, &uses, &request)?)
 }
 
 fn created_keys(response: Response) -> Result<CreatedKeys> {
@@ -104,17 +113,17 @@ fn created_keys(response: Response) -> Result<CreatedKeys> {
 /// returns `None`.
 pub(super) fn encapsulate(
     nodes: &dyn Nodes,
-    parsed: Parsed,
+    parsed: ParsedMechanism,
     public: Handle,
     template: Attributes,
-    out: &Out,
+    out: &OutBytes,
 ) -> Result<Option<Handle>> {
     let mechanism = supporting(parsed, CKF_ENCAPSULATE, "encapsulate")?;
     let may = |key: &ObjectInfo| key.usage.allows(AttributeType::ENCAPSULATE);
     let mut known = nodes.key(public)?;
     if !may(&known) {
         // The key's attributes may have changed since.
-        known = nodes.key_anew(public)?;
+        known = nodes.fetch_key(public)?;
     }
     let len = ciphertext_len(&known)?;
     if !may(&known) {
@@ -123,11 +132,12 @@ pub(super) fn encapsulate(
             format!("key {public} can't encapsulate: its CKA_ENCAPSULATE isn't true"),
         ));
     }
-    if !out.size(len)? {
+    if !out.negotiate_len(len)? {
         return Ok(None);
     }
     let request = Request::Encapsulate { mechanism, public, template: template.clone() };
-    let (object, ciphertext) = nodes.make(&[&template], &[public], &request)?.into_encapsulated()?;
+    let (object, ciphertext) =
+        nodes.create_objects(&[&template], &[public], &request)?.into_encapsulated()?;
 
     out.fill(&ciphertext)?;
     Ok(Some(object.handle))
@@ -149,7 +159,7 @@ fn ciphertext_len(public: &ObjectInfo) -> Result<usize> {
 /// `C_DecapsulateKey`.
 pub(super) fn decapsulate(
     nodes: &dyn Nodes,
-    parsed: Parsed,
+    parsed: ParsedMechanism,
     private: Handle,
     ciphertext: Blob,
     template: Attributes,
@@ -164,7 +174,7 @@ pub(super) fn decapsulate(
 }
 
 /// Returns the mechanism if it supports this purpose.
-fn supporting(parsed: Parsed, purpose: u64, verb: &str) -> Result<Mechanism> {
+fn supporting(parsed: ParsedMechanism, purpose: u64, verb: &str) -> Result<Mechanism> {
     if parsed.spec.purposes.contains(purpose) {
         Ok(parsed.mechanism)
     } else {
@@ -179,6 +189,6 @@ fn make(
     template: Attributes,
     request: impl FnOnce(Attributes) -> Request,
 ) -> Result<Handle> {
-    let info = nodes.make(&[&template.clone()], uses, &request(template))?.into_object()?;
+    let info = nodes.create_objects(&[&template.clone()], uses, &request(template))?.into_object()?;
     Ok(info.handle)
 }

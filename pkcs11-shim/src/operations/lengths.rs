@@ -18,7 +18,7 @@ pub(crate) enum Direction {
 
 /// The length of a result, as far as it's known before the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Size {
+pub(super) struct OutputLen {
     /// The maximum.
     pub(super) max: usize,
     /// True if the result always has the maximum length.
@@ -27,7 +27,7 @@ pub(super) struct Size {
 
 /// The relation between the lengths of a cipher's input and output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cipher {
+pub(super) enum CipherLengths {
     /// RSA. `overhead` is the length of the padding, 0 for raw RSA.
     Rsa { modulus: usize, overhead: usize },
     /// ECB and CBC, with this block size.
@@ -37,13 +37,13 @@ pub(super) enum Cipher {
     /// OFB, CFB.
     Bytes,
     /// CTR and ChaCha20, whose counter allows only so many bytes.
-    Counted { most: u64 },
+    Counted { max_len: u64 },
     /// CTS and XTS, for at least one block. The cipher keeps at least `held` bytes until more data comes.
     Stealing { held: usize },
     /// GCM.
     Tagged { tag: usize },
     /// CCM, whose parameters have the length of the data, and ChaCha20-Poly1305. In both directions, all output comes at the end.
-    Sealed { tag: usize, stated: Option<u64> },
+    Sealed { tag: usize, declared_len: Option<u64> },
     /// `CKM_CLOUDHSM_AES_GCM`, whose initialisation vector comes before the ciphertext. In one part only.
     Prefixed { tag: usize },
     /// RFC 3394.
@@ -83,7 +83,7 @@ fn of_set(lengths: &[usize], key: &ObjectInfo) -> Result<usize> {
     set.copied().ok_or_else(|| ReturnCode::KEY_TYPE_INCONSISTENT.into())
 }
 
-impl Size {
+impl OutputLen {
     const fn exactly(max: usize) -> Self {
         Self { max, exact: true }
     }
@@ -95,7 +95,7 @@ impl Size {
 
 impl Direction {
     /// Returns the error for input of a wrong length.
-    pub(super) fn length_refusal(self) -> ReturnCode {
+    pub(super) fn length_error(self) -> ReturnCode {
         match self {
             Self::Encrypt => ReturnCode::DATA_LEN_RANGE,
             Self::Decrypt => ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
@@ -103,13 +103,13 @@ impl Direction {
     }
 }
 
-impl Cipher {
+impl CipherLengths {
     /// Returns the relation for a mechanism and a key.
     ///
     /// # Errors
     ///
     /// `CKR_MECHANISM_INVALID` for a mechanism without encryption.
-    pub(super) fn of(mechanism: &Mechanism, algorithm: Algorithm, key: &ObjectInfo) -> Result<Self> {
+    pub(super) fn new(mechanism: &Mechanism, algorithm: Algorithm, key: &ObjectInfo) -> Result<Self> {
         let modulus = (key.size as usize).div_ceil(8);
         let rule = algorithm.result_length().ok_or(ReturnCode::MECHANISM_INVALID)?;
         match (rule, &mechanism.params) {
@@ -131,9 +131,9 @@ impl Cipher {
             }
             (ResultLength::Stealing { held }, _) => Ok(Self::Stealing { held }),
             (ResultLength::Ccm, Params::Ccm { mac_len, data_len, .. }) => {
-                Ok(Self::Sealed { tag: usize::from(*mac_len), stated: Some(*data_len) })
+                Ok(Self::Sealed { tag: usize::from(*mac_len), declared_len: Some(*data_len) })
             }
-            (ResultLength::Sealed { tag }, _) => Ok(Self::Sealed { tag, stated: None }),
+            (ResultLength::Sealed { tag }, _) => Ok(Self::Sealed { tag, declared_len: None }),
             (ResultLength::Gcm, Params::Gcm { tag_bits, .. }) => {
                 let tag = usize::from(*tag_bits) / 8;
                 let is_prefixed = mechanism.kind == MechanismType::CLOUDHSM_AES_GCM;
@@ -149,7 +149,7 @@ impl Cipher {
     /// Returns the relation for a counter that begins with `first` and ends with `last`.
     fn counted(last: u128, first: u128, block: usize) -> Self {
         let blocks = last.saturating_sub(first).saturating_add(1);
-        Self::Counted { most: u64::try_from(blocks.saturating_mul(block as u128)).unwrap_or(u64::MAX) }
+        Self::Counted { max_len: u64::try_from(blocks.saturating_mul(block as u128)).unwrap_or(u64::MAX) }
     }
 
     /// Reports whether all output comes after the last part.
@@ -184,64 +184,69 @@ impl Cipher {
     /// # Errors
     ///
     /// `CKR_DATA_LEN_RANGE` or `CKR_ENCRYPTED_DATA_LEN_RANGE` if the cipher doesn't support that length.
-    pub(super) fn whole(self, direction: Direction, len: usize) -> Result<Size> {
-        let refusal = direction.length_refusal();
+    pub(super) fn single_part_len(self, direction: Direction, len: usize) -> Result<OutputLen> {
+        let refusal = direction.length_error();
         if len > MAX_LEN {
             return Err(refusal.into());
         }
         let size = match (self, direction) {
             (Self::Rsa { modulus, overhead }, Direction::Encrypt) => {
-                (len + overhead <= modulus).then_some(Size::exactly(modulus))
+                (len + overhead <= modulus).then_some(OutputLen::exactly(modulus))
             }
             (Self::Rsa { modulus, overhead: 0 }, Direction::Decrypt) => {
-                (len == modulus).then_some(Size::exactly(modulus))
+                (len == modulus).then_some(OutputLen::exactly(modulus))
             }
             (Self::Rsa { modulus, overhead }, Direction::Decrypt) => {
-                (len == modulus).then_some(Size::at_most(modulus.saturating_sub(overhead)))
+                (len == modulus).then_some(OutputLen::at_most(modulus.saturating_sub(overhead)))
             }
-            (Self::Blocks(block), _) => len.is_multiple_of(block).then_some(Size::exactly(len)),
-            (Self::Padded(block), Direction::Encrypt) => Some(Size::exactly((len / block + 1) * block)),
+            (Self::Blocks(block), _) => len.is_multiple_of(block).then_some(OutputLen::exactly(len)),
+            (Self::Padded(block), Direction::Encrypt) => Some(OutputLen::exactly((len / block + 1) * block)),
             (Self::Padded(block), Direction::Decrypt) => {
-                (len > 0 && len.is_multiple_of(block)).then_some(Size::at_most(len))
+                (len > 0 && len.is_multiple_of(block)).then_some(OutputLen::at_most(len))
             }
             (Self::Stealing { held: AES_BLOCK }, _) => {
-                (AES_BLOCK..=MAX_DATA_UNIT).contains(&len).then_some(Size::exactly(len))
+                (AES_BLOCK..=MAX_DATA_UNIT).contains(&len).then_some(OutputLen::exactly(len))
             }
-            (Self::Stealing { .. }, _) => (len >= AES_BLOCK).then_some(Size::exactly(len)),
-            (Self::Bytes, _) => Some(Size::exactly(len)),
-            (Self::Counted { most }, _) => (len as u64 <= most).then_some(Size::exactly(len)),
-            (Self::Tagged { tag }, Direction::Encrypt) => Some(Size::exactly(len + tag)),
-            (Self::Tagged { tag }, Direction::Decrypt) => len.checked_sub(tag).map(Size::exactly),
-            (Self::Sealed { tag, stated }, _) => {
+            (Self::Stealing { .. }, _) => (len >= AES_BLOCK).then_some(OutputLen::exactly(len)),
+            (Self::Bytes, _) => Some(OutputLen::exactly(len)),
+            (Self::Counted { max_len }, _) => (len as u64 <= max_len).then_some(OutputLen::exactly(len)),
+            (Self::Tagged { tag }, Direction::Encrypt) => Some(OutputLen::exactly(len + tag)),
+            (Self::Tagged { tag }, Direction::Decrypt) => len.checked_sub(tag).map(OutputLen::exactly),
+            (Self::Sealed { tag, declared_len }, _) => {
                 let data = if direction == Direction::Encrypt { Some(len) } else { len.checked_sub(tag) };
-                let data = data.filter(|data| stated.is_none_or(|stated| stated == *data as u64));
-                data.map(|data| Size::exactly(if direction == Direction::Encrypt { len + tag } else { data }))
+                let data =
+                    data.filter(|data| declared_len.is_none_or(|declared_len| declared_len == *data as u64));
+                data.map(|data| {
+                    OutputLen::exactly(if direction == Direction::Encrypt { len + tag } else { data })
+                })
             }
-            (Self::Prefixed { tag }, Direction::Encrypt) => Some(Size::exactly(GENERATED_IV + len + tag)),
+            (Self::Prefixed { tag }, Direction::Encrypt) => {
+                Some(OutputLen::exactly(GENERATED_IV + len + tag))
+            }
             (Self::Prefixed { tag }, Direction::Decrypt) => {
-                len.checked_sub(GENERATED_IV + tag).map(Size::exactly)
+                len.checked_sub(GENERATED_IV + tag).map(OutputLen::exactly)
             }
             (Self::KeyWrapPkcs7, Direction::Encrypt) => {
-                (len >= SEMIBLOCK).then_some(Size::exactly((len / SEMIBLOCK + 2) * SEMIBLOCK))
+                (len >= SEMIBLOCK).then_some(OutputLen::exactly((len / SEMIBLOCK + 2) * SEMIBLOCK))
             }
             (Self::KeyWrapPkcs7, Direction::Decrypt) => (len >= 3 * SEMIBLOCK
                 && len.is_multiple_of(SEMIBLOCK))
-            .then_some(Size::at_most(len.saturating_sub(SEMIBLOCK))),
+            .then_some(OutputLen::at_most(len.saturating_sub(SEMIBLOCK))),
             (Self::KeyWrap, Direction::Encrypt) => (len >= 2 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK))
-                .then_some(Size::exactly(len + SEMIBLOCK)),
+                .then_some(OutputLen::exactly(len + SEMIBLOCK)),
             (Self::KeyWrap, Direction::Decrypt) => (len >= 3 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK))
-                .then_some(Size::exactly(len.saturating_sub(SEMIBLOCK))),
+                .then_some(OutputLen::exactly(len.saturating_sub(SEMIBLOCK))),
             (Self::KeyWrapPad, Direction::Encrypt) => {
-                (len > 0).then_some(Size::exactly(len.next_multiple_of(SEMIBLOCK) + SEMIBLOCK))
+                (len > 0).then_some(OutputLen::exactly(len.next_multiple_of(SEMIBLOCK) + SEMIBLOCK))
             }
             (Self::KeyWrapPad, Direction::Decrypt) => (len >= 2 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK))
-                .then_some(Size::at_most(len.saturating_sub(SEMIBLOCK))),
+                .then_some(OutputLen::at_most(len.saturating_sub(SEMIBLOCK))),
         };
         size.ok_or_else(|| refusal.into())
     }
 
     /// Returns the length of a multi-part operation's output for the next `len` bytes, after `before` bytes.
-    pub(super) fn part(self, direction: Direction, before: u64, len: usize) -> usize {
+    pub(super) fn update_len(self, direction: Direction, before: u64, len: usize) -> usize {
         let out = |total: u64| {
             match (self, direction) {
                 (Self::Padded(block), Direction::Decrypt) if leniency::is_enabled() => {
@@ -269,13 +274,13 @@ impl Cipher {
     ///
     /// # Errors
     ///
-    /// As [`Self::whole`].
-    pub(super) fn last(self, direction: Direction, total: u64) -> Result<Size> {
-        let refusal = direction.length_refusal();
+    /// As [`Self::single_part_len`].
+    pub(super) fn final_len(self, direction: Direction, total: u64) -> Result<OutputLen> {
+        let refusal = direction.length_error();
         let total = usize::try_from(total).map_err(|_| refusal)?;
-        let whole = self.whole(direction, total)?;
-        let given = self.part(direction, 0, total);
-        Ok(Size { max: whole.max.saturating_sub(given), exact: whole.exact })
+        let whole = self.single_part_len(direction, total)?;
+        let given = self.update_len(direction, 0, total);
+        Ok(OutputLen { max: whole.max.saturating_sub(given), exact: whole.exact })
     }
 }
 

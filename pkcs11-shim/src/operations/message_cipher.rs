@@ -3,20 +3,20 @@
 
 use strongroom_model::{Algorithm, Blob, Error, Handle, Mechanism, Result, ReturnCode};
 
-use super::checked_key::Keyed;
-use super::cipher::{Ciphering, kind};
+use super::checked_key::CheckedKey;
+use super::cipher::{CipherOperation, kind};
 use super::lengths::Direction;
 use super::nonces::Nonces;
-use super::{After, Nodes, Running, Uses};
-use crate::abi::params::message::{Aead, MessageParams, refusal};
-use crate::abi::params::{MAX_AAD, Parsed};
-use crate::abi::{Block, In, Out, RawMechanism};
+use super::{ActiveOperation, Nodes, OperationInfo, Progress};
+use crate::abi::params::message::{Aead, MessageParams, invalid_params};
+use crate::abi::params::{MAX_AAD, ParsedMechanism};
+use crate::abi::{InBytes, OutBytes, ParamBlock, RawMechanism};
 
 /// The encryption or decryption of several messages with one key.
 #[derive(Clone)]
-pub(crate) struct Messages {
+pub(crate) struct MessageCipher {
     direction: Direction,
-    keyed: Keyed,
+    checked_key: CheckedKey,
     algorithm: Algorithm,
     aead: Aead,
     nonces: Nonces,
@@ -27,17 +27,17 @@ pub(crate) struct Messages {
 /// A message that comes in parts.
 #[derive(Clone)]
 struct Current {
-    ciphering: Ciphering,
+    ciphering: CipherOperation,
     tag_len: usize,
 }
 
-impl Messages {
+impl MessageCipher {
     /// `C_MessageEncryptInit` and `C_MessageDecryptInit`. Each message has its own parameters, so those of the
     /// mechanism are ignored.
     ///
     /// # Errors
     ///
-    /// Those of [`Keyed::new`]; `CKR_MECHANISM_INVALID` for a mechanism without parameters for each message.
+    /// Those of [`CheckedKey::new`]; `CKR_MECHANISM_INVALID` for a mechanism without parameters for each message.
     pub(crate) fn new(
         nodes: &dyn Nodes,
         direction: Direction,
@@ -46,28 +46,28 @@ impl Messages {
     ) -> Result<Self> {
         let aead = mechanism.aead()?;
         let spec = mechanism.kind().spec().ok_or(ReturnCode::MECHANISM_INVALID)?;
-        let parsed = Parsed { mechanism: Mechanism::plain(spec.kind), spec };
-        let keyed = Keyed::new(nodes, kind(direction), parsed, key)?;
+        let parsed = ParsedMechanism { mechanism: Mechanism::plain(spec.kind), spec };
+        let checked_key = CheckedKey::new(nodes, kind(direction), parsed, key)?;
         let algorithm = spec.algorithm;
-        Ok(Self { direction, keyed, algorithm, aead, nonces: Nonces::default(), current: None })
+        Ok(Self { direction, checked_key, algorithm, aead, nonces: Nonces::default(), current: None })
     }
 
     /// `C_EncryptMessage` and `C_DecryptMessage`.
-    pub(crate) fn whole(
+    pub(crate) fn single_part(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: Block,
-        [associated, data]: [In<'_>; 2],
-        out: &Out,
-    ) -> Result<After> {
+        parameter: ParamBlock,
+        [associated, data]: [InBytes<'_>; 2],
+        out: &OutBytes,
+    ) -> Result<Progress> {
         self.check_no_message()?;
         let message = MessageParams::read(self.aead, parameter)?;
         if self.direction == Direction::Encrypt {
             message.check_generator()?;
         }
-        let (associated, data) = (associated.at_most(MAX_AAD)?, data.bytes()?);
-        if !out.size(data.len())? {
-            return Ok(After::GoesOn);
+        let (associated, data) = (associated.bytes_at_most(MAX_AAD)?, data.bytes()?);
+        if !out.negotiate_len(data.len())? {
+            return Ok(Progress::Continues);
         }
         match self.direction {
             Direction::Encrypt => {
@@ -84,35 +84,40 @@ impl Messages {
                 out.fill(&cipher.run(nodes, &sealed).map_err(wrong_tag)?)?;
             }
         }
-        Ok(After::GoesOn)
+        Ok(Progress::Continues)
     }
 
     /// `C_EncryptMessageBegin` and `C_DecryptMessageBegin`.
-    pub(crate) fn begin(&mut self, nodes: &dyn Nodes, parameter: Block, associated: In<'_>) -> Result<After> {
+    pub(crate) fn begin(
+        &mut self,
+        nodes: &dyn Nodes,
+        parameter: ParamBlock,
+        associated: InBytes<'_>,
+    ) -> Result<Progress> {
         self.check_no_message()?;
         let message = MessageParams::read(self.aead, parameter)?;
-        let associated = associated.at_most(MAX_AAD)?;
+        let associated = associated.bytes_at_most(MAX_AAD)?;
         let nonce = match self.direction {
             Direction::Encrypt => self.nonces.next(nodes, &message)?,
             Direction::Decrypt => message.nonce()?,
         };
-        let ciphering = self.cipher(&message, nonce.clone(), associated, message.announced_len())?;
+        let ciphering = self.cipher(&message, nonce.clone(), associated, message.declared_len())?;
         if self.direction == Direction::Encrypt {
             message.put_nonce(&nonce)?;
         }
         self.current = Some(Current { ciphering, tag_len: message.tag_len() });
-        Ok(After::GoesOn)
+        Ok(Progress::Continues)
     }
 
     /// `C_EncryptMessageNext` and `C_DecryptMessageNext`. An error ends this message only.
     pub(crate) fn next(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: Block,
-        data: In<'_>,
-        out: &Out,
+        parameter: ParamBlock,
+        data: InBytes<'_>,
+        out: &OutBytes,
         last: bool,
-    ) -> Result<After> {
+    ) -> Result<Progress> {
         let (direction, aead) = (self.direction, self.aead);
         let current = self.current.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
         let result = match (direction, last) {
@@ -124,8 +129,8 @@ impl Messages {
     }
 
     /// `C_MessageEncryptFinal` and `C_MessageDecryptFinal`.
-    pub(crate) fn last(&mut self) -> Result<After> {
-        self.check_no_message().map(|()| After::Over)
+    pub(crate) fn finalize(&mut self) -> Result<Progress> {
+        self.check_no_message().map(|()| Progress::Finished)
     }
 
     fn check_no_message(&self) -> Result<()> {
@@ -139,11 +144,17 @@ impl Messages {
     }
 
     /// Returns the cipher for one message of `len` bytes.
-    fn cipher(&self, message: &MessageParams, nonce: Blob, associated: &[u8], len: u64) -> Result<Ciphering> {
-        let params = message.for_node(nonce, associated, len);
-        let mechanism = Mechanism { kind: self.keyed.mechanism.kind, params };
-        let keyed = Keyed { key: self.keyed.key.clone(), mechanism };
-        Ciphering::with(self.direction, keyed, self.algorithm)
+    fn cipher(
+        &self,
+        message: &MessageParams,
+        nonce: Blob,
+        associated: &[u8],
+        len: u64,
+    ) -> Result<CipherOperation> {
+        let params = message.to_params(nonce, associated, len);
+        let mechanism = Mechanism { kind: self.checked_key.mechanism.kind, params };
+        let checked_key = CheckedKey { key: self.checked_key.key.clone(), mechanism };
+        CipherOperation::with(self.direction, checked_key, self.algorithm)
     }
 }
 
@@ -153,18 +164,18 @@ impl Current {
         &mut self,
         nodes: &dyn Nodes,
         aead: Aead,
-        parameter: Block,
-        data: In<'_>,
-        out: &Out,
-    ) -> Result<After> {
+        parameter: ParamBlock,
+        data: InBytes<'_>,
+        out: &OutBytes,
+    ) -> Result<Progress> {
         let message = self.params(aead, parameter)?;
         let data = data.bytes()?;
-        if !out.size(self.ciphering.size_of_next(data.len(), true)?.saturating_sub(self.tag_len))? {
-            return Ok(After::GoesOn);
+        if !out.negotiate_len(self.ciphering.size_of_next(data.len(), true)?.saturating_sub(self.tag_len))? {
+            return Ok(Progress::Continues);
         }
         let sealed = self.rest(nodes, data)?;
         seal(&message, &sealed, out)?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
     /// Decrypts the last part of a message.
@@ -172,27 +183,27 @@ impl Current {
         &mut self,
         nodes: &dyn Nodes,
         aead: Aead,
-        parameter: Block,
-        data: In<'_>,
-        out: &Out,
-    ) -> Result<After> {
+        parameter: ParamBlock,
+        data: InBytes<'_>,
+        out: &OutBytes,
+    ) -> Result<Progress> {
         let message = self.params(aead, parameter)?;
         let data = data.bytes()?;
-        if !out.size(self.ciphering.size_of_next(data.len() + self.tag_len, true)?)? {
-            return Ok(After::GoesOn);
+        if !out.negotiate_len(self.ciphering.size_of_next(data.len() + self.tag_len, true)?)? {
+            return Ok(Progress::Continues);
         }
         let mut sealed = Blob::from(data);
         sealed.extend(&message.tag()?);
         out.fill(&self.rest(nodes, &sealed).map_err(wrong_tag)?)?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
-    fn params(&self, aead: Aead, parameter: Block) -> Result<MessageParams> {
+    fn params(&self, aead: Aead, parameter: ParamBlock) -> Result<MessageParams> {
         let message = MessageParams::read(aead, parameter)?;
         if message.tag_len() == self.tag_len {
             Ok(message)
         } else {
-            Err(refusal("needs the same tag length for all parts of a message"))
+            Err(invalid_params("needs the same tag length for all parts of a message"))
         }
     }
 
@@ -207,9 +218,9 @@ impl Current {
     }
 }
 
-impl Running for Messages {
-    fn uses(&self) -> Uses {
-        self.keyed.uses()
+impl ActiveOperation for MessageCipher {
+    fn info(&self) -> OperationInfo {
+        self.checked_key.info()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
@@ -225,9 +236,9 @@ impl Running for Messages {
     }
 }
 
-impl Running for Current {
-    fn uses(&self) -> Uses {
-        self.ciphering.uses()
+impl ActiveOperation for Current {
+    fn info(&self) -> OperationInfo {
+        self.ciphering.info()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
@@ -236,7 +247,7 @@ impl Running for Current {
 }
 
 /// Writes a ciphertext, and the tag after it.
-pub(super) fn seal(message: &MessageParams, sealed: &[u8], out: &Out) -> Result<()> {
+pub(super) fn seal(message: &MessageParams, sealed: &[u8], out: &OutBytes) -> Result<()> {
     let (ciphertext, tag) = sealed
         .split_at_checked(sealed.len().wrapping_sub(message.tag_len()))
         .ok_or(ReturnCode::DEVICE_ERROR)?;

@@ -3,38 +3,43 @@
 use strongroom_model::{Error, Handle, Result, ReturnCode};
 use strongroom_wire::StreamKind;
 
-use super::signature::Signing;
-use super::{After, Nodes, Running, Uses};
-use crate::abi::params::Parsed;
-use crate::abi::{Block, In, Out};
+use super::signature::SignatureOperation;
+use super::{ActiveOperation, Nodes, OperationInfo, Progress};
+use crate::abi::params::ParsedMechanism;
+use crate::abi::{InBytes, OutBytes, ParamBlock};
 
 /// The creation or verification of several signatures with one key and mechanism.
 #[derive(Clone)]
-pub(crate) struct Signers {
+pub(crate) struct MessageSigner {
     /// The state at the beginning of each message.
-    fresh: Signing,
+    fresh: SignatureOperation,
     /// The current message, if it comes in parts.
-    current: Option<Signing>,
+    current: Option<SignatureOperation>,
 }
 
-impl Signers {
+impl MessageSigner {
     /// `C_MessageSignInit` and `C_MessageVerifyInit`.
     ///
     /// # Errors
     ///
-    /// Those of [`Signing::new`].
-    pub(crate) fn new(nodes: &dyn Nodes, kind: StreamKind, parsed: Parsed, key: Handle) -> Result<Self> {
-        Ok(Self { fresh: Signing::new(nodes, kind, parsed, key)?, current: None })
+    /// Those of [`SignatureOperation::new`].
+    pub(crate) fn new(
+        nodes: &dyn Nodes,
+        kind: StreamKind,
+        parsed: ParsedMechanism,
+        key: Handle,
+    ) -> Result<Self> {
+        Ok(Self { fresh: SignatureOperation::new(nodes, kind, parsed, key)?, current: None })
     }
 
     /// `C_SignMessage`.
     pub(crate) fn sign(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: Block,
-        data: In<'_>,
-        out: &Out,
-    ) -> Result<After> {
+        parameter: ParamBlock,
+        data: InBytes<'_>,
+        out: &OutBytes,
+    ) -> Result<Progress> {
         self.one(parameter, |mut one| one.sign(nodes, data, out))
     }
 
@@ -42,34 +47,34 @@ impl Signers {
     pub(crate) fn verify(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: Block,
-        data: In<'_>,
-        signature: In<'_>,
-    ) -> Result<After> {
+        parameter: ParamBlock,
+        data: InBytes<'_>,
+        signature: InBytes<'_>,
+    ) -> Result<Progress> {
         self.one(parameter, |mut one| one.verify(nodes, data, signature))
     }
 
     /// `C_SignMessageBegin` and `C_VerifyMessageBegin`.
-    pub(crate) fn begin(&mut self, parameter: Block) -> Result<After> {
+    pub(crate) fn begin(&mut self, parameter: ParamBlock) -> Result<Progress> {
         self.one(parameter, Ok).map(|one| self.current = Some(one))?;
-        Ok(After::GoesOn)
+        Ok(Progress::Continues)
     }
 
     /// `C_SignMessageNext`. It's the last part if the pointer to the signature's length isn't null.
     pub(crate) fn sign_next(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: Block,
-        data: In<'_>,
-        out: &Out,
-    ) -> Result<After> {
+        parameter: ParamBlock,
+        data: InBytes<'_>,
+        out: &OutBytes,
+    ) -> Result<Progress> {
         self.step(nodes, parameter, |current| {
-            if out.is_absent() {
+            if out.has_null_len() {
                 return current.update(nodes, data);
             }
             current.check_login(nodes)?;
-            if !out.size(current.signature_len())? {
-                return Ok(After::GoesOn);
+            if !out.negotiate_len(current.signature_len())? {
+                return Ok(Progress::Continues);
             }
             current.update(nodes, data)?;
             current.sign_final(nodes, out)
@@ -80,29 +85,29 @@ impl Signers {
     pub(crate) fn verify_next(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: Block,
-        data: In<'_>,
-        signature: In<'_>,
-    ) -> Result<After> {
+        parameter: ParamBlock,
+        data: InBytes<'_>,
+        signature: InBytes<'_>,
+    ) -> Result<Progress> {
         self.step(nodes, parameter, |current| {
             current.update(nodes, data)?;
             if signature.is_null() {
-                return Ok(After::GoesOn);
+                return Ok(Progress::Continues);
             }
             current.verify_final(nodes, signature)
         })
     }
 
     /// `C_MessageSignFinal` and `C_MessageVerifyFinal`.
-    pub(crate) fn last(&mut self) -> Result<After> {
+    pub(crate) fn finalize(&mut self) -> Result<Progress> {
         match self.current {
-            None => Ok(After::Over),
+            None => Ok(Progress::Finished),
             Some(_) => Err(incomplete_message()),
         }
     }
 
     /// Processes a new message.
-    fn one<T>(&self, parameter: Block, call: impl FnOnce(Signing) -> Result<T>) -> Result<T> {
+    fn one<T>(&self, parameter: ParamBlock, call: impl FnOnce(SignatureOperation) -> Result<T>) -> Result<T> {
         check_no_parameter(parameter)?;
         match self.current {
             None => call(self.fresh.clone()),
@@ -114,18 +119,18 @@ impl Signers {
     fn step(
         &mut self,
         nodes: &dyn Nodes,
-        parameter: Block,
-        call: impl FnOnce(&mut Signing) -> Result<After>,
-    ) -> Result<After> {
+        parameter: ParamBlock,
+        call: impl FnOnce(&mut SignatureOperation) -> Result<Progress>,
+    ) -> Result<Progress> {
         let current = self.current.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
         let result = check_no_parameter(parameter).and_then(|()| call(current));
         super::end_message(&mut self.current, nodes, result)
     }
 }
 
-impl Running for Signers {
-    fn uses(&self) -> Uses {
-        self.fresh.uses()
+impl ActiveOperation for MessageSigner {
+    fn info(&self) -> OperationInfo {
+        self.fresh.info()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
@@ -135,17 +140,17 @@ impl Running for Signers {
     }
 
     fn survives_fork(&self) -> bool {
-        self.current.as_ref().is_none_or(Running::survives_fork)
+        self.current.as_ref().is_none_or(ActiveOperation::survives_fork)
     }
 
     /// Each message counts as a use.
-    fn wants_login(&self) -> Option<Handle> {
-        self.fresh.wants_login()
+    fn key_needing_login(&self) -> Option<Handle> {
+        self.fresh.key_needing_login()
     }
 }
 
 /// Rejects parameters for a message: no signature mechanism has any.
-fn check_no_parameter(parameter: Block) -> Result<()> {
+fn check_no_parameter(parameter: ParamBlock) -> Result<()> {
     if parameter.len() == 0 {
         return Ok(());
     }

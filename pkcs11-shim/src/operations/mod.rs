@@ -44,21 +44,21 @@ use crate::sync::lock;
 
 pub(crate) use asynchronous::*;
 pub(crate) use calls::*;
-pub(crate) use checked_key::{Purpose, check_use};
-pub(crate) use cipher::Ciphering;
+pub(crate) use checked_key::{Purpose, check_key_usage};
+pub(crate) use cipher::CipherOperation;
 pub(crate) use dual::*;
-pub(crate) use generated_iv::take_iv;
+pub(crate) use generated_iv::take_iv_if_generated;
 pub(crate) use key_calls::*;
 pub(crate) use lengths::Direction;
-pub(crate) use message_cipher::Messages;
-pub(crate) use message_signature::Signers;
+pub(crate) use message_cipher::MessageCipher;
+pub(crate) use message_signature::MessageSigner;
 pub(crate) use random::{RandomBlock, generate_random, seed_random};
-pub(crate) use recovery::Recovering;
+pub(crate) use recovery::RecoveryOperation;
 pub(crate) use saved_state::*;
-pub(crate) use signature::Signing;
+pub(crate) use signature::SignatureOperation;
 pub(crate) use verify_signature::SignatureVerifier;
 
-use digest::Digesting;
+use digest::DigestOperation;
 
 /// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and its `Init`
 /// function.
@@ -72,16 +72,16 @@ macro_rules! operations {
 
         impl Operations {
             $(
-            /// Returns the place of this kind of operation. Entry points pass the function as a [`Field`].
+            /// Returns the place of this kind of operation. Entry points pass the function as a [`Selector`].
             pub(crate) fn $kind(&mut self) -> &mut Option<$type> {
                 &mut self.$kind
             }
             )*
 
             /// Returns the operations that a forked child can continue.
-            pub(crate) fn in_child(mut self: Box<Self>) -> Box<Self> {
+            pub(crate) fn for_forked_child(mut self: Box<Self>) -> Box<Self> {
                 $(
-                if !self.$kind.as_ref().is_none_or(Running::survives_fork) {
+                if !self.$kind.as_ref().is_none_or(ActiveOperation::survives_fork) {
                     self.$kind = None;
                 }
                 )*
@@ -89,14 +89,14 @@ macro_rules! operations {
             }
 
             /// Returns the first key in use that needs an authentication for each use.
-            pub(crate) fn wants_login(&self) -> Option<Handle> {
-                [$(self.$kind.as_ref().and_then(Running::wants_login),)*].into_iter().flatten().next()
+            pub(crate) fn key_needing_login(&self) -> Option<Handle> {
+                [$(self.$kind.as_ref().and_then(ActiveOperation::key_needing_login),)*].into_iter().flatten().next()
             }
 
             /// Describes the active operation that an `Init` function has begun.
-            pub(crate) fn begun_by(&self, init: Function) -> Option<Uses> {
+            pub(crate) fn started_by(&self, init: Function) -> Option<OperationInfo> {
                 match init {
-                    $(Function::$init => self.$kind.as_ref().map(Running::uses),)*
+                    $(Function::$init => self.$kind.as_ref().map(ActiveOperation::info),)*
                     _ => None,
                 }
             }
@@ -127,22 +127,22 @@ macro_rules! operations {
 }
 
 operations! {
-    encrypt: Ciphering = CKF_ENCRYPT, C_EncryptInit;
-    decrypt: Ciphering = CKF_DECRYPT, C_DecryptInit;
-    digest: Digesting = CKF_DIGEST, C_DigestInit;
-    sign: Signing = CKF_SIGN, C_SignInit;
-    sign_recover: Recovering = CKF_SIGN_RECOVER, C_SignRecoverInit;
-    verify: Signing = CKF_VERIFY, C_VerifyInit;
-    verify_recover: Recovering = CKF_VERIFY_RECOVER, C_VerifyRecoverInit;
+    encrypt: CipherOperation = CKF_ENCRYPT, C_EncryptInit;
+    decrypt: CipherOperation = CKF_DECRYPT, C_DecryptInit;
+    digest: DigestOperation = CKF_DIGEST, C_DigestInit;
+    sign: SignatureOperation = CKF_SIGN, C_SignInit;
+    sign_recover: RecoveryOperation = CKF_SIGN_RECOVER, C_SignRecoverInit;
+    verify: SignatureOperation = CKF_VERIFY, C_VerifyInit;
+    verify_recover: RecoveryOperation = CKF_VERIFY_RECOVER, C_VerifyRecoverInit;
     verify_signature: SignatureVerifier = CKF_VERIFY, C_VerifySignatureInit;
-    message_encrypt: Messages = CKF_MESSAGE_ENCRYPT, C_MessageEncryptInit;
-    message_decrypt: Messages = CKF_MESSAGE_DECRYPT, C_MessageDecryptInit;
-    message_sign: Signers = CKF_MESSAGE_SIGN, C_MessageSignInit;
-    message_verify: Signers = CKF_MESSAGE_VERIFY, C_MessageVerifyInit;
+    message_encrypt: MessageCipher = CKF_MESSAGE_ENCRYPT, C_MessageEncryptInit;
+    message_decrypt: MessageCipher = CKF_MESSAGE_DECRYPT, C_MessageDecryptInit;
+    message_sign: MessageSigner = CKF_MESSAGE_SIGN, C_MessageSignInit;
+    message_verify: MessageSigner = CKF_MESSAGE_VERIFY, C_MessageVerifyInit;
 }
 
 /// A function that selects one operation of a session, such as [`Operations::sign`].
-type Field<T> = fn(&mut Operations) -> &mut Option<T>;
+type Selector<T> = fn(&mut Operations) -> &mut Option<T>;
 
 impl Operations {
     /// Cancels all operations.
@@ -159,7 +159,7 @@ pub(crate) trait Nodes {
     }
 
     /// Returns the object that the application means by a handle.
-    fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
+    fn resolve_handle(&self, handle: CK_OBJECT_HANDLE) -> Handle {
         Handle(widen(handle))
     }
 
@@ -171,11 +171,11 @@ pub(crate) trait Nodes {
     fn key(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
 
     /// Asks a node for a key's information.
-    fn key_anew(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
+    fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
 
     /// Reports whether the cluster's profile is known to exclude a mechanism for this purpose. A node would reject it
     /// only when it's used.
-    fn lacks(&self, _mechanism: MechanismType, _purpose: u64) -> bool {
+    fn rejects_mechanism(&self, _mechanism: MechanismType, _purpose: u64) -> bool {
         false
     }
 
@@ -187,7 +187,12 @@ pub(crate) trait Nodes {
     /// # Errors
     ///
     /// `CKR_SESSION_READ_ONLY` for a token object in a read-only session; the node's errors.
-    fn make(&self, templates: &[&Attributes], uses: &[Handle], request: &Request) -> Result<Response>;
+    fn create_objects(
+        &self,
+        templates: &[&Attributes],
+        uses: &[Handle],
+        request: &Request,
+    ) -> Result<Response>;
 
     /// Sends a request to a node. `long_data` is its data if the request has none itself ([`stream::split`]).
     /// The data of the response may go to `destination` instead.
@@ -206,13 +211,13 @@ pub(crate) trait Nodes {
 }
 
 /// The state of an operation after a successful call.
-pub(crate) enum After {
-    GoesOn,
-    Over,
+pub(crate) enum Progress {
+    Continues,
+    Finished,
 }
 
 /// An active operation.
-pub(crate) trait Running {
+pub(crate) trait ActiveOperation {
     /// Reports whether a forked child can continue a copy. An operation that a node has begun stays with the parent.
     fn survives_fork(&self) -> bool {
         true
@@ -222,17 +227,17 @@ pub(crate) trait Running {
     fn abandon(&mut self, _nodes: &dyn Nodes) {}
 
     /// Returns the key if it needs an authentication for each use.
-    fn wants_login(&self) -> Option<Handle> {
+    fn key_needing_login(&self) -> Option<Handle> {
         None
     }
 
     /// Returns what it works with.
-    fn uses(&self) -> Uses;
+    fn info(&self) -> OperationInfo;
 }
 
 /// What an active operation works with.
 #[derive(Clone, Copy)]
-pub(crate) struct Uses {
+pub(crate) struct OperationInfo {
     pub(crate) mechanism: MechanismType,
     pub(crate) key: Option<Handle>,
     /// True if it signs or verifies its data without hashing that first.
@@ -248,12 +253,12 @@ pub(crate) fn end_after_failure(session: &Session, call: &Call<'_>) {
         [] if call.mechanism().is_none() => function,
         [] => return,
     };
-    lock(&session.ops).fail(session, init, function);
+    lock(&session.operations).fail(session, init, function);
 }
 
 /// Ends an operation after an error (PKCS#11 3.2, section 5.2). One for messages goes on, and loses only the message that comes in
 /// parts (section 5.9).
-fn fail<T: Running>(slot: &mut Option<T>, nodes: &dyn Nodes, function: Function) {
+fn fail<T: ActiveOperation>(slot: &mut Option<T>, nodes: &dyn Nodes, function: Function) {
     let Some(running) = slot else { return };
     if !function.is_for_messages() || matches!(function.stage(), Stage::Init | Stage::Final) {
         running.abandon(nodes);
@@ -264,7 +269,7 @@ fn fail<T: Running>(slot: &mut Option<T>, nodes: &dyn Nodes, function: Function)
 }
 
 /// Runs an `Init` function. Without a mechanism it cancels the active operation (PKCS#11 3.2, section 5.8.1).
-fn begin<T: Running>(
+fn init_operation<T: ActiveOperation>(
     slot: &mut Option<T>,
     nodes: &dyn Nodes,
     mechanism: Option<RawMechanism<'_>>,
@@ -283,16 +288,16 @@ fn begin<T: Running>(
 }
 
 /// Runs a step of an active operation. Any error except a small buffer ends the operation (PKCS#11 3.2, section 5.2).
-fn step<T: Running>(
+fn step<T: ActiveOperation>(
     slot: &mut Option<T>,
     nodes: &dyn Nodes,
-    call: impl FnOnce(&mut T) -> Result<After>,
+    call: impl FnOnce(&mut T) -> Result<Progress>,
 ) -> Result<()> {
     let running = slot.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
     match call(running) {
-        Ok(After::GoesOn) => Ok(()),
+        Ok(Progress::Continues) => Ok(()),
         Err(error) if error.code == ReturnCode::BUFFER_TOO_SMALL => Err(error),
-        Err(error) if nodes.keeps_operation(error.code, running.uses().key.is_some()) => Err(error),
+        Err(error) if nodes.keeps_operation(error.code, running.info().key.is_some()) => Err(error),
         over => {
             running.abandon(nodes);
             *slot = None;
@@ -302,14 +307,14 @@ fn step<T: Running>(
 }
 
 /// Ends a message in parts after its last part, and after any error except a small buffer.
-fn end_message<T: Running>(
+fn end_message<T: ActiveOperation>(
     current: &mut Option<T>,
     nodes: &dyn Nodes,
-    result: Result<After>,
-) -> Result<After> {
+    result: Result<Progress>,
+) -> Result<Progress> {
     let goes_on = match &result {
-        Ok(After::GoesOn) => true,
-        Ok(After::Over) => false,
+        Ok(Progress::Continues) => true,
+        Ok(Progress::Finished) => false,
         Err(error) => error.code == ReturnCode::BUFFER_TOO_SMALL,
     };
     if !goes_on && let Some(mut ended) = current.take() {
@@ -323,29 +328,37 @@ impl Nodes for Session {
         self.device().keeps_operation(code, has_key)
     }
 
-    fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
-        self.slot().object(handle)
+    fn resolve_handle(&self, handle: CK_OBJECT_HANDLE) -> Handle {
+        self.slot().resolve_handle(handle)
     }
 
     fn key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         self.slot().key_info(handle)
     }
 
-    fn key_anew(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
-        self.slot().key_info_anew(handle)
+    fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+        self.slot().fetch_key_info(handle)
     }
 
-    fn lacks(&self, mechanism: MechanismType, purpose: u64) -> bool {
+    fn rejects_mechanism(&self, mechanism: MechanismType, purpose: u64) -> bool {
         // `standard` has all mechanisms of this module, so there's no need to ask.
         self.slot().profile_settings().profile != Profile::Standard
-            && self.slot().mechanisms().is_ok_and(|known| self.device().lacks(&known, mechanism, purpose))
+            && self
+                .slot()
+                .mechanisms()
+                .is_ok_and(|known| self.device().rejects_mechanism(&known, mechanism, purpose))
     }
 
     fn is_authenticated_for(&self, key: Handle) -> bool {
         Session::is_authenticated_for(self, key)
     }
 
-    fn make(&self, templates: &[&Attributes], uses: &[Handle], request: &Request) -> Result<Response> {
+    fn create_objects(
+        &self,
+        templates: &[&Attributes],
+        uses: &[Handle],
+        request: &Request,
+    ) -> Result<Response> {
         templates.iter().try_for_each(|template| self.check_can_create(template))?;
         Session::call(self, Route::of_all(uses), request)
     }

@@ -4,7 +4,7 @@ use strongroom_model::{Blob, Result};
 
 use super::Nodes;
 use super::random::random_bytes;
-use crate::abi::params::message::{Generator, MessageParams, refusal};
+use crate::abi::params::message::{Generator, MessageParams, invalid_params};
 
 /// The fewest random bits in a nonce. With 64 bits, 2^32 messages have two equal nonces with a probability of about a
 /// half. NIST SP 800-38D, section 8.2.2, requires 96 for GCM; a nonce of 12 bytes without fixed bits has that.
@@ -28,9 +28,9 @@ impl Nonces {
         let given = params.nonce()?;
         let free_bits = given.len() as u64 * 8 - params.fixed_bits;
         let fresh = match params.generator {
-            Generator::Given | Generator::Unknown => return Ok(given),
+            Generator::Application | Generator::Unknown => return Ok(given),
             Generator::Random if free_bits < MIN_RANDOM_BITS => {
-                return Err(refusal("needs at least 64 random bits in a nonce"));
+                return Err(invalid_params("needs at least 64 random bits in a nonce"));
             }
             Generator::Random => random_bytes(nodes, given.len())?,
             Generator::Counter => self.count(given.len(), free_bits)?,
@@ -47,7 +47,9 @@ impl Nonces {
     fn count(&mut self, len: usize, free_bits: u64) -> Result<Blob> {
         let exhausted = free_bits < 64 && self.counter >> free_bits != 0;
         let next = self.counter.checked_add(1).filter(|_| !exhausted);
-        let Some(next) = next else { return Err(refusal("has no unused nonce with these fixed bits")) };
+        let Some(next) = next else {
+            return Err(invalid_params("has no unused nonce with these fixed bits"));
+        };
         let counter = std::mem::replace(&mut self.counter, next).to_be_bytes();
         let mut nonce = Blob::zeroed(len);
         nonce.iter_mut().rev().zip(counter.iter().rev()).for_each(|(byte, counted)| *byte = *counted);

@@ -8,7 +8,7 @@ use strongroom_model::{Blob, Result, limits};
 use strongroom_wire::{Request, UnexpectedResponse};
 
 use super::{Nodes, stream};
-use crate::abi::{In, OutBuffer};
+use crate::abi::{InBytes, OutBuffer};
 use crate::session::Session;
 use crate::sync::lock;
 
@@ -22,7 +22,7 @@ const LIFETIME: Duration = Duration::from_millis(1);
 
 /// `C_SeedRandom`: accepts the seed and ignores it, since nodes take random numbers from their operating system. An
 /// error would make some applications use a weaker generator of their own.
-pub(crate) fn seed_random(seed: In<'_>) -> Result<()> {
+pub(crate) fn seed_random(seed: InBytes<'_>) -> Result<()> {
     seed.bytes().map(|_| ())
 }
 
@@ -150,7 +150,7 @@ mod tests {
             unreachable!("random numbers need no key")
         }
 
-        fn key_anew(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+        fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
             self.key(handle)
         }
 
@@ -158,7 +158,7 @@ mod tests {
             unreachable!("random numbers need no login")
         }
 
-        fn make(&self, _: &[&Attributes], _: &[Handle], _: &Request) -> Result<Response> {
+        fn create_objects(&self, _: &[&Attributes], _: &[Handle], _: &Request) -> Result<Response> {
             unreachable!("random numbers are no objects")
         }
 

@@ -3,16 +3,16 @@
 use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
 use strongroom_wire::Request;
 
-use super::checked_key::{Keyed, Purpose};
+use super::checked_key::{CheckedKey, Purpose};
 use super::stream::bytes;
-use super::{After, Nodes, Route, Running, Uses, size_checks};
-use crate::abi::params::Parsed;
-use crate::abi::{In, Out};
+use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route, size_checks};
+use crate::abi::params::ParsedMechanism;
+use crate::abi::{InBytes, OutBytes};
 
 /// The creation or verification of a signature that contains the signed data.
 #[derive(Clone)]
-pub(crate) struct Recovering {
-    keyed: Keyed,
+pub(crate) struct RecoveryOperation {
+    checked_key: CheckedKey,
     algorithm: Algorithm,
     /// The signature's length in bytes.
     len: usize,
@@ -20,37 +20,47 @@ pub(crate) struct Recovering {
     recovered: Option<(Blob, Blob)>,
 }
 
-impl Recovering {
+impl RecoveryOperation {
     /// `C_SignRecoverInit` and `C_VerifyRecoverInit`.
     ///
     /// # Errors
     ///
-    /// As [`Keyed::new`].
-    pub(crate) fn new(nodes: &dyn Nodes, purpose: Purpose, parsed: Parsed, key: Handle) -> Result<Self> {
+    /// As [`CheckedKey::new`].
+    pub(crate) fn new(
+        nodes: &dyn Nodes,
+        purpose: Purpose,
+        parsed: ParsedMechanism,
+        key: Handle,
+    ) -> Result<Self> {
         let algorithm = parsed.spec.algorithm;
-        let keyed = Keyed::new(nodes, purpose, parsed, key)?;
+        let checked_key = CheckedKey::new(nodes, purpose, parsed, key)?;
         // Only RSA supports this.
-        let len = (keyed.key.size as usize).div_ceil(8);
-        Ok(Self { keyed, algorithm, len, recovered: None })
+        let len = (checked_key.key.size as usize).div_ceil(8);
+        Ok(Self { checked_key, algorithm, len, recovered: None })
     }
 
     /// `C_SignRecover`.
-    pub(crate) fn sign(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
-        self.keyed.check_login(nodes)?;
+    pub(crate) fn sign(&mut self, nodes: &dyn Nodes, data: InBytes<'_>, out: &OutBytes) -> Result<Progress> {
+        self.checked_key.check_login(nodes)?;
         let data = data.bytes()?;
-        let Keyed { key, mechanism } = &self.keyed;
+        let CheckedKey { key, mechanism } = &self.checked_key;
         size_checks::check_signed(self.algorithm, &mechanism.params, key, data.len())?;
-        if !out.size(self.len)? {
-            return Ok(After::GoesOn);
+        if !out.negotiate_len(self.len)? {
+            return Ok(Progress::Continues);
         }
-        let operation = self.keyed.operation(Blob::from(data));
+        let operation = self.checked_key.operation(Blob::from(data));
         let route = Route::Of(operation.key);
         out.fill(&bytes(nodes.call(route, &Request::SignRecover(operation))?)?)?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
     /// `C_VerifyRecover`. A wrong signature is reported before a small buffer.
-    pub(crate) fn verify(&mut self, nodes: &dyn Nodes, signature: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn verify(
+        &mut self,
+        nodes: &dyn Nodes,
+        signature: InBytes<'_>,
+        out: &OutBytes,
+    ) -> Result<Progress> {
         let signature = signature.bytes()?;
         if signature.len() != self.len {
             return Err(Error::new(
@@ -58,32 +68,32 @@ impl Recovering {
                 format!("a signature has {} bytes with this key, not {}", self.len, signature.len()),
             ));
         }
-        if out.is_query()? {
-            out.size(self.len)?;
-            return Ok(After::GoesOn);
+        if out.is_length_query()? {
+            out.negotiate_len(self.len)?;
+            return Ok(Progress::Continues);
         }
         let before = self.recovered.take().filter(|(of, _)| of.as_slice() == signature);
         let recovered = match before {
             Some((_, recovered)) => recovered,
             None => {
-                let mechanism = self.keyed.mechanism.clone();
-                let operation = self.keyed.operation(Blob::from(signature));
-                self.keyed.mechanism = mechanism;
+                let mechanism = self.checked_key.mechanism.clone();
+                let operation = self.checked_key.operation(Blob::from(signature));
+                self.checked_key.mechanism = mechanism;
                 bytes(nodes.call(Route::Of(operation.key), &Request::VerifyRecover(operation))?)?
             }
         };
         let result = out.fill(&recovered);
         self.recovered = Some((Blob::from(signature), recovered));
-        result.map(|()| After::Over)
+        result.map(|()| Progress::Finished)
     }
 }
 
-impl Running for Recovering {
-    fn uses(&self) -> Uses {
-        self.keyed.uses()
+impl ActiveOperation for RecoveryOperation {
+    fn info(&self) -> OperationInfo {
+        self.checked_key.info()
     }
 
-    fn wants_login(&self) -> Option<Handle> {
-        self.keyed.wants_login()
+    fn key_needing_login(&self) -> Option<Handle> {
+        self.checked_key.key_needing_login()
     }
 }

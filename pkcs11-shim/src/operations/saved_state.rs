@@ -5,9 +5,9 @@
 use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::{Blob, Error, Hash, MechanismType, Result, ReturnCode};
 
-use super::digest::Digesting;
+use super::digest::DigestOperation;
 use super::hasher::Hasher;
-use crate::abi::{In, Out};
+use crate::abi::{InBytes, OutBytes};
 use crate::session::Session;
 use crate::sync::lock;
 
@@ -19,27 +19,27 @@ const CHECKSUM: usize = 8;
 const MAX_STATE: usize = 4096;
 
 /// `C_GetOperationState`.
-pub(crate) fn get_state(session: &Session, out: Out) -> Result<()> {
-    let ops = lock(&session.ops);
-    if ops.uses_a_key() {
+pub(crate) fn get_state(session: &Session, out: OutBytes) -> Result<()> {
+    let operations = lock(&session.operations);
+    if operations.uses_a_key() {
         let message = "only the state of a digest can be saved, and an operation with a key is active";
         return Err(Error::new(ReturnCode::STATE_UNSAVEABLE, message));
     }
-    let digest = ops.digest.as_ref().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
+    let digest = operations.digest.as_ref().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
     out.fill(&save(digest))
 }
 
 /// `C_SetOperationState`. Cancels the session's active operations and its search.
 pub(crate) fn set_state(
     session: &Session,
-    state: In<'_>,
+    state: InBytes<'_>,
     encryption: CK_OBJECT_HANDLE,
     authentication: CK_OBJECT_HANDLE,
 ) -> Result<()> {
     if state.is_null() {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pOperationState must not be NULL"));
     }
-    let digest = state.at_most(MAX_STATE).ok().and_then(restore).ok_or_else(|| {
+    let digest = state.bytes_at_most(MAX_STATE).ok().and_then(restore).ok_or_else(|| {
         Error::new(ReturnCode::SAVED_STATE_INVALID, "the data isn't from C_GetOperationState")
     })?;
     if encryption != 0 || authentication != 0 {
@@ -47,13 +47,13 @@ pub(crate) fn set_state(
     }
 
     *lock(&session.search) = None;
-    let mut ops = lock(&session.ops);
-    ops.abandon(session);
-    ops.digest = Some(digest);
+    let mut operations = lock(&session.operations);
+    operations.abandon(session);
+    operations.digest = Some(digest);
     Ok(())
 }
 
-fn save(digest: &Digesting) -> Blob {
+fn save(digest: &DigestOperation) -> Blob {
     let mut state = Blob::from(MAGIC);
     state.extend(&digest.kind().0.to_le_bytes());
     state.extend(&[u8::from(digest.has_begun())]);
@@ -63,14 +63,14 @@ fn save(digest: &Digesting) -> Blob {
     state
 }
 
-fn restore(state: &[u8]) -> Option<Digesting> {
+fn restore(state: &[u8]) -> Option<DigestOperation> {
     let (state, sum) = state.split_at_checked(state.len().checked_sub(CHECKSUM)?)?;
     let rest = state.strip_prefix(MAGIC).filter(|_| sum == &checksum(state)[..])?;
     let (kind, rest) = rest.split_first_chunk()?;
     let kind = MechanismType(u64::from_le_bytes(*kind));
     let (begun, saved) = rest.split_first()?;
     let hasher = Hasher::restore(Hash::from_mechanism(kind)?, saved)?;
-    Some(Digesting::resumed(kind, hasher, *begun != 0))
+    Some(DigestOperation::resumed(kind, hasher, *begun != 0))
 }
 
 /// Protects against accidental changes only. An attacker who changes the state gets the digest of other data, which

@@ -3,12 +3,12 @@
 use strongroom_model::{Algorithm, Blob, Error, Handle, Hash, KeyType, Params, Result, ReturnCode};
 use strongroom_wire::{Request, StreamKind};
 
-use super::checked_key::Keyed;
+use super::checked_key::CheckedKey;
 use super::hasher::Hasher;
-use super::stream::{CHUNK, Stream, bytes};
-use super::{After, Nodes, Route, Running, Uses, lengths, size_checks};
-use crate::abi::params::Parsed;
-use crate::abi::{In, Out};
+use super::stream::{MAX_CHUNK, Stream, bytes};
+use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route, lengths, size_checks};
+use crate::abi::params::ParsedMechanism;
+use crate::abi::{InBytes, OutBytes};
 
 /// The most bytes that the module collects from several parts. It sends a longer message to a node in parts, or
 /// rejects it if the mechanism doesn't support parts.
@@ -16,9 +16,9 @@ const HELD: usize = 64 * 1024;
 
 /// The creation or verification of a signature or MAC.
 #[derive(Clone)]
-pub(crate) struct Signing {
+pub(crate) struct SignatureOperation {
     kind: StreamKind,
-    keyed: Keyed,
+    checked_key: CheckedKey,
     takes: Takes,
     /// True if the mechanism or its parameters hash the data before it's signed.
     prehashes: bool,
@@ -45,22 +45,27 @@ enum State {
     Hashing(Hasher),
     Held(Blob),
     Streaming(Stream),
-    Over,
+    Finished,
 }
 
-impl Signing {
+impl SignatureOperation {
     /// `C_SignInit` and `C_VerifyInit`.
     ///
     /// # Errors
     ///
-    /// As [`Keyed::new`].
-    pub(crate) fn new(nodes: &dyn Nodes, kind: StreamKind, parsed: Parsed, key: Handle) -> Result<Self> {
+    /// As [`CheckedKey::new`].
+    pub(crate) fn new(
+        nodes: &dyn Nodes,
+        kind: StreamKind,
+        parsed: ParsedMechanism,
+        key: Handle,
+    ) -> Result<Self> {
         let spec = parsed.spec;
-        let keyed = Keyed::new(nodes, kind, parsed, key)?;
-        let mac = spec.mac_len(&keyed.mechanism.params);
+        let checked_key = CheckedKey::new(nodes, kind, parsed, key)?;
+        let mac = spec.mac_len(&checked_key.mechanism.params);
         let len = match mac {
             Some(len) => len,
-            None => lengths::signature(spec.algorithm, &keyed.key)?,
+            None => lengths::signature(spec.algorithm, &checked_key.key)?,
         };
         let takes = match (spec.algorithm, spec.hash) {
             _ if mac.is_some() => Takes::Parts,
@@ -78,67 +83,72 @@ impl Signing {
             ) => Takes::Parts,
             (_, None) => Takes::Whole,
         };
-        let prehashes =
-            spec.hash.is_some() || matches!(keyed.mechanism.params, Params::Eddsa { prehash: true, .. });
-        Ok(Self { kind, keyed, takes, prehashes, algorithm: spec.algorithm, len, state: State::Fresh })
+        let prehashes = spec.hash.is_some()
+            || matches!(checked_key.mechanism.params, Params::Eddsa { prehash: true, .. });
+        Ok(Self { kind, checked_key, takes, prehashes, algorithm: spec.algorithm, len, state: State::Fresh })
     }
 
     /// `C_Sign`: PKCS#11 3.2, section 5.13.
-    pub(crate) fn sign(&mut self, nodes: &dyn Nodes, data: In<'_>, out: &Out) -> Result<After> {
+    pub(crate) fn sign(&mut self, nodes: &dyn Nodes, data: InBytes<'_>, out: &OutBytes) -> Result<Progress> {
         self.check_fresh()?;
         self.check_login(nodes)?;
         let data = data.bytes()?;
         // Some applications ask for the length without data.
         if matches!(self.takes, Takes::Whole) && !data.is_empty() {
-            let Keyed { key, mechanism } = &self.keyed;
+            let CheckedKey { key, mechanism } = &self.checked_key;
             size_checks::check_signed(self.algorithm, &mechanism.params, key, data.len())?;
         }
-        if !out.size(self.len)? {
-            return Ok(After::GoesOn);
+        if !out.negotiate_len(self.len)? {
+            return Ok(Progress::Continues);
         }
-        self.feed(nodes, data, CHUNK)?;
+        self.feed(nodes, data, MAX_CHUNK)?;
         out.fill(&self.finish(nodes, Blob::new())?)?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
     /// `C_SignUpdate` and `C_VerifyUpdate`.
-    pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
+    pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: InBytes<'_>) -> Result<Progress> {
         // PKCS#11 3.2, sections 6.67 and 6.69.
         if matches!(self.algorithm, Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest) {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
-                format!("{} takes its data in one part", self.keyed.mechanism.kind),
+                format!("{} takes its data in one part", self.checked_key.mechanism.kind),
             ));
         }
         self.check_login(nodes)?;
         self.feed(nodes, data.bytes()?, HELD)?;
-        Ok(After::GoesOn)
+        Ok(Progress::Continues)
     }
 
     /// `C_SignFinal`.
-    pub(crate) fn sign_final(&mut self, nodes: &dyn Nodes, out: &Out) -> Result<After> {
+    pub(crate) fn sign_final(&mut self, nodes: &dyn Nodes, out: &OutBytes) -> Result<Progress> {
         self.check_login(nodes)?;
-        if !out.size(self.len)? {
-            return Ok(After::GoesOn);
+        if !out.negotiate_len(self.len)? {
+            return Ok(Progress::Continues);
         }
         out.fill(&self.finish(nodes, Blob::new())?)?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
     /// `C_Verify`: PKCS#11 3.2, section 5.15.
-    pub(crate) fn verify(&mut self, nodes: &dyn Nodes, data: In<'_>, signature: In<'_>) -> Result<After> {
+    pub(crate) fn verify(
+        &mut self,
+        nodes: &dyn Nodes,
+        data: InBytes<'_>,
+        signature: InBytes<'_>,
+    ) -> Result<Progress> {
         self.check_fresh()?;
         let signature = self.checked(signature)?;
-        self.feed(nodes, data.bytes()?, CHUNK)?;
+        self.feed(nodes, data.bytes()?, MAX_CHUNK)?;
         self.finish(nodes, signature)?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
     /// `C_VerifyFinal`.
-    pub(crate) fn verify_final(&mut self, nodes: &dyn Nodes, signature: In<'_>) -> Result<After> {
+    pub(crate) fn verify_final(&mut self, nodes: &dyn Nodes, signature: InBytes<'_>) -> Result<Progress> {
         let signature = self.checked(signature)?;
         self.finish(nodes, signature)?;
-        Ok(After::Over)
+        Ok(Progress::Finished)
     }
 
     /// Returns the signature's length in bytes.
@@ -146,9 +156,9 @@ impl Signing {
         self.len
     }
 
-    /// As [`Keyed::check_login`]. A node that gets the message in parts has used the login already.
+    /// As [`CheckedKey::check_login`]. A node that gets the message in parts has used the login already.
     pub(super) fn check_login(&self, nodes: &dyn Nodes) -> Result<()> {
-        if matches!(self.state, State::Streaming(_)) { Ok(()) } else { self.keyed.check_login(nodes) }
+        if matches!(self.state, State::Streaming(_)) { Ok(()) } else { self.checked_key.check_login(nodes) }
     }
 
     /// Rejects a message in one part if another has begun in several.
@@ -157,11 +167,11 @@ impl Signing {
     }
 
     /// Reads a signature and checks its length.
-    fn checked(&self, signature: In<'_>) -> Result<Blob> {
+    fn checked(&self, signature: InBytes<'_>) -> Result<Blob> {
         let signature = signature.bytes()?;
         // Java and others omit leading zeros that both halves of an ECDSA signature have. That's still a valid
         // signature (PKCS#11 3.2, section 6.3.1).
-        let in_halves = self.keyed.key.key_type == Some(KeyType::Ec);
+        let in_halves = self.checked_key.key.key_type == Some(KeyType::Ec);
         let may_be_shorter = in_halves && !signature.is_empty() && signature.len() % 2 == 0;
         let may_be_any = self.len == lengths::ANY && signature.len() <= lengths::MAX_SIGNATURE;
         if may_be_any || signature.len() == self.len || (may_be_shorter && signature.len() < self.len) {
@@ -193,17 +203,17 @@ impl Signing {
                         "the mechanism signs a digest, and this data is too long for one",
                     ));
                 }
-                let operation = self.keyed.operation(std::mem::take(before));
+                let operation = self.checked_key.operation(std::mem::take(before));
                 let (stream, _) = Stream::open(nodes, self.kind, operation, data)?;
                 self.state = State::Streaming(stream);
             }
             State::Streaming(stream) => {
                 let stream = *stream;
-                self.state = State::Over;
+                self.state = State::Finished;
                 stream.update(nodes, data)?;
                 self.state = State::Streaming(stream);
             }
-            State::Fresh | State::Over => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
+            State::Fresh | State::Finished => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
         }
         Ok(())
     }
@@ -213,14 +223,14 @@ impl Signing {
         if matches!(self.state, State::Fresh) {
             self.feed(nodes, &[], HELD)?;
         }
-        let (data, digested) = match std::mem::replace(&mut self.state, State::Over) {
+        let (data, digested) = match std::mem::replace(&mut self.state, State::Finished) {
             State::Hashing(hasher) => (hasher.finish(), true),
             State::Held(message) => (message, false),
             State::Streaming(stream) => return stream.finish(nodes, signature),
-            State::Fresh | State::Over => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
+            State::Fresh | State::Finished => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
         };
-        let route = Route::Of(self.keyed.key.handle);
-        let operation = self.keyed.operation(data);
+        let route = Route::Of(self.checked_key.key.handle);
+        let operation = self.checked_key.operation(data);
         let request = match self.kind {
             StreamKind::Verify => Request::Verify { operation, digested, signature },
             _ => Request::Sign { operation, digested },
@@ -229,17 +239,17 @@ impl Signing {
     }
 }
 
-impl Running for Signing {
-    fn uses(&self) -> Uses {
-        Uses { signs_unhashed: !self.prehashes, ..self.keyed.uses() }
+impl ActiveOperation for SignatureOperation {
+    fn info(&self) -> OperationInfo {
+        OperationInfo { signs_unhashed: !self.prehashes, ..self.checked_key.info() }
     }
 
-    fn wants_login(&self) -> Option<Handle> {
-        self.keyed.wants_login()
+    fn key_needing_login(&self) -> Option<Handle> {
+        self.checked_key.key_needing_login()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
-        if let State::Streaming(stream) = std::mem::replace(&mut self.state, State::Over) {
+        if let State::Streaming(stream) = std::mem::replace(&mut self.state, State::Finished) {
             stream.abandon(nodes);
         }
     }

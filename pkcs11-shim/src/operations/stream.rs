@@ -7,7 +7,7 @@ use strongroom_wire::{LONG, Operation, Request, Response, StreamKind, Unexpected
 use super::{Nodes, Route};
 
 /// The most data in one message of a stream, in bytes.
-pub(super) const CHUNK: usize = 4 * 1024 * 1024;
+pub(super) const MAX_CHUNK: usize = 4 * 1024 * 1024;
 
 /// An operation that a node has begun. Its number is valid on that node only, and the operation ends with the node.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ impl Stream {
         let route = Route::Of(operation.key);
         let mut long_data: &[u8] = &[];
         if operation.data.is_empty() {
-            let (first, more) = rest.split_at(rest.len().min(CHUNK));
+            let (first, more) = rest.split_at(rest.len().min(MAX_CHUNK));
             (operation.data, long_data) = split(first);
             rest = more;
         }
@@ -52,7 +52,7 @@ impl Stream {
     /// As [`Self::open`].
     pub(super) fn update(self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
         let mut output = Blob::new();
-        for part in data.chunks(CHUNK) {
+        for part in data.chunks(MAX_CHUNK) {
             let (data, long_data) = split(part);
             let request = Request::Update { stream: self.number, data };
             let given = bytes(nodes.send(Route::Node(self.node), &request, long_data, None)?.response)?;

@@ -3,15 +3,15 @@
 use strongroom_model::{Blob, Handle, Result, limits};
 use strongroom_wire::StreamKind;
 
-use super::signature::Signing;
-use super::{After, Nodes, Running, Uses};
-use crate::abi::In;
-use crate::abi::params::Parsed;
+use super::signature::SignatureOperation;
+use super::{ActiveOperation, Nodes, OperationInfo, Progress};
+use crate::abi::InBytes;
+use crate::abi::params::ParsedMechanism;
 
 /// The verification of a message against a signature.
 #[derive(Clone)]
 pub(crate) struct SignatureVerifier {
-    signing: Signing,
+    signing: SignatureOperation,
     signature: Blob,
 }
 
@@ -20,31 +20,36 @@ impl SignatureVerifier {
     ///
     /// # Errors
     ///
-    /// Those of [`Signing::new`], and `CKR_ARGUMENTS_BAD` for a missing signature.
-    pub(crate) fn new(nodes: &dyn Nodes, parsed: Parsed, key: Handle, signature: In<'_>) -> Result<Self> {
-        let signature = Blob::from(signature.at_most(limits::MAX_OBJECT)?);
-        Ok(Self { signing: Signing::new(nodes, StreamKind::Verify, parsed, key)?, signature })
+    /// Those of [`SignatureOperation::new`], and `CKR_ARGUMENTS_BAD` for a missing signature.
+    pub(crate) fn new(
+        nodes: &dyn Nodes,
+        parsed: ParsedMechanism,
+        key: Handle,
+        signature: InBytes<'_>,
+    ) -> Result<Self> {
+        let signature = Blob::from(signature.bytes_at_most(limits::MAX_OBJECT)?);
+        Ok(Self { signing: SignatureOperation::new(nodes, StreamKind::Verify, parsed, key)?, signature })
     }
 
     /// `C_VerifySignature`.
-    pub(crate) fn whole(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
-        self.signing.verify(nodes, data, In::of(&self.signature))
+    pub(crate) fn single_part(&mut self, nodes: &dyn Nodes, data: InBytes<'_>) -> Result<Progress> {
+        self.signing.verify(nodes, data, InBytes::from_slice(&self.signature))
     }
 
     /// `C_VerifySignatureUpdate`.
-    pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: In<'_>) -> Result<After> {
+    pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: InBytes<'_>) -> Result<Progress> {
         self.signing.update(nodes, data)
     }
 
     /// `C_VerifySignatureFinal`.
-    pub(crate) fn last(&mut self, nodes: &dyn Nodes) -> Result<After> {
-        self.signing.verify_final(nodes, In::of(&self.signature))
+    pub(crate) fn finalize(&mut self, nodes: &dyn Nodes) -> Result<Progress> {
+        self.signing.verify_final(nodes, InBytes::from_slice(&self.signature))
     }
 }
 
-impl Running for SignatureVerifier {
-    fn uses(&self) -> Uses {
-        self.signing.uses()
+impl ActiveOperation for SignatureVerifier {
+    fn info(&self) -> OperationInfo {
+        self.signing.info()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cryptoki_sys::{CK_SLOT_ID, CKF_DONT_BLOCK};
 use strongroom_model::{Error, Result, ReturnCode, leniency};
 
-use crate::abi::{Call, Dest, narrow};
+use crate::abi::{Call, OutPtr, narrow};
 use crate::device::Target;
 use crate::module::Module;
 use crate::slot::Slot;
@@ -28,14 +28,19 @@ type Presence = Option<Arc<str>>;
 
 /// `C_WaitForSlotEvent` (PKCS#11 3.2, section 5.5). If it blocks, it returns at the next event or after
 /// `C_Finalize`. The module has no threads, so the calling thread polls the clusters.
-pub(crate) fn wait(module: &Module, call: &Call<'_>, output: Dest<CK_SLOT_ID>, reserved: bool) -> Result<()> {
-    token_directory::check_waiting(call.flags() & CKF_DONT_BLOCK == 0)?;
+pub(crate) fn wait(
+    module: &Module,
+    call: &Call<'_>,
+    output: OutPtr<CK_SLOT_ID>,
+    reserved: bool,
+) -> Result<()> {
+    token_directory::check_blocking_wait(call.flags() & CKF_DONT_BLOCK == 0)?;
     if reserved {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pReserved must be NULL"));
     }
     // SoftHSM has no events, and ignores the pointer.
     if !(leniency::is_enabled() && call.flags() & CKF_DONT_BLOCK != 0) {
-        output.check()?;
+        output.check_not_null()?;
     }
     loop {
         if let Some(slot) =
@@ -74,7 +79,7 @@ impl ReportedPresence {
 
     /// Records the current presence. Returns whether it has changed.
     fn update(&self, slot: &Slot) -> bool {
-        let present = slot.presence();
+        let present = slot.probe_serial();
         let mut reported = lock(&self.0);
         match reported.replace(present.clone()) {
             Some(before) => before != present,
@@ -83,7 +88,7 @@ impl ReportedPresence {
     }
 
     /// Returns the state for a forked child.
-    pub(crate) fn in_child(&self) -> Self {
+    pub(crate) fn for_forked_child(&self) -> Self {
         Self(Mutex::new(self.0.try_lock().ok().and_then(|reported| reported.clone())))
     }
 }

@@ -12,7 +12,7 @@ use cryptoki_sys::{
 use strongroom_model::{Limits, MechanismType, Profile, Result, UnusualAnswer};
 use strongroom_wire::ClusterInfo;
 
-use crate::abi::{Dest, List, narrow, narrow_limit, widen};
+use crate::abi::{OutList, OutPtr, narrow, narrow_limit, widen};
 use crate::login::MAX_PIN;
 use crate::module::Module;
 use crate::slot::Slot;
@@ -28,7 +28,7 @@ const VERSION: CK_VERSION = CK_VERSION {
 };
 
 /// Returns Strongroom's own result of `C_GetInfo`.
-pub(crate) fn library(cryptoki: CK_VERSION) -> CK_INFO {
+pub(crate) fn library_info(cryptoki: CK_VERSION) -> CK_INFO {
     CK_INFO {
         cryptokiVersion: cryptoki,
         manufacturerID: padded(MANUFACTURER),
@@ -39,14 +39,14 @@ pub(crate) fn library(cryptoki: CK_VERSION) -> CK_INFO {
 }
 
 /// `C_GetSlotList`.
-pub(crate) fn list(module: &Module, present: bool, list: List<CK_SLOT_ID>) -> Result<()> {
-    list.check()?;
-    if list.only_counts() {
+pub(crate) fn slot_list(module: &Module, present: bool, list: OutList<CK_SLOT_ID>) -> Result<()> {
+    list.check_not_null()?;
+    if list.is_count_query() {
         module.add_spare_slot();
     }
 
     let mut ids =
-        if watched::must_answer(UnusualAnswer::OtherSlot) { other_slots::list(present) } else { Vec::new() };
+        if watched::plan_demands(UnusualAnswer::OtherSlot) { other_slots::list(present) } else { Vec::new() };
     for slot in module.slots().iter().filter(|slot| !present || slot.is_present()) {
         ids.push(narrow(slot.id())?);
     }
@@ -54,9 +54,9 @@ pub(crate) fn list(module: &Module, present: bool, list: List<CK_SLOT_ID>) -> Re
 }
 
 /// `C_GetSlotInfo`.
-pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_INFO>) -> Result<()> {
-    info.check()?;
-    if let Some(other) = OtherSlot::with_id(slot) {
+pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: OutPtr<CK_SLOT_INFO>) -> Result<()> {
+    info.check_not_null()?;
+    if let Some(other) = OtherSlot::from_id(slot) {
         return info.put(other.info());
     }
     let slot = module.slot(slot)?;
@@ -69,7 +69,7 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
     let mut described = CK_SLOT_INFO {
         slotDescription: padded(&slot.description()),
         flags: hardware | presence,
-        ..blank_slot()
+        ..base_slot_info()
     };
 
     slot.device().describe_slot(module, slot, &mut described);
@@ -77,7 +77,7 @@ pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_SLOT_IN
 }
 
 /// Returns what all slots have in common.
-pub(crate) fn blank_slot() -> CK_SLOT_INFO {
+pub(crate) fn base_slot_info() -> CK_SLOT_INFO {
     CK_SLOT_INFO {
         manufacturerID: padded(MANUFACTURER),
         hardwareVersion: VERSION,
@@ -87,9 +87,9 @@ pub(crate) fn blank_slot() -> CK_SLOT_INFO {
 }
 
 /// `C_GetTokenInfo`.
-pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_INFO>) -> Result<()> {
-    info.check()?;
-    if let Some(other) = OtherSlot::with_id(slot).and_then(OtherSlot::token_info) {
+pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: OutPtr<CK_TOKEN_INFO>) -> Result<()> {
+    info.check_not_null()?;
+    if let Some(other) = OtherSlot::from_id(slot).and_then(OtherSlot::token_info) {
         return info.put(other);
     }
     let slot = module.slot(slot)?;
@@ -100,7 +100,7 @@ pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: Dest<CK_TOKEN_
 }
 
 fn cluster_token(slot: &Slot) -> Result<CK_TOKEN_INFO> {
-    let cluster = slot.find()?;
+    let cluster = slot.cluster_info()?;
     let (read_only, read_write) = slot.login_state.sessions();
     let limits = Limits::of(cluster.profile);
 
@@ -114,12 +114,12 @@ fn cluster_token(slot: &Slot) -> Result<CK_TOKEN_INFO> {
         ulRwSessionCount: narrow(read_write)?,
         ulMaxPinLen: narrow(MAX_PIN)?,
         ulMinPinLen: narrow(cluster.min_password)?,
-        ..blank_token()
+        ..base_token_info()
     })
 }
 
 /// Returns what all tokens have in common.
-pub(crate) fn blank_token() -> CK_TOKEN_INFO {
+pub(crate) fn base_token_info() -> CK_TOKEN_INFO {
     CK_TOKEN_INFO {
         manufacturerID: padded(MANUFACTURER),
         model: padded("HSM cluster"),
@@ -140,12 +140,16 @@ pub(crate) fn blank_token() -> CK_TOKEN_INFO {
 }
 
 /// `C_GetMechanismList`.
-pub(crate) fn mechanisms(module: &Module, slot: CK_SLOT_ID, list: List<CK_MECHANISM_TYPE>) -> Result<()> {
-    list.check()?;
+pub(crate) fn mechanism_list(
+    module: &Module,
+    slot: CK_SLOT_ID,
+    list: OutList<CK_MECHANISM_TYPE>,
+) -> Result<()> {
+    list.check_not_null()?;
     let slot = slot_for_mechanisms(module, slot)?;
 
-    let of_nodes = slot.mechanisms()?;
-    let entries = slot.device().mechanisms(&of_nodes);
+    let node_mechanisms = slot.mechanisms()?;
+    let entries = slot.device().mechanisms(&node_mechanisms);
     let kinds = entries.iter().map(|entry| narrow(entry.kind)).collect::<Result<Vec<_>>>()?;
     list.fill(&kinds)
 }
@@ -155,13 +159,13 @@ pub(crate) fn mechanism_info(
     module: &Module,
     slot: CK_SLOT_ID,
     kind: CK_MECHANISM_TYPE,
-    info: Dest<CK_MECHANISM_INFO>,
+    info: OutPtr<CK_MECHANISM_INFO>,
 ) -> Result<()> {
-    info.check()?;
+    info.check_not_null()?;
     let slot = slot_for_mechanisms(module, slot)?;
 
-    let of_nodes = slot.mechanisms()?;
-    let entry = slot.device().mechanism(&of_nodes, MechanismType(widen(kind)))?;
+    let node_mechanisms = slot.mechanisms()?;
+    let entry = slot.device().mechanism(&node_mechanisms, MechanismType(widen(kind)))?;
     info.put(CK_MECHANISM_INFO {
         ulMinKeySize: narrow_limit(entry.min_key),
         ulMaxKeySize: narrow_limit(entry.max_key),
@@ -171,7 +175,7 @@ pub(crate) fn mechanism_info(
 
 /// Returns the slot whose mechanisms a slot has. A token of the same module has the same ones.
 fn slot_for_mechanisms(module: &Module, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
-    match (OtherSlot::with_id(id), module.slots().first()) {
+    match (OtherSlot::from_id(id), module.slots().first()) {
         (Some(OtherSlot { has_token: true }), Some(first)) => Ok(first),
         _ => module.slot(id),
     }

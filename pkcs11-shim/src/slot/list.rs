@@ -25,7 +25,7 @@ impl SlotList {
         let newest = self.newest();
         if let Some(slot) = next(&newest.slots) {
             let slots = [&newest.slots[..], &[Arc::new(slot)]].concat();
-            let _changing = crate::state::changing();
+            let _fork_guard = crate::state::block_forks();
             let _ = newest.successor.set(Box::new(Self::new(slots)));
         }
     }

@@ -24,7 +24,7 @@ struct Counts {
 }
 
 impl LoginState {
-    /// Counts a new session. `officer`: whether the officer is logged in. Hold [`state::changing`] meanwhile.
+    /// Counts a new session. `officer`: whether the officer is logged in. Hold [`state::block_forks`] meanwhile.
     ///
     /// # Errors
     ///
@@ -48,7 +48,7 @@ impl LoginState {
     }
 
     /// Removes a session from the count. Returns whether it was the last one and a user is logged in. Hold
-    /// [`state::changing`] meanwhile.
+    /// [`state::block_forks`] meanwhile.
     pub(crate) fn remove_session(&self, read_write: bool) -> bool {
         let mut counts = lock(&self.0);
         let count = if read_write { &mut counts.read_write } else { &mut counts.read_only };
@@ -72,8 +72,8 @@ impl LoginState {
     /// # Errors
     ///
     /// `SESSION_READ_ONLY_EXISTS`.
-    pub(crate) fn begin_officer_login(&self) -> Result<()> {
-        let _changing = state::changing();
+    pub(crate) fn start_officer_login(&self) -> Result<()> {
+        let _fork_guard = state::block_forks();
         let mut counts = lock(&self.0);
         if counts.read_only > 0 {
             let message = "the officer can't log in while read-only sessions are open";
@@ -85,14 +85,14 @@ impl LoginState {
 
     /// Records the user who is logged in.
     pub(crate) fn set_user(&self, user: Option<User>) {
-        let _changing = state::changing();
+        let _fork_guard = state::block_forks();
         let mut counts = lock(&self.0);
         counts.user = user;
         counts.officer_login_pending = false;
     }
 
     /// Returns the state for a forked child. The child counts its sessions itself.
-    pub(crate) fn in_child(&self) -> Self {
+    pub(crate) fn for_forked_child(&self) -> Self {
         let user = self.0.try_lock().ok().and_then(|counts| counts.user.clone());
         Self(Mutex::new(Counts { user, ..Counts::default() }))
     }
@@ -112,9 +112,9 @@ mod tests {
     fn the_officer_and_read_only_sessions_exclude_each_other() {
         let login_state = LoginState::default();
         login_state.add_session(false, false, MAX_SESSIONS).unwrap();
-        assert_eq!(code(login_state.begin_officer_login()), Some(ReturnCode::SESSION_READ_ONLY_EXISTS));
+        assert_eq!(code(login_state.start_officer_login()), Some(ReturnCode::SESSION_READ_ONLY_EXISTS));
         assert!(!login_state.remove_session(false));
-        login_state.begin_officer_login().unwrap();
+        login_state.start_officer_login().unwrap();
         assert_eq!(
             code(login_state.add_session(false, false, MAX_SESSIONS)),
             Some(ReturnCode::SESSION_READ_WRITE_SO_EXISTS)
@@ -140,7 +140,7 @@ mod tests {
         }
         assert_eq!(code(login_state.add_session(true, false, 1024)), Some(ReturnCode::SESSION_COUNT));
         login_state.add_session(true, false, MAX_SESSIONS).unwrap();
-        let child = login_state.in_child();
+        let child = login_state.for_forked_child();
         assert_eq!((child.sessions(), child.user()), ((0, 0), Some((Role::CryptoUser, None))));
     }
 }

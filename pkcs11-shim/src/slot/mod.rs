@@ -18,7 +18,7 @@ use strongroom_wire::{ClusterInfo, MechanismEntry, Request};
 
 use crate::configuration;
 use crate::device::{DeviceChoice, Startup};
-use crate::handles::{HandleTable, Logouts, Rotation};
+use crate::handles::{HandleRotation, HandleTable, LogoutCounter};
 use crate::library_name;
 use crate::log::{self, Level};
 use crate::lost_sessions::LostSessions;
@@ -43,11 +43,11 @@ pub(crate) struct Slot {
     client: OnceLock<Arc<Client>>,
     pub(crate) device_choice: DeviceChoice,
     object_cache: ObjectCache,
-    logouts: Logouts,
+    logouts: LogoutCounter,
     /// Present if the application gets handles of 32 bits.
     handles: Option<HandleTable>,
     /// The offset of the application's handles.
-    pub(crate) rotation: Rotation,
+    pub(crate) rotation: HandleRotation,
     /// The sessions and the login.
     pub(crate) login_state: LoginState,
     /// The sessions that a fault plan has ended.
@@ -71,14 +71,14 @@ impl Slot {
     pub(crate) fn from_config(named: Option<Arc<Path>>) -> Result<Vec<Self>> {
         match configuration::load(named.as_deref()) {
             // AWS's library has no slot without a cluster, and its users don't know of STRONGROOM_LOG.
-            config if library_name::is_of_aws() => config
+            config if library_name::has_aws_name() => config
                 .map_err(Error::from)
                 .and_then(|config| Self::of_clusters(config.clusters, named.as_ref()))
                 .inspect_err(|error| tell_user(format_args!("C_Initialize: {}", error.message))),
             Ok(config) => Self::of_clusters(config.clusters, named.as_ref()),
             Err(error) => {
                 log::write(Level::Error, format_args!("no configuration: {error}"));
-                token_directory::explain_copy();
+                token_directory::warn_if_copied();
                 Ok(vec![Self::new(0, named, OnceLock::new())])
             }
         }
@@ -91,16 +91,16 @@ impl Slot {
             let device_choice = DeviceChoice::default();
             device_choice.configure(&cluster)?;
             let client = client_for(cluster);
-            let startup = Startup::of(&client);
+            let startup = Startup::probe(&client);
             let slot = Self::new(index, named.cloned(), OnceLock::from(client));
             slots.push(Self { device_choice, initial_profile: startup.profile_settings, ..slot });
             startups.push(startup);
         }
-        Startup::check_any(&startups).map(|()| slots)
+        Startup::check_any_reachable(&startups).map(|()| slots)
     }
 
     /// Creates a slot of a token directory. It's a spare one until [`Self::connect`].
-    pub(crate) fn of_directory(index: usize, directory: DirectorySlot) -> Self {
+    pub(crate) fn from_directory(index: usize, directory: DirectorySlot) -> Self {
         // SoftHSM's handles are small, so programs get away with storing them in 32 bits.
         Self {
             directory: Some(directory),
@@ -113,13 +113,13 @@ impl Slot {
         Self {
             index,
             initial_profile: ProfileSettings::default(),
-            rotation: Rotation::of_slot(index),
+            rotation: HandleRotation::for_slot(index),
             config,
             directory: None,
             client,
             device_choice: DeviceChoice::default(),
             object_cache: ObjectCache::default(),
-            logouts: Logouts::default(),
+            logouts: LogoutCounter::default(),
             handles: HandleTable::if_needed(),
             login_state: LoginState::default(),
             lost_sessions: LostSessions::default(),
@@ -166,13 +166,13 @@ impl Slot {
 
     /// Reports whether this is a token directory's slot for the next token.
     pub(crate) fn is_spare(&self) -> bool {
-        self.directory.is_some() && self.connected().is_none()
+        self.directory.is_some() && self.existing_client().is_none()
     }
 
     /// Reports whether the token counts as present without a request. In a token directory only a fault
     /// plan can remove it, and a request would start a daemon.
     pub(crate) fn is_always_present(&self) -> bool {
-        self.directory.is_some() && !self.connected().is_some_and(|client| client.has_plan())
+        self.directory.is_some() && !self.existing_client().is_some_and(|client| client.has_plan())
     }
 
     /// Gives the slot a client for this cluster, unless it has one.
@@ -183,14 +183,14 @@ impl Slot {
     pub(crate) fn connect(&self, cluster: ClusterConfig) -> Result<&Arc<Client>> {
         self.device_choice.configure(&cluster)?;
         let client = client_for(cluster);
-        let _changing = state::changing();
+        let _fork_guard = state::block_forks();
         Ok(self.client.get_or_init(|| client))
     }
 
     /// Returns the slot's description. Without a configuration it has the cause, since most applications show no
     /// other message.
     pub(crate) fn description(&self) -> String {
-        if let Some(client) = self.connected() {
+        if let Some(client) = self.existing_client() {
             return format!("Strongroom cluster {}", client.config().name);
         }
         let error = configuration::load(self.config.as_deref()).err();
@@ -201,7 +201,7 @@ impl Slot {
     }
 
     /// Returns the cluster's client if there is one already.
-    pub(crate) fn connected(&self) -> Option<&Arc<Client>> {
+    pub(crate) fn existing_client(&self) -> Option<&Arc<Client>> {
         self.client.get()
     }
 
@@ -210,7 +210,7 @@ impl Slot {
     /// # Errors
     ///
     /// `TOKEN_NOT_PRESENT` if no node can be reached.
-    pub(crate) fn find(&self) -> Result<Arc<ClusterInfo>> {
+    pub(crate) fn cluster_info(&self) -> Result<Arc<ClusterInfo>> {
         self.client()?.probe_patiently()
     }
 
@@ -220,7 +220,7 @@ impl Slot {
         if self.is_always_present() {
             return true;
         }
-        let present = match self.find() {
+        let present = match self.cluster_info() {
             Ok(cluster) => Some(Arc::from(&*cluster.serial)),
             Err(error) => {
                 log::write(Level::Warn, format_args!("slot {} has no token: {error}", self.id()));
@@ -233,7 +233,7 @@ impl Slot {
     }
 
     /// Returns the serial number of the cluster if a node can be reached now.
-    pub(crate) fn presence(&self) -> Option<Arc<str>> {
+    pub(crate) fn probe_serial(&self) -> Option<Arc<str>> {
         let cluster = self.client().and_then(|client| client.probe());
         cluster.ok().map(|cluster| Arc::from(&*cluster.serial))
     }
@@ -264,12 +264,12 @@ impl Slot {
         Ok(entries)
     }
 
-    /// Counts a new session. Hold [`state::changing`] meanwhile.
+    /// Counts a new session. Hold [`state::block_forks`] meanwhile.
     ///
     /// # Errors
     ///
     /// Those of [`LoginState::add_session`].
-    pub(crate) fn count_session(&self, read_write: bool) -> Result<()> {
+    pub(crate) fn register_session(&self, read_write: bool) -> Result<()> {
         self.login_state.add_session(read_write, self.role() == Some(Role::Admin), self.limits().sessions)
     }
 
@@ -311,7 +311,7 @@ impl Slot {
             handles.end_login();
         }
         self.login_state.set_user(user);
-        self.forget_all();
+        self.clear_cache();
     }
 
     /// Keeps other threads from changing the client's state. The thread that forks calls this before the fork.
@@ -329,22 +329,22 @@ impl Slot {
     }
 
     /// Returns the slot for a forked child. The child counts its sessions itself.
-    pub(crate) fn in_child(&self) -> Self {
+    pub(crate) fn for_forked_child(&self) -> Self {
         let client = match self.client.get() {
             Some(client) => OnceLock::from(Arc::new(client.fork_child())),
             None => OnceLock::new(),
         };
-        let (login_state, reported) = (self.login_state.in_child(), self.reported.in_child());
+        let (login_state, reported) = (self.login_state.for_forked_child(), self.reported.for_forked_child());
         Self {
             login_state,
             reported,
-            lost_sessions: self.lost_sessions.in_child(),
-            logouts: self.logouts.in_child(),
-            handles: self.handles.as_ref().map(HandleTable::in_child),
-            device_choice: self.device_choice.in_child(),
+            lost_sessions: self.lost_sessions.for_forked_child(),
+            logouts: self.logouts.for_forked_child(),
+            handles: self.handles.as_ref().map(HandleTable::for_forked_child),
+            device_choice: self.device_choice.for_forked_child(),
             initial_profile: self.initial_profile,
             directory: self.directory.clone(),
-            rotation: self.rotation.in_child(),
+            rotation: self.rotation.for_forked_child(),
             ..Self::new(self.index, self.config.clone(), client)
         }
     }

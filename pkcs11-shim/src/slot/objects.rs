@@ -10,7 +10,7 @@ use strongroom_wire::{Request, Response, UnexpectedResponse};
 
 use super::Slot;
 use crate::abi::{narrow, widen};
-use crate::handles::Marked;
+use crate::handles::MarkedHandle;
 
 impl Slot {
     /// Returns a key's information, from a node or from the cache, which is at most a second behind.
@@ -21,7 +21,7 @@ impl Slot {
     pub(crate) fn key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         match self.object_cache.get(handle, self.client()?.recent_revision()) {
             Some(info) => as_key(info),
-            None => self.key_info_anew(handle),
+            None => self.fetch_key_info(handle),
         }
     }
 
@@ -30,7 +30,7 @@ impl Slot {
     /// # Errors
     ///
     /// As [`Self::key_info`].
-    pub(crate) fn key_info_anew(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+    pub(crate) fn fetch_key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         if handle == Handle(0) {
             return Err(no_key("0 is never a key's handle".to_owned()));
         }
@@ -58,7 +58,7 @@ impl Slot {
     ///
     /// `KEY_HANDLE_INVALID` for a private object's handle from before a logout. Wrapping and unwrapping keys have
     /// their own codes.
-    pub(crate) fn for_cluster<'a>(&self, request: &'a Request) -> Result<Cow<'a, Request>> {
+    pub(crate) fn to_cluster_request<'a>(&self, request: &'a Request) -> Result<Cow<'a, Request>> {
         if self.logouts.is_none() {
             return Ok(Cow::Borrowed(request));
         }
@@ -78,10 +78,10 @@ impl Slot {
     }
 
     /// Returns the cluster's handle for one that the application has, if that needs no request.
-    pub(crate) fn known_handle(&self, handle: Handle) -> Option<Handle> {
+    pub(crate) fn cluster_handle_if_known(&self, handle: Handle) -> Option<Handle> {
         match self.logouts.read(handle) {
-            Marked::Valid(handle) => Some(handle),
-            Marked::IfPublic(_) | Marked::Outdated => None,
+            MarkedHandle::Valid(handle) => Some(handle),
+            MarkedHandle::IfPublic(_) | MarkedHandle::Outdated => None,
         }
     }
 
@@ -89,20 +89,20 @@ impl Slot {
     ///
     /// # Errors
     ///
-    /// As [`Self::for_cluster`].
+    /// As [`Self::to_cluster_request`].
     pub(crate) fn cluster_handle(&self, handle: Handle) -> Result<Handle> {
         match self.logouts.read(handle) {
-            Marked::Valid(handle) => Ok(handle),
-            Marked::IfPublic(handle) if self.is_public(handle)? => Ok(handle),
-            Marked::IfPublic(_) | Marked::Outdated => {
+            MarkedHandle::Valid(handle) => Ok(handle),
+            MarkedHandle::IfPublic(handle) if self.is_public(handle)? => Ok(handle),
+            MarkedHandle::IfPublic(_) | MarkedHandle::Outdated => {
                 Err(no_key("the handle became invalid at a logout: search for the object again".to_owned()))
             }
         }
     }
 
-    /// Marks the handle from a node, and prepares it for [`Self::handle_of`]. `creator` is the session that has just
+    /// Marks the handle from a node, and prepares it for [`Self::application_handle`]. `creator` is the session that has just
     /// created the object.
-    pub(crate) fn for_application(&self, info: &mut ObjectInfo, creator: Option<u64>) {
+    pub(crate) fn register_object(&self, info: &mut ObjectInfo, creator: Option<u64>) {
         let unmarked = info.handle;
         self.logouts.mark(info);
         if let Some(handles) = &self.handles {
@@ -113,8 +113,8 @@ impl Slot {
 
     /// Returns the object that the application means by a handle.
     #[inline]
-    pub(crate) fn object(&self, handle: CK_OBJECT_HANDLE) -> Handle {
-        let handle = self.rotation.for_cluster(widen(handle));
+    pub(crate) fn resolve_handle(&self, handle: CK_OBJECT_HANDLE) -> Handle {
+        let handle = self.rotation.to_cluster(widen(handle));
         self.handles.as_ref().map_or(Handle(handle), |handles| handles.object(handle))
     }
 
@@ -123,9 +123,9 @@ impl Slot {
     /// # Errors
     ///
     /// Those of [`HandleTable::number`].
-    pub(crate) fn handle_of(&self, object: Handle) -> Result<CK_OBJECT_HANDLE> {
+    pub(crate) fn application_handle(&self, object: Handle) -> Result<CK_OBJECT_HANDLE> {
         let number = self.handles.as_ref().map_or(Ok(object.0), |handles| handles.number(object))?;
-        narrow(self.rotation.for_application(number))
+        narrow(self.rotation.to_application(number))
     }
 
     fn is_public(&self, handle: Handle) -> Result<bool> {
@@ -142,27 +142,27 @@ impl Slot {
     }
 
     /// Stores information from a node in the cache.
-    pub(crate) fn remember(&self, info: ObjectInfo) {
+    pub(crate) fn cache_object(&self, info: ObjectInfo) {
         if let Some(client) = self.client.get() {
             self.object_cache.insert(info, client.revision());
         }
     }
 
     /// Removes an object that was changed or deleted from the cache.
-    pub(crate) fn forget(&self, handle: Handle) {
+    pub(crate) fn evict_object(&self, handle: Handle) {
         self.object_cache.remove(handle);
     }
 
     /// Removes a deleted object from the cache and from the table of handles.
-    pub(crate) fn forget_destroyed(&self, handle: Handle) {
-        self.forget(handle);
+    pub(crate) fn remove_destroyed_object(&self, handle: Handle) {
+        self.evict_object(handle);
         if let Some(handles) = &self.handles {
             handles.remove(handle);
         }
     }
 
     /// Removes the session objects from the cache, since some ended with this session, and these from the table of handles.
-    pub(crate) fn forget_session_objects(&self, session: u64) {
+    pub(crate) fn remove_session_objects(&self, session: u64) {
         if let Some(handles) = &self.handles {
             handles.end_session(session);
         }
@@ -170,7 +170,7 @@ impl Slot {
     }
 
     /// Empties the cache.
-    pub(crate) fn forget_all(&self) {
+    pub(crate) fn clear_cache(&self) {
         self.object_cache.retain(|_| false);
     }
 }

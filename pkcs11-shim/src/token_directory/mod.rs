@@ -75,14 +75,14 @@ pub(crate) fn mode() -> Option<&'static Mode> {
             leniency::enable();
         }
 
-        let _changing = state::changing();
+        let _fork_guard = state::block_forks();
         let _ = MODE.set(found);
     }
     MODE.get()?.as_ref()
 }
 
 /// Refuses to wait for a slot's event after `on --strict`. That call has no slot, and so no device.
-pub(crate) fn check_waiting(blocks: bool) -> Result<()> {
+pub(crate) fn check_blocking_wait(blocks: bool) -> Result<()> {
     if blocks && is_strict() {
         return Err(Error::new(
             ReturnCode::FUNCTION_NOT_SUPPORTED,
@@ -93,13 +93,13 @@ pub(crate) fn check_waiting(blocks: bool) -> Result<()> {
 }
 
 /// Reports whether a slot imitates SoftHSM, and not the twin of another device.
-pub(crate) fn is_itself(slot: &Slot) -> bool {
-    let twin = slot.connected().and_then(|client| client.config().twin.as_ref());
+pub(crate) fn imitates_softhsm(slot: &Slot) -> bool {
+    let twin = slot.existing_client().and_then(|client| client.config().twin.as_ref());
     twin.is_none() || twin == mode().and_then(|mode| mode.twin.as_ref())
 }
 
 /// Tells the user why there are no tokens, if this library only has SoftHSM's name.
-pub(crate) fn explain_copy() {
+pub(crate) fn warn_if_copied() {
     if let Some(path) = library_path().filter(|path| path.ends_with("libsofthsm2.so")) {
         tell_once(&format!(
             "{} is a copy of Strongroom's module, which doesn't read softhsm2.conf: link to the switched library \
@@ -110,7 +110,7 @@ pub(crate) fn explain_copy() {
 }
 
 /// Reports whether the module is in SoftHSM's place.
-pub(crate) fn is_on() -> bool {
+pub(crate) fn is_enabled() -> bool {
     mode().is_some()
 }
 
@@ -145,7 +145,7 @@ pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
         // A copy of a token has the same serial number.
         let id = header.slot().max(lowest_free);
         lowest_free = id + 1;
-        let slot = Slot::of_directory(
+        let slot = Slot::from_directory(
             slots.len(),
             DirectorySlot { id, settings: settings.clone(), header: header.into() },
         );
@@ -179,7 +179,7 @@ fn spare(taken: &[u64], settings: Arc<Settings>) -> Slot {
     while taken.contains(&id) {
         id += 1;
     }
-    Slot::of_directory(taken.len(), DirectorySlot { id, settings, header: OnceLock::new() })
+    Slot::from_directory(taken.len(), DirectorySlot { id, settings, header: OnceLock::new() })
 }
 
 fn skip(error: TokenError) {

@@ -30,7 +30,7 @@ const BLANK: Header = Header {
 /// this also works for a token whose daemon can't start.
 pub(crate) fn info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
     if !slot.is_always_present() {
-        slot.find()?;
+        slot.cluster_info()?;
     }
 
     let header = header(slot);
@@ -40,7 +40,7 @@ pub(crate) fn info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
         flags: narrow(header.flags)?,
         ulMaxPinLen: narrow(limits::MAX_PASSWORD)?,
         ulMinPinLen: narrow(limits::MIN_PASSWORD)?,
-        ..slot::info::blank_token()
+        ..slot::info::base_token_info()
     })
 }
 
@@ -60,13 +60,13 @@ pub(crate) fn initialize(slot: &Slot, softhsm: &DirectorySlot, pin: &Blob, label
     let header = Header { flags: COMMON_FLAGS | CKF_TOKEN_INITIALIZED, ..header(slot) }.with_label(label);
     let request = Request::InitToken { password: pin.clone(), label: header.name() };
     let Some(daemon) = daemon(slot) else { return create(slot, softhsm, header, &request) };
-    with_pin(slot, Role::Admin, || slot.client()?.send(&request, SendOptions::default()).map(drop))?;
-    slot.forget_all();
+    track_pin_check(slot, Role::Admin, || slot.client()?.send(&request, SendOptions::default()).map(drop))?;
+    slot.clear_cache();
     daemon.directory().write_header(&header).map_err(|error| unwritable(daemon.directory().path(), &error))
 }
 
 /// Makes a call that checks a PIN. In SoftHSM's place, this also sets the flag for a wrong PIN.
-pub(crate) fn with_pin(slot: &Slot, role: Role, call: impl FnOnce() -> Result<()>) -> Result<()> {
+pub(crate) fn track_pin_check(slot: &Slot, role: Role, call: impl FnOnce() -> Result<()>) -> Result<()> {
     let Some(daemon) = daemon(slot) else { return call() };
     let result = call();
 
@@ -110,14 +110,14 @@ pub(crate) fn with_change_notice(
 }
 
 /// Records the PIN of a login, or its end, if the module is in SoftHSM's place.
-pub(crate) fn note_login(slot: &Slot, login: Option<(Role, &[u8])>) {
+pub(crate) fn record_login(slot: &Slot, login: Option<(Role, &[u8])>) {
     if let Some(daemon) = daemon(slot) {
         daemon.set_login(login);
     }
 }
 
 /// Records that `C_InitPIN` has succeeded, if the module is in SoftHSM's place.
-pub(crate) fn note_user_pin(slot: &Slot) -> Result<()> {
+pub(crate) fn record_user_pin(slot: &Slot) -> Result<()> {
     let Some(daemon) = daemon(slot) else { return Ok(()) };
     change_flags(daemon, CKF_USER_PIN_INITIALIZED, CKF_USER_PIN_COUNT_LOW)
         .map_err(|error| unwritable(daemon.directory().path(), &error))
@@ -142,7 +142,7 @@ fn create(slot: &Slot, softhsm: &DirectorySlot, header: Header, request: &Reques
         slot.connect(config)
     };
     fill().inspect_err(|_| _ = fs::remove_dir_all(directory.path()))?;
-    let _changing = state::changing();
+    let _fork_guard = state::block_forks();
     let _ = softhsm.header.set(header);
     Ok(())
 }
@@ -154,7 +154,7 @@ fn change_flags(daemon: &TokenDaemon, set: u64, cleared: u64) -> io::Result<()> 
 }
 
 fn daemon(slot: &Slot) -> Option<&TokenDaemon> {
-    slot.connected()?.config().token.as_deref()
+    slot.existing_client()?.config().token.as_deref()
 }
 
 fn unwritable(directory: &std::path::Path, error: &io::Error) -> Error {

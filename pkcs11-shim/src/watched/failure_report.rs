@@ -26,9 +26,13 @@ impl WatchedCall<'_> {
         let clients = self.concerned_clients();
 
         // A call without a valid session has failed before its pointers were checked, so they aren't read.
-        let (mechanism, key) = if self.session.is_some() { self.uses() } else { (None, None) };
+        let (mechanism, key) = if self.session.is_some() { self.mechanism_and_key() } else { (None, None) };
         // The handle of a lost session's key may mean another key now.
-        let key = self.session.as_ref().zip(key).and_then(|(session, key)| session.slot().known_handle(key));
+        let key = self
+            .session
+            .as_ref()
+            .zip(key)
+            .and_then(|(session, key)| session.slot().cluster_handle_if_known(key));
         let failure = Failure {
             function: function.name(),
             mechanism: self.mechanism.or(mechanism).or(request.mechanism),
@@ -51,7 +55,7 @@ impl WatchedCall<'_> {
         }
 
         let slot = self.session.as_ref()?.slot();
-        let object = slot.object(self.call.object()?);
+        let object = slot.resolve_handle(self.call.object()?);
         if !slot.rotation.is_outdated(object) {
             return None;
         }
@@ -75,6 +79,6 @@ impl WatchedCall<'_> {
             Some(slot) => std::slice::from_ref(slot),
             None => module.slots(),
         };
-        slots.iter().filter_map(|slot| slot.connected().cloned()).collect()
+        slots.iter().filter_map(|slot| slot.existing_client().cloned()).collect()
     }
 }

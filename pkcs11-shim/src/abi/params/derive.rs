@@ -7,10 +7,10 @@ use strongroom_model::algorithm_sizes::MAX_DH_NUMBER;
 use strongroom_model::{AgreementKdf, Blob, Handle, Hash, Hkdf, MechanismType, Params, Prf, Result, Salt};
 
 use super::{MAX_LABEL, Parameter, bytes};
-use crate::abi::{Src, length, widen};
+use crate::abi::{InPtr, to_usize, widen};
 
 /// The most bytes in one input of a derivation.
-pub(super) const MAX_PIECE: usize = 64 * 1024;
+pub(super) const MAX_DERIVATION_INPUT: usize = 64 * 1024;
 
 /// # Safety
 ///
@@ -22,19 +22,23 @@ impl Parameter {
         let ck: CK_HKDF_PARAMS = unsafe { self.structure()? };
         let (extract, expand) = (ck.bExtract != CK_FALSE, ck.bExpand != CK_FALSE);
         if !extract && !expand {
-            return Err(self.refusal("extracts, expands, or does both"));
+            return Err(self.invalid("extracts, expands, or does both"));
         }
         let hash = self.hash_of_prf(ck.prfHashMechanism)?;
         let salt = match ck.ulSaltType {
             _ if !extract => Salt::None,
             CKF_HKDF_SALT_NULL => Salt::None,
             // SAFETY: see the type.
-            CKF_HKDF_SALT_DATA => Salt::Data(unsafe { bytes(ck.pSalt, ck.ulSaltLen, MAX_PIECE)? }),
+            CKF_HKDF_SALT_DATA => Salt::Data(unsafe { bytes(ck.pSalt, ck.ulSaltLen, MAX_DERIVATION_INPUT)? }),
             CKF_HKDF_SALT_KEY => Salt::Key(Handle(widen(ck.hSaltKey))),
-            _ => return Err(self.refusal("takes a salt that is absent, data or a key")),
+            _ => return Err(self.invalid("takes a salt that is absent, data or a key")),
         };
         // SAFETY: see the type.
-        let info = if expand { unsafe { bytes(ck.pInfo, ck.ulInfoLen, MAX_PIECE)? } } else { Blob::new() };
+        let info = if expand {
+            unsafe { bytes(ck.pInfo, ck.ulInfoLen, MAX_DERIVATION_INPUT)? }
+        } else {
+            Blob::new()
+        };
         Ok(Params::Hkdf(Hkdf { extract, expand, hash, salt, info }))
     }
 
@@ -43,7 +47,7 @@ impl Parameter {
         // SAFETY: see the type.
         let ck: CK_KEY_DERIVATION_STRING_DATA = unsafe { self.structure()? };
         // SAFETY: see the type.
-        unsafe { bytes(ck.pData, ck.ulLen, MAX_PIECE).map(Params::Data) }
+        unsafe { bytes(ck.pData, ck.ulLen, MAX_DERIVATION_INPUT).map(Params::Data) }
     }
 
     /// `CK_AES_CBC_ENCRYPT_DATA_PARAMS`, `CK_DES_CBC_ENCRYPT_DATA_PARAMS`, or `CK_KEY_DERIVATION_STRING_DATA` for ECB.
@@ -63,7 +67,7 @@ impl Parameter {
             _ => return unsafe { self.string_data() },
         };
         // SAFETY: see the type.
-        let data = unsafe { bytes(data, len, MAX_PIECE)? };
+        let data = unsafe { bytes(data, len, MAX_DERIVATION_INPUT)? };
         Ok(Params::IvAndData { iv, data })
     }
 
@@ -84,7 +88,7 @@ impl Parameter {
         // SAFETY: see the type.
         let public = unsafe { bytes(self.pointer, self.len, MAX_DH_NUMBER)? };
         if public.is_empty() {
-            return Err(self.refusal("takes the peer's public value"));
+            return Err(self.invalid("takes the peer's public value"));
         }
         Ok(Params::Data(public))
     }
@@ -99,7 +103,7 @@ impl Parameter {
             CKD_SHA1_KDF_CONCATENATE => Some(AgreementKdf::X963(Hash::Sha1)),
             kdf => Some(
                 AgreementKdf::from_ck(widen(kdf))
-                    .ok_or_else(|| self.refusal("takes a supported key derivation function"))?,
+                    .ok_or_else(|| self.invalid("takes a supported key derivation function"))?,
             ),
         };
         // SAFETY: see the type.
@@ -110,10 +114,10 @@ impl Parameter {
             )
         };
         if kdf.is_none() && !shared.is_empty() {
-            return Err(self.refusal("takes no other info with CKD_NULL"));
+            return Err(self.invalid("takes no other info with CKD_NULL"));
         }
         if public.is_empty() {
-            return Err(self.refusal("takes the peer's public value"));
+            return Err(self.invalid("takes the peer's public value"));
         }
         Ok(Params::X942 { kdf, shared, public })
     }
@@ -124,7 +128,7 @@ impl Parameter {
         let ck: CK_DSA_PARAMETER_GEN_PARAM = unsafe { self.structure()? };
         match u8::try_from(ck.ulSeedLen) {
             Ok(len @ 20..=64) => Ok(Params::ParameterSeed { hash: self.hash(ck.hash)?, len }),
-            _ => Err(self.refusal("takes room for a seed of 20 to 64 bytes")),
+            _ => Err(self.invalid("takes room for a seed of 20 to 64 bytes")),
         }
     }
 
@@ -135,22 +139,22 @@ impl Parameter {
         count: CK_ULONG,
         limit: usize,
     ) -> Result<Vec<T>> {
-        let count = length(count);
+        let count = to_usize(count);
         if count > limit || (start.is_null() && count > 0) {
-            return Err(self.refusal(&format!("takes a list of at most {limit} structures, not NULL")));
+            return Err(self.invalid(&format!("takes a list of at most {limit} structures, not NULL")));
         }
         debug_assert!(size_of::<T>() > 0, "only structures are listed");
         let at = |index: usize| {
             // SAFETY: `count` structures are readable, see the type.
-            let item = unsafe { Src::new(start.wrapping_add(index)) };
-            item.get().ok_or_else(|| self.refusal("takes a list, not NULL"))
+            let item = unsafe { InPtr::new(start.wrapping_add(index)) };
+            item.get().ok_or_else(|| self.invalid("takes a list, not NULL"))
         };
         (0..count).map(at).collect()
     }
 
     /// Returns the hash of a digest mechanism.
     pub(super) fn hash(self, kind: CK_MECHANISM_TYPE) -> Result<Hash> {
-        Hash::from_mechanism(MechanismType(widen(kind))).ok_or_else(|| self.refusal("takes a supported hash"))
+        Hash::from_mechanism(MechanismType(widen(kind))).ok_or_else(|| self.invalid("takes a supported hash"))
     }
 
     /// Returns the hash of an HMAC. The standard has the digest mechanism here; Java's provider passes the HMAC mechanism.
@@ -164,6 +168,6 @@ impl Parameter {
             return Ok(Prf::Cmac);
         }
         let hmac = Hash::from_hmac(MechanismType(widen(kind)));
-        hmac.map(Prf::Hmac).ok_or_else(|| self.refusal("takes an HMAC or AES-CMAC as its PRF"))
+        hmac.map(Prf::Hmac).ok_or_else(|| self.invalid("takes an HMAC or AES-CMAC as its PRF"))
     }
 }

@@ -28,7 +28,7 @@ impl Parameter {
         let prehash = match ck.phFlag {
             CK_FALSE => false,
             CK_TRUE => true,
-            _ => return Err(self.refusal("takes a phFlag that is CK_TRUE or CK_FALSE")),
+            _ => return Err(self.invalid("takes a phFlag that is CK_TRUE or CK_FALSE")),
         };
         // SAFETY: see the type.
         let context = unsafe { bytes(ck.pContextData, ck.ulContextDataLen, MAX_CONTEXT)? };
@@ -41,7 +41,7 @@ impl Parameter {
         let ck: CK_ECDH1_DERIVE_PARAMS = unsafe { self.structure()? };
         let kdf = AgreementKdf::from_ck(widen(ck.kdf));
         if kdf.is_none() && ck.kdf != CKD_NULL {
-            return Err(self.refusal("takes a supported key derivation function"));
+            return Err(self.invalid("takes a supported key derivation function"));
         }
         // SAFETY: see the type.
         let (shared, public) = unsafe {
@@ -51,10 +51,10 @@ impl Parameter {
             )
         };
         if kdf.is_none() && !shared.is_empty() {
-            return Err(self.refusal("takes no shared data with CKD_NULL"));
+            return Err(self.invalid("takes no shared data with CKD_NULL"));
         }
         if public.is_empty() {
-            return Err(self.refusal("takes the peer's public point"));
+            return Err(self.invalid("takes the peer's public point"));
         }
         Ok(Params::Ecdh { kdf, shared, public })
     }
@@ -65,12 +65,12 @@ impl Parameter {
         let ck: CK_ECDH_AES_KEY_WRAP_PARAMS = unsafe { self.structure()? };
         let kdf = AgreementKdf::from_ck(widen(ck.kdf));
         if kdf.is_none() && ck.kdf != CKD_NULL {
-            return Err(self.refusal("takes a supported key derivation function"));
+            return Err(self.invalid("takes a supported key derivation function"));
         }
         // SAFETY: see the type.
         let shared = unsafe { bytes(ck.pSharedData, ck.ulSharedDataLen, MAX_LABEL)? };
         if kdf.is_none() && !shared.is_empty() {
-            return Err(self.refusal("takes no shared data with CKD_NULL"));
+            return Err(self.invalid("takes no shared data with CKD_NULL"));
         }
         Ok(Params::EcdhAesWrap { key_len: self.aes_key_len(ck.ulAESKeyBits)?, kdf, shared })
     }
@@ -81,7 +81,7 @@ impl Parameter {
             128 => Ok(16),
             192 => Ok(24),
             256 => Ok(32),
-            _ => Err(self.refusal("takes an AES key of 128, 192 or 256 bits")),
+            _ => Err(self.invalid("takes an AES key of 128, 192 or 256 bits")),
         }
     }
 }

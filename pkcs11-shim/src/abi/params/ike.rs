@@ -3,7 +3,7 @@
 use cryptoki_sys::*;
 use strongroom_model::{Blob, Handle, Ike, Params, Result};
 
-use super::derive::MAX_PIECE;
+use super::derive::MAX_DERIVATION_INPUT;
 use super::{Parameter, bytes};
 use crate::abi::widen;
 
@@ -22,7 +22,7 @@ impl Parameter {
                     Ike::PrfPlus {
                         prf: self.prf(ck.prfMechanism)?,
                         seed_key: optional(ck.bHasSeedKey, ck.hSeedKey),
-                        seed: bytes(ck.pSeedData, ck.ulSeedDataLen, MAX_PIECE)?,
+                        seed: bytes(ck.pSeedData, ck.ulSeedDataLen, MAX_DERIVATION_INPUT)?,
                     }
                 }
                 CKM_IKE_PRF_DERIVE => {
@@ -32,8 +32,8 @@ impl Parameter {
                         data_as_key: ck.bDataAsKey != CK_FALSE,
                         new_key: optional(ck.bRekey, ck.hNewKey),
                         nonces: joined(
-                            &bytes(ck.pNi, ck.ulNiLen, MAX_PIECE)?,
-                            &bytes(ck.pNr, ck.ulNrLen, MAX_PIECE)?,
+                            &bytes(ck.pNi, ck.ulNiLen, MAX_DERIVATION_INPUT)?,
+                            &bytes(ck.pNr, ck.ulNrLen, MAX_DERIVATION_INPUT)?,
                         ),
                     }
                 }
@@ -44,8 +44,8 @@ impl Parameter {
                         gxy: Handle(widen(ck.hKeygxy)),
                         previous: optional(ck.bHasPrevKey, ck.hPrevKey),
                         cookies: joined(
-                            &bytes(ck.pCKYi, ck.ulCKYiLen, MAX_PIECE)?,
-                            &bytes(ck.pCKYr, ck.ulCKYrLen, MAX_PIECE)?,
+                            &bytes(ck.pCKYi, ck.ulCKYiLen, MAX_DERIVATION_INPUT)?,
+                            &bytes(ck.pCKYr, ck.ulCKYrLen, MAX_DERIVATION_INPUT)?,
                         ),
                         number: ck.keyNumber,
                     }
@@ -55,7 +55,7 @@ impl Parameter {
                     Ike::Ike1Extended {
                         prf: self.prf(ck.prfMechanism)?,
                         gxy: optional(ck.bHasKeygxy, ck.hKeygxy),
-                        extra: bytes(ck.pExtraData, ck.ulExtraDataLen, MAX_PIECE)?,
+                        extra: bytes(ck.pExtraData, ck.ulExtraDataLen, MAX_DERIVATION_INPUT)?,
                     }
                 }
             }

@@ -6,7 +6,7 @@
 use cryptoki_sys::*;
 use strongroom_model::{Attributes, Blob, Handle, Kbkdf, KbkdfField, NumberFormat, Params, Result, limits};
 
-use super::derive::MAX_PIECE;
+use super::derive::MAX_DERIVATION_INPUT;
 use super::{Parameter, bytes};
 use crate::abi::template::Template;
 use crate::abi::widen;
@@ -73,7 +73,7 @@ impl Parameter {
                 false,
                 ck.prfType,
                 (ck.pDataParams, ck.ulNumberOfDataParams),
-                bytes(ck.pIV, ck.ulIVLen, MAX_PIECE)?,
+                bytes(ck.pIV, ck.ulIVLen, MAX_DERIVATION_INPUT)?,
                 (ck.pAdditionalDerivedKeys, ck.ulAdditionalDerivedKeys),
             )
         }
@@ -125,13 +125,13 @@ impl Parameter {
             }
             CK_SP800_108_BYTE_ARRAY => {
                 // SAFETY: see the type.
-                KbkdfField::Bytes(unsafe { bytes(value.pointer, value.len, MAX_PIECE)? })
+                KbkdfField::Bytes(unsafe { bytes(value.pointer, value.len, MAX_DERIVATION_INPUT)? })
             }
             CK_SP800_108_KEY_HANDLE => {
                 // SAFETY: see the type.
                 KbkdfField::Key(Handle(widen(unsafe { value.structure::<CK_OBJECT_HANDLE>()? })))
             }
-            _ => return Err(self.refusal("takes data of the types of its mode")),
+            _ => return Err(self.invalid("takes data of the types of its mode")),
         })
     }
 
@@ -155,7 +155,7 @@ impl Parameter {
                     // SAFETY: see the type.
                     let bits = unsafe { value.structure::<CK_ULONG>()? };
                     if !matches!(bits, 16 | 32) {
-                        return Err(self.refusal("takes a counter of 16 or 32 bits"));
+                        return Err(self.invalid("takes a counter of 16 or 32 bits"));
                     }
                     (0, KbkdfField::Counter(self.format(CK_FALSE, bits)?))
                 }
@@ -163,22 +163,22 @@ impl Parameter {
                     // SAFETY: see the type.
                     let ck: VendorLengthFormat = unsafe { value.structure()? };
                     if !matches!(ck.bits, 8 | 16 | 32 | 64) || self.of_segments(ck.method)? {
-                        return Err(self.refusal("takes the sum of keys as length, of 8, 16, 32 or 64 bits"));
+                        return Err(self.invalid("takes the sum of keys as length, of 8, 16, 32 or 64 bits"));
                     }
                     (4, KbkdfField::Length { of_segments: false, format: self.format(CK_FALSE, ck.bits)? })
                 }
                 vendor::BYTE_ARRAY | vendor::SP800_108_BYTE_ARRAY if assembled => {
-                    return Err(self.refusal("takes labels and contexts, or arrays of bytes, but not both"));
+                    return Err(self.invalid("takes labels and contexts, or arrays of bytes, but not both"));
                 }
                 kind @ (vendor::BYTE_ARRAY
                 | vendor::SP800_108_BYTE_ARRAY
                 | vendor::PRF_LABEL
                 | vendor::PRF_CONTEXT) => {
                     // SAFETY: see the type.
-                    let data = unsafe { bytes(value.pointer, value.len, MAX_PIECE)? };
+                    let data = unsafe { bytes(value.pointer, value.len, MAX_DERIVATION_INPUT)? };
                     (if kind == vendor::PRF_CONTEXT { 3 } else { 1 }, KbkdfField::Bytes(data))
                 }
-                _ => return Err(self.refusal("takes data of AWS CloudHSM's types")),
+                _ => return Err(self.invalid("takes data of AWS CloudHSM's types")),
             };
             fields.push((position, field));
         }
@@ -195,7 +195,7 @@ impl Parameter {
             Ok(bits @ 8..=64) if bits.is_multiple_of(8) => {
                 Ok(NumberFormat { little_endian: little_endian != CK_FALSE, bits })
             }
-            _ => Err(self.refusal("takes numbers of 8 to 64 bits, in steps of 8")),
+            _ => Err(self.invalid("takes numbers of 8 to 64 bits, in steps of 8")),
         }
     }
 
@@ -203,7 +203,7 @@ impl Parameter {
         match method {
             CK_SP800_108_DKM_LENGTH_SUM_OF_KEYS => Ok(false),
             CK_SP800_108_DKM_LENGTH_SUM_OF_SEGMENTS => Ok(true),
-            _ => Err(self.refusal("takes the sum of keys or of segments as length")),
+            _ => Err(self.invalid("takes the sum of keys or of segments as length")),
         }
     }
 }

@@ -10,7 +10,7 @@ use strongroom_model::algorithm_sizes::MAX_IV;
 use strongroom_model::{Blob, Error, MechanismType, Params, Result, ReturnCode};
 
 use super::MAX_AAD;
-use crate::abi::{Block, IS_NARROW, In, OutBuffer, length, widen};
+use crate::abi::{IS_NARROW, InBytes, OutBuffer, ParamBlock, to_usize, widen};
 
 /// The highest number that counts as a generator function. A higher one is a pointer, or in 32 bits its lower half.
 const MAX_GENERATOR: u64 = if IS_NARROW { 0xffff } else { 0xffff_ffff };
@@ -30,7 +30,7 @@ pub(crate) enum Aead {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Generator {
     /// The application.
-    Given,
+    Application,
     /// Random bytes.
     Random,
     /// A counter.
@@ -53,12 +53,12 @@ pub(crate) struct MessageParams {
     tag: OutBuffer,
     tag_len: usize,
     /// The length of the message, for ciphers that need it before.
-    announced_len: u64,
+    declared_len: u64,
 }
 
 impl Aead {
     /// Returns the cipher of a mechanism, if it's one of these.
-    pub(crate) fn of(kind: MechanismType) -> Option<Self> {
+    pub(crate) fn from_mechanism(kind: MechanismType) -> Option<Self> {
         match kind {
             MechanismType::AES_GCM => Some(Self::Gcm),
             MechanismType::AES_CCM => Some(Self::Ccm),
@@ -74,14 +74,14 @@ impl MessageParams {
     /// # Errors
     ///
     /// `CKR_MECHANISM_PARAM_INVALID`.
-    pub(crate) fn read(aead: Aead, block: Block) -> Result<Self> {
+    pub(crate) fn read(aead: Aead, block: ParamBlock) -> Result<Self> {
         match aead {
             Aead::Gcm => {
                 // SAFETY: integers and pointers.
                 let ck: CK_GCM_MESSAGE_PARAMS = unsafe { structure(block)? };
                 // CK_GCM_PARAMS has the same size, a pointer here, and a length instead of the pointer to the tag.
                 if widen(ck.ivGenerator) > MAX_GENERATOR {
-                    return Err(refusal("takes CK_GCM_MESSAGE_PARAMS, not CK_GCM_PARAMS"));
+                    return Err(invalid_params("takes CK_GCM_MESSAGE_PARAMS, not CK_GCM_PARAMS"));
                 }
                 // SAFETY: guaranteed by the caller that created the block.
                 let (iv, tag) = unsafe {
@@ -109,7 +109,7 @@ impl MessageParams {
     /// # Errors
     ///
     /// `CKR_MECHANISM_PARAM_INVALID`.
-    pub(crate) fn read_for_wrapping(aead: Aead, block: Block) -> Result<Option<(Self, Blob)>> {
+    pub(crate) fn read_for_wrapping(aead: Aead, block: ParamBlock) -> Result<Option<(Self, Blob)>> {
         // SAFETY: integers and pointers.
         let (gcm, ccm) = unsafe {
             match aead {
@@ -123,19 +123,19 @@ impl MessageParams {
             match (gcm, ccm) {
                 (Some(ck), _) => {
                     let nonce = (OutBuffer::new(ck.pIv, ck.ulIvLen), ck.ulIvFixedBits, ck.ivGenerator);
-                    (Self::gcm(nonce, ck.ulTagBits, None)?, In::new(ck.pAAD, ck.ulAADLen))
+                    (Self::gcm(nonce, ck.ulTagBits, None)?, InBytes::new(ck.pAAD, ck.ulAADLen))
                 }
                 (None, Some(ck)) => {
                     let nonce =
                         (OutBuffer::new(ck.pNonce, ck.ulNonceLen), ck.ulNonceFixedBits, ck.nonceGenerator);
-                    (Self::ccm(nonce, ck.ulMACLen, None, 0)?, In::new(ck.pAAD, ck.ulAADLen))
+                    (Self::ccm(nonce, ck.ulMACLen, None, 0)?, InBytes::new(ck.pAAD, ck.ulAADLen))
                 }
                 (None, None) => return Ok(None),
             }
         };
-        let associated = associated.at_most(MAX_AAD).map(Blob::from);
+        let associated = associated.bytes_at_most(MAX_AAD).map(Blob::from);
         let associated =
-            associated.map_err(|_| refusal("takes a pointer to the additional data, not NULL"))?;
+            associated.map_err(|_| invalid_params("takes a pointer to the additional data, not NULL"))?;
         Ok(Some((params, associated)))
     }
 
@@ -146,14 +146,14 @@ impl MessageParams {
         tag: Option<OutBuffer>,
     ) -> Result<Self> {
         if !(8..=128).contains(&tag_bits) || !tag_bits.is_multiple_of(8) {
-            return Err(refusal("takes a tag of 8 to 128 bits, in steps of 8"));
+            return Err(invalid_params("takes a tag of 8 to 128 bits, in steps of 8"));
         }
         if !(1..=MAX_IV).contains(&nonce.len().unwrap_or(0)) {
-            return Err(refusal("takes an initialization vector of 1 to 1,024 bytes"));
+            return Err(invalid_params("takes an initialization vector of 1 to 1,024 bytes"));
         }
-        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), length(tag_bits) / 8);
+        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), to_usize(tag_bits) / 8);
         let (fixed_bits, generator) = (widen(fixed_bits), Generator::of(generator));
-        Self { aead: Aead::Gcm, nonce, fixed_bits, generator, tag, tag_len, announced_len: 0 }.checked()
+        Self { aead: Aead::Gcm, nonce, fixed_bits, generator, tag, tag_len, declared_len: 0 }.checked()
     }
 
     /// Creates the parameters of AES-CCM. Without a buffer for the MAC, the MAC is part of the result.
@@ -161,38 +161,38 @@ impl MessageParams {
         (nonce, fixed_bits, generator): (OutBuffer, CK_ULONG, CK_GENERATOR_FUNCTION),
         mac_len: CK_ULONG,
         tag: Option<OutBuffer>,
-        announced_len: u64,
+        declared_len: u64,
     ) -> Result<Self> {
         if !(4..=16).contains(&mac_len) || !mac_len.is_multiple_of(2) {
-            return Err(refusal("takes a MAC of 4 to 16 bytes, in steps of 2"));
+            return Err(invalid_params("takes a MAC of 4 to 16 bytes, in steps of 2"));
         }
         if !(7..=13).contains(&nonce.len().unwrap_or(0)) {
-            return Err(refusal("takes a nonce of 7 to 13 bytes"));
+            return Err(invalid_params("takes a nonce of 7 to 13 bytes"));
         }
-        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), length(mac_len));
+        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), to_usize(mac_len));
         let (fixed_bits, generator) = (widen(fixed_bits), Generator::of(generator));
-        Self { aead: Aead::Ccm, nonce, fixed_bits, generator, tag, tag_len, announced_len }.checked()
+        Self { aead: Aead::Ccm, nonce, fixed_bits, generator, tag, tag_len, declared_len }.checked()
     }
 
     /// Reads the parameters of ChaCha20-Poly1305. The nonce's length is in bits, but some applications pass it in bytes.
-    fn chacha20_poly1305(block: Block) -> Result<Self> {
+    fn chacha20_poly1305(block: ParamBlock) -> Result<Self> {
         // SAFETY: integers and pointers.
         let ck: CK_SALSA20_CHACHA20_POLY1305_MSG_PARAMS = unsafe { structure(block)? };
         let nonce_len = match ck.ulNonceLen {
             12 | 96 => 12,
             24 | 192 => 24,
-            _ => return Err(refusal("takes a nonce of 96 bits, or of 192 for XChaCha20")),
+            _ => return Err(invalid_params("takes a nonce of 96 bits, or of 192 for XChaCha20")),
         };
         // SAFETY: guaranteed by the caller that created the block.
         let (nonce, tag) = unsafe { (OutBuffer::new(ck.pNonce, nonce_len), OutBuffer::new(ck.pTag, 16)) };
-        let (aead, generator) = (Aead::ChaCha20Poly1305, Generator::Given);
-        Self { aead, nonce, fixed_bits: 0, generator, tag, tag_len: 16, announced_len: 0 }.checked()
+        let (aead, generator) = (Aead::ChaCha20Poly1305, Generator::Application);
+        Self { aead, nonce, fixed_bits: 0, generator, tag, tag_len: 16, declared_len: 0 }.checked()
     }
 
     /// Checks the pointers.
     fn checked(self) -> Result<Self> {
         if self.nonce.len().is_err() || self.tag.len().is_err() {
-            return Err(refusal("takes pointers to nonce and tag, not NULL"));
+            return Err(invalid_params("takes pointers to nonce and tag, not NULL"));
         }
         Ok(self)
     }
@@ -204,10 +204,10 @@ impl MessageParams {
     /// `CKR_MECHANISM_PARAM_INVALID`.
     pub(crate) fn check_generator(&self) -> Result<()> {
         if self.generator == Generator::Unknown {
-            return Err(refusal("takes a generator function of the standard"));
+            return Err(invalid_params("takes a generator function of the standard"));
         }
         if self.fixed_bits > self.nonce_len() as u64 * 8 {
-            return Err(refusal("takes at most as many fixed bits as the nonce has"));
+            return Err(invalid_params("takes at most as many fixed bits as the nonce has"));
         }
         Ok(())
     }
@@ -218,8 +218,8 @@ impl MessageParams {
     }
 
     /// Returns the length of a message in parts, for ciphers that need it before.
-    pub(crate) fn announced_len(&self) -> u64 {
-        self.announced_len
+    pub(crate) fn declared_len(&self) -> u64 {
+        self.declared_len
     }
 
     /// Returns the tag's length in bytes.
@@ -243,7 +243,7 @@ impl MessageParams {
     pub(crate) fn put_nonce(&self, nonce: &[u8]) -> Result<()> {
         match self.generator {
             // The application's nonce may be in read-only memory.
-            Generator::Given => Ok(()),
+            Generator::Application => Ok(()),
             _ => self.nonce.put(0, nonce),
         }
     }
@@ -254,7 +254,7 @@ impl MessageParams {
     }
 
     /// Returns the parameters for a node. `len` is the message's length without the tag.
-    pub(crate) fn for_node(&self, nonce: Blob, associated: &[u8], len: u64) -> Params {
+    pub(crate) fn to_params(&self, nonce: Blob, associated: &[u8], len: u64) -> Params {
         let aad = Blob::from(associated);
         // Tags have at most 16 bytes.
         let tag_len = self.tag_len() as u8;
@@ -269,7 +269,7 @@ impl MessageParams {
 impl Generator {
     fn of(function: CK_GENERATOR_FUNCTION) -> Self {
         match function {
-            CKG_NO_GENERATE => Self::Given,
+            CKG_NO_GENERATE => Self::Application,
             CKG_GENERATE | CKG_GENERATE_RANDOM => Self::Random,
             CKG_GENERATE_COUNTER => Self::Counter,
             CKG_GENERATE_COUNTER_XOR => Self::CounterXor,
@@ -281,13 +281,13 @@ impl Generator {
 /// # Safety
 ///
 /// Any bytes must be a valid `T`.
-unsafe fn structure<T: Copy>(block: Block) -> Result<T> {
+unsafe fn structure<T: Copy>(block: ParamBlock) -> Result<T> {
     // SAFETY: guaranteed by the caller.
     unsafe { block.structure() }
-        .ok_or_else(|| refusal("takes a structure of another length for each message"))
+        .ok_or_else(|| invalid_params("takes a structure of another length for each message"))
 }
 
 /// Returns the error for wrong parameters.
-pub(crate) fn refusal(why: &str) -> Error {
+pub(crate) fn invalid_params(why: &str) -> Error {
     Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("the mechanism {why}"))
 }

@@ -29,10 +29,10 @@ use strongroom_model::{
     Algorithm, Blob, Error, Mechanism, MechanismSpec, MechanismType, Params, Result, ReturnCode, leniency,
 };
 
-use crate::abi::{In, Src, length, widen};
+use crate::abi::{InBytes, InPtr, to_usize, widen};
 
 pub(crate) use outputs::ParamOutputs;
-pub(super) use symmetric::{gcm_iv, iv_room};
+pub(super) use symmetric::{gcm_iv, gcm_iv_buffer};
 
 /// The most additional authenticated data in bytes.
 pub(crate) const MAX_AAD: usize = 4 * 1024 * 1024;
@@ -41,7 +41,7 @@ const MAX_LABEL: usize = 64 * 1024;
 
 /// A mechanism and its row in the mechanism table.
 #[derive(Clone, Debug)]
-pub(crate) struct Parsed {
+pub(crate) struct ParsedMechanism {
     /// The mechanism.
     pub(crate) mechanism: Mechanism,
     /// The row.
@@ -59,10 +59,10 @@ pub(crate) struct Parsed {
 ///
 /// `pParameter` is NULL or points to `ulParameterLen` readable bytes. If they are the mechanism's structure, each
 /// pointer in it is NULL or points to as many readable bytes as its length says. Nothing needs to be aligned.
-pub(super) unsafe fn parse(ck: CK_MECHANISM, verifies: bool) -> Result<Parsed> {
+pub(super) unsafe fn parse(ck: CK_MECHANISM, verifies: bool) -> Result<ParsedMechanism> {
     let kind = MechanismType(widen(ck.mechanism));
     let spec = kind.spec().ok_or(ReturnCode::MECHANISM_INVALID)?;
-    let parameter = Parameter { verifies, ..Parameter::of(ck) };
+    let parameter = Parameter { verifies, ..Parameter::new(ck) };
     // SAFETY: readable, as the caller guarantees.
     let params = unsafe {
         match spec.algorithm {
@@ -123,7 +123,7 @@ pub(super) unsafe fn parse(ck: CK_MECHANISM, verifies: bool) -> Result<Parsed> {
             },
         }
     };
-    Ok(Parsed { mechanism: Mechanism { kind, params }, spec })
+    Ok(ParsedMechanism { mechanism: Mechanism { kind, params }, spec })
 }
 
 /// `pParameter` and `ulParameterLen`.
@@ -141,7 +141,7 @@ struct Parameter {
 }
 
 impl Parameter {
-    fn of(ck: CK_MECHANISM) -> Self {
+    fn new(ck: CK_MECHANISM) -> Self {
         Self { pointer: ck.pParameter.cast(), len: ck.ulParameterLen, verifies: false }
     }
 
@@ -150,24 +150,24 @@ impl Parameter {
         if self.len == 0 || leniency::is_enabled() {
             Ok(Params::None)
         } else {
-            Err(self.refusal("takes no parameters"))
+            Err(self.invalid("takes no parameters"))
         }
     }
 
     fn has_size_of<T>(self) -> bool {
-        length(self.len) == size_of::<T>()
+        to_usize(self.len) == size_of::<T>()
     }
 
     unsafe fn structure<T: Copy>(self) -> Result<T> {
         if !self.has_size_of::<T>() {
-            return Err(self.refusal("takes a structure of another length"));
+            return Err(self.invalid("takes a structure of another length"));
         }
         // SAFETY: `len` bytes are readable, which is the size of `T`. `T` has only integers and pointers.
-        let structure = unsafe { Src::new(self.pointer.cast::<T>()) };
-        structure.get().ok_or_else(|| self.refusal("takes a structure, not NULL"))
+        let structure = unsafe { InPtr::new(self.pointer.cast::<T>()) };
+        structure.get().ok_or_else(|| self.invalid("takes a structure, not NULL"))
     }
 
-    fn refusal(self, why: &str) -> Error {
+    fn invalid(self, why: &str) -> Error {
         Error::new(
             ReturnCode::MECHANISM_PARAM_INVALID,
             format!("the mechanism {why} (ulParameterLen is {})", self.len),
@@ -182,8 +182,8 @@ impl Parameter {
 /// `pointer` is NULL or points to `len` readable bytes.
 unsafe fn bytes(pointer: *const u8, len: CK_ULONG, limit: usize) -> Result<Blob> {
     // SAFETY: readable, as the caller guarantees; copied before this function returns.
-    let bytes = unsafe { In::new(pointer, len) };
-    match bytes.at_most(limit) {
+    let bytes = unsafe { InBytes::new(pointer, len) };
+    match bytes.bytes_at_most(limit) {
         Ok(bytes) => Ok(Blob::from(bytes)),
         Err(error) => Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, error.message)),
     }

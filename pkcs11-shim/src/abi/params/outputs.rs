@@ -3,23 +3,23 @@
 use cryptoki_sys::*;
 use strongroom_model::{Algorithm, Error, KeyType, Result, ReturnCode};
 
-use super::{Parameter, Parsed};
-use crate::abi::{Dest, Out, Src};
+use super::{Parameter, ParsedMechanism};
+use crate::abi::{InPtr, OutBytes, OutPtr};
 
 /// The outputs in a mechanism's parameters.
 pub(crate) enum ParamOutputs {
     /// None. The function has its own output for the new key.
     Usual,
     /// The handles of further keys.
-    Further(Vec<Dest<CK_OBJECT_HANDLE>>),
+    Further(Vec<OutPtr<CK_OBJECT_HANDLE>>),
     /// The version in a premaster secret. The pointer may be null.
-    Version(Dest<CK_VERSION>),
+    Version(OutPtr<CK_VERSION>),
     /// The initialisation vector that is derived from a password together with a key; or the seed of domain parameters.
-    Iv(Dest<u8>),
+    Iv(OutPtr<u8>),
     /// The keys and initialisation vectors of a TLS connection.
-    Connection { out: Dest<CK_SSL3_KEY_MAT_OUT>, ivs: [*mut u8; 2], macs: bool, keys: bool },
+    Connection { out: OutPtr<CK_SSL3_KEY_MAT_OUT>, ivs: [*mut u8; 2], macs: bool, keys: bool },
     /// The derived data.
-    Output(Out),
+    Output(OutBytes),
 }
 
 impl ParamOutputs {
@@ -32,8 +32,8 @@ impl ParamOutputs {
     /// # Safety
     ///
     /// As for [`super::parse`], which must have accepted the mechanism. Outputs that aren't NULL are writable.
-    pub(crate) unsafe fn of(ck: CK_MECHANISM, parsed: &Parsed) -> Result<Self> {
-        let parameter = Parameter::of(ck);
+    pub(crate) unsafe fn find(ck: CK_MECHANISM, parsed: &ParsedMechanism) -> Result<Self> {
+        let parameter = Parameter::new(ck);
         // SAFETY: guaranteed by the caller.
         unsafe {
             Ok(match parsed.spec.algorithm {
@@ -52,26 +52,26 @@ impl ParamOutputs {
                     if matches!(parsed.spec.key_type, Some(KeyType::Des2 | KeyType::Des3)) =>
                 {
                     let ck: CK_PBE_PARAMS = parameter.structure()?;
-                    Self::Iv(Dest::new(ck.pInitVector))
+                    Self::Iv(OutPtr::new(ck.pInitVector))
                 }
                 Algorithm::SeededParameterGen => {
                     let ck: CK_DSA_PARAMETER_GEN_PARAM = parameter.structure()?;
                     if ck.pSeed.is_null() {
                         return Err(missing("the seed"));
                     }
-                    Self::Iv(Dest::new(ck.pSeed))
+                    Self::Iv(OutPtr::new(ck.pSeed))
                 }
                 Algorithm::Ssl3Master | Algorithm::TlsMaster => {
                     let ck: CK_SSL3_MASTER_KEY_DERIVE_PARAMS = parameter.structure()?;
-                    Self::Version(Dest::new(ck.pVersion))
+                    Self::Version(OutPtr::new(ck.pVersion))
                 }
                 Algorithm::Tls12Master => {
                     let ck: CK_TLS12_MASTER_KEY_DERIVE_PARAMS = parameter.structure()?;
-                    Self::Version(Dest::new(ck.pVersion))
+                    Self::Version(OutPtr::new(ck.pVersion))
                 }
                 Algorithm::Tls12ExtendedMaster => {
                     let ck: CK_TLS12_EXTENDED_MASTER_KEY_DERIVE_PARAMS = parameter.structure()?;
-                    Self::Version(Dest::new(ck.pVersion))
+                    Self::Version(OutPtr::new(ck.pVersion))
                 }
                 Algorithm::Ssl3KeyAndMac | Algorithm::TlsKeyAndMac => {
                     let ck: CK_SSL3_KEY_MAT_PARAMS = parameter.structure()?;
@@ -96,7 +96,7 @@ impl ParamOutputs {
                     if ck.pOutput.is_null() || ck.pulOutputLen.is_null() {
                         return Err(missing("the output"));
                     }
-                    Self::Output(Out::new(ck.pOutput, ck.pulOutputLen))
+                    Self::Output(OutBytes::new(ck.pOutput, ck.pulOutputLen))
                 }
                 _ => Self::Usual,
             })
@@ -104,7 +104,7 @@ impl ParamOutputs {
     }
 
     /// Reports whether the function's own output gets a key.
-    pub(crate) fn gives_key(&self) -> bool {
+    pub(crate) fn returns_key(&self) -> bool {
         !matches!(self, Self::Connection { .. } | Self::Output(_))
     }
 
@@ -150,7 +150,7 @@ impl ParamOutputs {
                 let (client, server) = written.split_at(written.len() / 2);
                 // SAFETY: `connection` has checked these pointers. The application guarantees memory for the lengths
                 // that it asked for.
-                let [client_iv, server_iv] = ivs.map(|iv| unsafe { Dest::new(iv) });
+                let [client_iv, server_iv] = ivs.map(|iv| unsafe { OutPtr::new(iv) });
                 client_iv.put_all(client)?;
                 server_iv.put_all(server)
             }
@@ -170,7 +170,7 @@ unsafe fn further(
         return Err(missing("an additional key's handle"));
     }
     // SAFETY: as above.
-    Ok(ParamOutputs::Further(keys.iter().map(|key| unsafe { Dest::new(key.phKey) }).collect()))
+    Ok(ParamOutputs::Further(keys.iter().map(|key| unsafe { OutPtr::new(key.phKey) }).collect()))
 }
 
 unsafe fn connection(
@@ -179,16 +179,16 @@ unsafe fn connection(
     [mac, key, iv]: [CK_ULONG; 3],
 ) -> Result<ParamOutputs> {
     // SAFETY: guaranteed by the caller of `of`.
-    let given = unsafe { Src::new(out.cast_const()).get() };
+    let given = unsafe { InPtr::new(out.cast_const()).get() };
     let Some(given) = given else {
-        return Err(parameter.refusal("takes a pointer for the new keys, not NULL"));
+        return Err(parameter.invalid("takes a pointer for the new keys, not NULL"));
     };
     let ivs = [given.pIVClient, given.pIVServer];
     if iv > 0 && ivs.iter().any(|output| output.is_null()) {
         return Err(missing("an initialization vector"));
     }
     // SAFETY: as above.
-    Ok(ParamOutputs::Connection { out: unsafe { Dest::new(out) }, ivs, macs: mac > 0, keys: key > 0 })
+    Ok(ParamOutputs::Connection { out: unsafe { OutPtr::new(out) }, ivs, macs: mac > 0, keys: key > 0 })
 }
 
 fn missing(what: &str) -> Error {

@@ -4,9 +4,9 @@ use cryptoki_sys::*;
 use strongroom_model::{Hash, Params, PasswordBased, Result, limits};
 use strongroom_os::application::read_if_readable;
 
-use super::derive::MAX_PIECE;
+use super::derive::MAX_DERIVATION_INPUT;
 use super::{Parameter, bytes};
-use crate::abi::{IS_NARROW, Src, narrow_limit, widen};
+use crate::abi::{IS_NARROW, InPtr, narrow_limit, widen};
 
 /// The longest password in bytes. A larger number is a pointer to the length, since Linux maps no memory below this address.
 const MAX_PASSWORD: CK_ULONG = 65_535;
@@ -28,10 +28,10 @@ impl Parameter {
             CKP_PKCS5_PBKD2_HMAC_SHA512 => Hash::Sha512,
             CKP_PKCS5_PBKD2_HMAC_SHA512_224 => Hash::Sha512_224,
             CKP_PKCS5_PBKD2_HMAC_SHA512_256 => Hash::Sha512_256,
-            _ => return Err(self.refusal("takes HMAC with SHA-1 or SHA-2 as its PRF")),
+            _ => return Err(self.invalid("takes HMAC with SHA-1 or SHA-2 as its PRF")),
         };
         if ck.saltSource != CKZ_SALT_SPECIFIED {
-            return Err(self.refusal("takes a salt of source CKZ_SALT_SPECIFIED"));
+            return Err(self.invalid("takes a salt of source CKZ_SALT_SPECIFIED"));
         }
         let given_len = ck.ulPasswordLen;
         let password_len = match given_len {
@@ -57,7 +57,7 @@ impl Parameter {
                 return self.structure();
             }
             let old: CK_PKCS5_PBKD2_PARAMS = self.structure()?;
-            let password_len = Src::new(old.ulPasswordLen.cast_const()).get();
+            let password_len = InPtr::new(old.ulPasswordLen.cast_const()).get();
             Ok(CK_PKCS5_PBKD2_PARAMS2 {
                 saltSource: old.saltSource,
                 pSaltSourceData: old.pSaltSourceData,
@@ -68,7 +68,7 @@ impl Parameter {
                 ulPrfDataLen: old.ulPrfDataLen,
                 pPassword: old.pPassword,
                 ulPasswordLen: password_len
-                    .ok_or_else(|| self.refusal("takes a pointer to the password's length, not NULL"))?,
+                    .ok_or_else(|| self.invalid("takes a pointer to the password's length, not NULL"))?,
             })
         }
     }
@@ -92,13 +92,16 @@ impl Parameter {
     ) -> Result<Params> {
         // SAFETY: see the type.
         let (password, salt) = unsafe {
-            (bytes(password.0, password.1, MAX_PASSWORD as usize)?, bytes(salt.0, salt.1, MAX_PIECE)?)
+            (
+                bytes(password.0, password.1, MAX_PASSWORD as usize)?,
+                bytes(salt.0, salt.1, MAX_DERIVATION_INPUT)?,
+            )
         };
         match u32::try_from(widen(iterations)) {
             Ok(iterations @ 1..=limits::MAX_PBE_ITERATIONS) => {
                 Ok(Params::PasswordBased(PasswordBased { hash, password, salt, iterations }))
             }
-            _ => Err(self.refusal("takes 1 to 4,000,000 iterations")),
+            _ => Err(self.invalid("takes 1 to 4,000,000 iterations")),
         }
     }
 }

@@ -34,7 +34,7 @@ impl Parameter {
         let hedge = self.hedge(ck.hedgeVariant)?;
         let hash = Hash::from_mechanism(MechanismType(widen(ck.hash)));
         if hash.is_none() {
-            return Err(self.refusal("takes a supported hash"));
+            return Err(self.invalid("takes a supported hash"));
         }
         // SAFETY: see the type.
         let context = unsafe { bytes(ck.pContext, ck.ulContextLen, MAX_CONTEXT)? };
@@ -47,7 +47,7 @@ impl Parameter {
             CKH_HEDGE_REQUIRED => Ok(Hedge::Required),
             CKH_DETERMINISTIC_REQUIRED => Ok(Hedge::Deterministic),
             _ if self.verifies => Ok(Hedge::Preferred),
-            _ => Err(self.refusal("takes a hedgeVariant of 0 to 2")),
+            _ => Err(self.invalid("takes a hedgeVariant of 0 to 2")),
         }
     }
 }

@@ -23,14 +23,14 @@ impl Parameter {
         let ck: CK_RSA_PKCS_PSS_PARAMS = unsafe { self.structure()? };
         let hash = Hash::from_mechanism(MechanismType(widen(ck.hashAlg)));
         let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(widen(ck.mgf))) else {
-            return Err(self.refusal("takes a supported hash and mask generation function"));
+            return Err(self.invalid("takes a supported hash and mask generation function"));
         };
         if of_mechanism.is_some_and(|fixed| fixed != hash) {
-            return Err(self.refusal("takes the hash in its name"));
+            return Err(self.invalid("takes the hash in its name"));
         }
         let salt = widen(ck.sLen);
         if salt > MAX_SALT {
-            return Err(self.refusal("takes a salt no longer than the modulus"));
+            return Err(self.invalid("takes a salt no longer than the modulus"));
         }
         Ok(Params::Pss { hash, mgf, salt: salt as u32 })
     }
@@ -41,10 +41,10 @@ impl Parameter {
         let ck: CK_RSA_PKCS_OAEP_PARAMS = unsafe { self.structure()? };
         let hash = Hash::from_mechanism(MechanismType(widen(ck.hashAlg)));
         let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(widen(ck.mgf))) else {
-            return Err(self.refusal("takes a supported hash and mask generation function"));
+            return Err(self.invalid("takes a supported hash and mask generation function"));
         };
         if ck.source != CKZ_DATA_SPECIFIED && (ck.source != 0 || ck.ulSourceDataLen != 0) {
-            return Err(self.refusal("takes a label of source CKZ_DATA_SPECIFIED"));
+            return Err(self.invalid("takes a label of source CKZ_DATA_SPECIFIED"));
         }
         // SAFETY: see the type.
         let label = unsafe { bytes(ck.pSourceData.cast(), ck.ulSourceDataLen, MAX_LABEL)? };
@@ -61,7 +61,7 @@ impl Parameter {
         // SAFETY: NULL, or a pointer to the structure of the standard.
         match unsafe { inner.oaep()? } {
             Params::Oaep { hash, mgf, label } => Ok(Params::RsaAesWrap { key_len, hash, mgf, label }),
-            _ => Err(self.refusal("takes CK_RSA_PKCS_OAEP_PARAMS within its parameters")),
+            _ => Err(self.invalid("takes CK_RSA_PKCS_OAEP_PARAMS within its parameters")),
         }
     }
 }

@@ -8,7 +8,7 @@ use strongroom_model::algorithm_sizes::MAX_IV;
 use strongroom_model::{Algorithm, Blob, MechanismSpec, MechanismType, Params, Result, leniency};
 
 use super::{MAX_AAD, Parameter, bytes};
-use crate::abi::{OutBuffer, length, narrow, widen};
+use crate::abi::{OutBuffer, narrow, to_usize, widen};
 
 /// `CK_GCM_PARAMS` of PKCS#11 2.30, without `ulIvBits`. SunPKCS11 tries it first.
 #[repr(C, packed)]
@@ -33,7 +33,7 @@ struct GcmParamsWithoutIvBits {
 pub(crate) unsafe fn gcm_iv(ck: CK_MECHANISM) -> Result<Blob> {
     // SAFETY: guaranteed by the caller.
     unsafe {
-        let gcm = Parameter::of(ck).gcm_structure()?;
+        let gcm = Parameter::new(ck).gcm_structure()?;
         bytes(gcm.iv, gcm.iv_len, MAX_IV)
     }
 }
@@ -47,8 +47,8 @@ pub(crate) unsafe fn gcm_iv(ck: CK_MECHANISM) -> Result<Blob> {
 /// # Safety
 ///
 /// As for [`super::parse`]; and `pIv` can be written to.
-pub(crate) unsafe fn iv_room(ck: CK_MECHANISM) -> Result<OutBuffer> {
-    let parameter = Parameter::of(ck);
+pub(crate) unsafe fn gcm_iv_buffer(ck: CK_MECHANISM) -> Result<OutBuffer> {
+    let parameter = Parameter::new(ck);
     // SAFETY: guaranteed by the caller.
     unsafe {
         let gcm = parameter.gcm_structure()?;
@@ -87,8 +87,8 @@ impl Parameter {
     }
 
     unsafe fn iv(self, len: usize) -> Result<Blob> {
-        if length(self.len) != len {
-            return Err(self.refusal("takes an initialization vector of another length"));
+        if to_usize(self.len) != len {
+            return Err(self.invalid("takes an initialization vector of another length"));
         }
         // SAFETY: see the type.
         unsafe { bytes(self.pointer, self.len, len) }
@@ -102,7 +102,7 @@ impl Parameter {
             Ok(len) if len > 0 && spec.mac_len(&Params::None).is_some_and(|full| len as usize <= full) => {
                 Ok(Params::MacLen(len))
             }
-            _ => Err(self.refusal("takes a length of 1 byte up to that of the whole MAC")),
+            _ => Err(self.invalid("takes a length of 1 byte up to that of the whole MAC")),
         }
     }
 
@@ -112,7 +112,7 @@ impl Parameter {
         let ck: CK_AES_CTR_PARAMS = unsafe { self.structure()? };
         match u8::try_from(ck.ulCounterBits) {
             Ok(bits @ 1..=128) => Ok(Params::Ctr { bits, block: ck.cb }),
-            _ => Err(self.refusal("takes 1 to 128 bits of counter")),
+            _ => Err(self.invalid("takes 1 to 128 bits of counter")),
         }
     }
 
@@ -123,7 +123,7 @@ impl Parameter {
         // SAFETY: see the type.
         let (iv, aad) = unsafe { (bytes(ck.iv, ck.iv_len, MAX_IV)?, bytes(ck.aad, ck.aad_len, MAX_AAD)?) };
         if iv.is_empty() {
-            return Err(self.refusal("takes an initialization vector of 1 to 1,024 bytes"));
+            return Err(self.invalid("takes an initialization vector of 1 to 1,024 bytes"));
         }
         Ok(Params::Gcm { iv, aad, tag_bits: self.tag_bits(ck.tag_bits, least_bits)? })
     }
@@ -133,7 +133,7 @@ impl Parameter {
         // SAFETY: see the type.
         let ck = unsafe { self.gcm_structure()? };
         if !ck.iv.is_null() {
-            return Err(self.refusal("generates the initialization vector itself: pIv must be NULL"));
+            return Err(self.invalid("generates the initialization vector itself: pIv must be NULL"));
         }
         // SAFETY: see the type.
         let aad = unsafe { bytes(ck.aad, ck.aad_len, MAX_AAD)? };
@@ -161,7 +161,7 @@ impl Parameter {
         u8::try_from(bits)
             .ok()
             .filter(|bits| (least..=128).contains(bits) && bits.is_multiple_of(8))
-            .ok_or_else(|| self.refusal("takes a tag of up to 128 bits, in steps of 8"))
+            .ok_or_else(|| self.invalid("takes a tag of up to 128 bits, in steps of 8"))
     }
 
     /// PKCS#11 3.2, section 6.13.
@@ -172,10 +172,10 @@ impl Parameter {
         let (nonce, aad) =
             unsafe { (bytes(ck.pNonce, ck.ulNonceLen, 13)?, bytes(ck.pAAD, ck.ulAADLen, MAX_AAD)?) };
         if nonce.len() < 7 {
-            return Err(self.refusal("takes a nonce of 7 to 13 bytes"));
+            return Err(self.invalid("takes a nonce of 7 to 13 bytes"));
         }
         let mac_len = u8::try_from(ck.ulMACLen).ok().filter(|len| (4..=16).contains(len) && len % 2 == 0);
-        let mac_len = mac_len.ok_or_else(|| self.refusal("takes a MAC of 4 to 16 bytes, in steps of 2"))?;
+        let mac_len = mac_len.ok_or_else(|| self.invalid("takes a MAC of 4 to 16 bytes, in steps of 2"))?;
         Ok(Params::Ccm { data_len: widen(ck.ulDataLen), nonce, aad, mac_len })
     }
 
@@ -189,7 +189,7 @@ impl Parameter {
             (64, 192) => 24,
             _ => {
                 return Err(
-                    self.refusal("takes a counter of 32 bits with a nonce of 96, or of 64 with 64 or 192")
+                    self.invalid("takes a counter of 32 bits with a nonce of 96, or of 64 with 64 or 192")
                 );
             }
         };
@@ -212,7 +212,7 @@ impl Parameter {
         let nonce_len = match ck.ulNonceLen {
             12 | 96 => 12,
             24 | 192 => 24,
-            _ => return Err(self.refusal("takes a nonce of 96 bits, or of 192 for XChaCha20")),
+            _ => return Err(self.invalid("takes a nonce of 96 bits, or of 192 for XChaCha20")),
         };
         // SAFETY: see the type.
         let (nonce, aad) = unsafe {

@@ -8,7 +8,7 @@ use strongroom_model::{Hash, MECHANISMS};
 
 use super::message::{Aead, MessageParams};
 use super::*;
-use crate::abi::{Block, IS_NARROW, narrow_limit, ulong};
+use crate::abi::{IS_NARROW, ParamBlock, narrow_limit, ulong};
 
 /// Parses a mechanism whose parameter is the first `len` bytes of `parameter`, at an odd address.
 fn parse_with<T: Copy>(kind: MechanismType, parameter: &T, len: usize) -> Result<Params> {
@@ -27,7 +27,7 @@ fn whole<T: Copy>(kind: MechanismType, parameter: &T) -> Result<Params> {
     parse_with(kind, parameter, size_of::<T>())
 }
 
-fn bare(kind: CK_MECHANISM_TYPE, pointer: *mut c_void, len: CK_ULONG) -> Result<Parsed> {
+fn bare(kind: CK_MECHANISM_TYPE, pointer: *mut c_void, len: CK_ULONG) -> Result<ParsedMechanism> {
     let ck = CK_MECHANISM { mechanism: kind, pParameter: pointer, ulParameterLen: len };
     // SAFETY: the tests pass pointers that are NULL, or lengths that are refused before reading.
     unsafe { parse(ck, false) }
@@ -363,7 +363,7 @@ fn decrypt_skips_ignored_parameters() {
     };
     let read = |params: &CK_GCM_MESSAGE_PARAMS| {
         // SAFETY: the parameters and their buffers live as long as the result.
-        let block = unsafe { Block::new((&raw const *params).cast(), ulong(size_of_val(params))) };
+        let block = unsafe { ParamBlock::new((&raw const *params).cast(), ulong(size_of_val(params))) };
         MessageParams::read(Aead::Gcm, block).expect("parameters")
     };
     assert!(read(&good).check_generator().is_ok());
@@ -384,7 +384,7 @@ fn decrypt_skips_ignored_parameters() {
         ulTagBits: 128,
     };
     // SAFETY: as above.
-    let block = unsafe { Block::new((&raw const other).cast(), ulong(size_of_val(&other))) };
+    let block = unsafe { ParamBlock::new((&raw const other).cast(), ulong(size_of_val(&other))) };
     let refusal = MessageParams::read(Aead::Gcm, block).map(drop).unwrap_err();
     assert_eq!(refusal.code, ReturnCode::MECHANISM_PARAM_INVALID);
 }

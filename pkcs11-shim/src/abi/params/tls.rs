@@ -6,9 +6,9 @@ use strongroom_model::{
     Algorithm, ConnectionSizes, Hash, MechanismSpec, Params, Randoms, Result, Tls, limits,
 };
 
-use super::derive::MAX_PIECE;
+use super::derive::MAX_DERIVATION_INPUT;
 use super::{Parameter, bytes};
-use crate::abi::{Src, widen};
+use crate::abi::{InPtr, widen};
 
 /// `ulServerOrClient`.
 const SERVER: CK_ULONG = 1;
@@ -42,7 +42,7 @@ impl Parameter {
                     let ck: CK_TLS12_EXTENDED_MASTER_KEY_DERIVE_PARAMS = self.structure()?;
                     Tls::ExtendedMaster {
                         hash: Some(self.hash(ck.prfHashMechanism)?),
-                        session_hash: bytes(ck.pSessionHash, ck.ulSessionHashLen, MAX_PIECE)?,
+                        session_hash: bytes(ck.pSessionHash, ck.ulSessionHashLen, MAX_DERIVATION_INPUT)?,
                     }
                 }
                 Al::Ssl3KeyAndMac | Al::TlsKeyAndMac => {
@@ -67,10 +67,10 @@ impl Parameter {
                 }
                 Al::TlsPrf => {
                     let ck: CK_TLS_PRF_PARAMS = self.structure()?;
-                    let len = Src::new(ck.pulOutputLen.cast_const()).get();
+                    let len = InPtr::new(ck.pulOutputLen.cast_const()).get();
                     Tls::Prf {
-                        label: bytes(ck.pLabel, ck.ulLabelLen, MAX_PIECE)?,
-                        seed: bytes(ck.pSeed, ck.ulSeedLen, MAX_PIECE)?,
+                        label: bytes(ck.pLabel, ck.ulLabelLen, MAX_DERIVATION_INPUT)?,
+                        seed: bytes(ck.pSeed, ck.ulSeedLen, MAX_DERIVATION_INPUT)?,
                         len: self.small(len.unwrap_or(0))?,
                     }
                 }
@@ -79,7 +79,7 @@ impl Parameter {
                     let context = bytes(ck.pContextData, ck.ulContextDataLength, usize::from(u16::MAX))?;
                     Tls::Exporter {
                         hash: self.prf_hash(ck.prfMechanism)?,
-                        label: bytes(ck.pLabel, ck.ulLabelLength, MAX_PIECE)?,
+                        label: bytes(ck.pLabel, ck.ulLabelLength, MAX_DERIVATION_INPUT)?,
                         randoms: randoms(ck.RandomInfo)?,
                         context: (!ck.pContextData.is_null()).then_some(context),
                     }
@@ -89,10 +89,10 @@ impl Parameter {
                     let server = match ck.ulServerOrClient {
                         SERVER => true,
                         CLIENT => false,
-                        _ => return Err(self.refusal("is for the server (1) or the client (2)")),
+                        _ => return Err(self.invalid("is for the server (1) or the client (2)")),
                     };
                     if widen(ck.ulMacLength) < u64::from(MIN_TLS_FINISHED) {
-                        return Err(self.refusal("returns at least 12 bytes"));
+                        return Err(self.invalid("returns at least 12 bytes"));
                     }
                     let hash = self.prf_hash(ck.prfHashMechanism)?;
                     Tls::Finished { hash, len: self.small(ck.ulMacLength)?, server }
@@ -104,14 +104,14 @@ impl Parameter {
 
     unsafe fn connection(self, ck: CK_SSL3_KEY_MAT_PARAMS, hash: Option<Hash>) -> Result<Tls> {
         if ck.bIsExport != CK_FALSE {
-            return Err(self.refusal("doesn't derive keys of 40 bits for export"));
+            return Err(self.invalid("doesn't derive keys of 40 bits for export"));
         }
         let whole = |bits: CK_ULONG| {
             if bits.is_multiple_of(8) {
                 // 0 means that there is none.
                 if bits == 0 { Ok(0) } else { self.small(bits / 8) }
             } else {
-                Err(self.refusal("takes sizes of whole bytes"))
+                Err(self.invalid("takes sizes of whole bytes"))
             }
         };
         let sizes = ConnectionSizes {
@@ -131,7 +131,7 @@ impl Parameter {
     fn small(self, len: CK_ULONG) -> Result<u32> {
         match u32::try_from(widen(len)) {
             Ok(len) if len > 0 && len as usize <= limits::MAX_SECRET => Ok(len),
-            _ => Err(self.refusal("returns 1 to 4,096 bytes")),
+            _ => Err(self.invalid("returns 1 to 4,096 bytes")),
         }
     }
 }
@@ -143,8 +143,8 @@ unsafe fn randoms(ck: CK_SSL3_RANDOM_DATA) -> Result<Randoms> {
     // SAFETY: guaranteed by the caller.
     unsafe {
         Ok(Randoms {
-            client: bytes(ck.pClientRandom, ck.ulClientRandomLen, MAX_PIECE)?,
-            server: bytes(ck.pServerRandom, ck.ulServerRandomLen, MAX_PIECE)?,
+            client: bytes(ck.pClientRandom, ck.ulClientRandomLen, MAX_DERIVATION_INPUT)?,
+            server: bytes(ck.pServerRandom, ck.ulServerRandomLen, MAX_DERIVATION_INPUT)?,
         })
     }
 }

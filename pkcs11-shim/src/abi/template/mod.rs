@@ -9,14 +9,14 @@ use strongroom_model::{
     AttributeType, Attributes, Blob, Error, ObjectClass, Result, ReturnCode, Shape, Value, leniency, limits,
 };
 
-use crate::abi::{In, length, narrow, widen, widen_value};
+use crate::abi::{InBytes, narrow, to_usize, widen, widen_value};
 
 pub(crate) use query::AttributeQuery;
 
 /// The size of a `CK_ATTRIBUTE` in bytes.
-const ENTRY: usize = size_of::<CK_ATTRIBUTE>();
+const ATTRIBUTE_SIZE: usize = size_of::<CK_ATTRIBUTE>();
 /// The size of a `CK_ULONG` in bytes.
-const ULONG: usize = size_of::<CK_ULONG>();
+const ULONG_SIZE: usize = size_of::<CK_ULONG>();
 
 /// Attributes from the application.
 #[derive(Clone, Copy)]
@@ -29,7 +29,7 @@ pub(crate) struct Template<'a> {
 /// An entry of a template.
 struct Entry<'a> {
     kind: AttributeType,
-    value: In<'a>,
+    value: InBytes<'a>,
     len: usize,
 }
 
@@ -72,7 +72,7 @@ impl<'a> Template<'a> {
     /// # Errors
     ///
     /// `ARGUMENTS_BAD` for null pointers and impossible counts.
-    pub(crate) fn wanted(&self) -> Result<Option<Attributes>> {
+    pub(crate) fn search_criteria(&self) -> Result<Option<Attributes>> {
         let mut wanted = Attributes::new();
         let mut room = leniency::max_size(limits::MAX_OBJECT);
         for entry in self.entries()? {
@@ -122,12 +122,12 @@ impl<'a> Template<'a> {
     fn entries(&self) -> Result<impl Iterator<Item = Entry<'a>> + use<'a>> {
         check_array(self.start, self.count)?;
         let start = self.start;
-        Ok((0..length(self.count)).map(move |at| {
+        Ok((0..to_usize(self.count)).map(move |at| {
             // SAFETY: the constructor's caller guarantees `count` attributes and their values.
             unsafe {
                 let CK_ATTRIBUTE { type_, pValue, ulValueLen } = start.wrapping_add(at).read_unaligned();
-                let value = In::new(pValue.cast_const().cast(), ulValueLen);
-                Entry { kind: AttributeType(widen(type_)), value, len: length(ulValueLen) }
+                let value = InBytes::new(pValue.cast_const().cast(), ulValueLen);
+                Entry { kind: AttributeType(widen(type_)), value, len: to_usize(ulValueLen) }
             }
         }))
     }
@@ -143,7 +143,7 @@ fn check_array(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Result<()> {
     if start.is_null() && count > 0 {
         return bad("the pointer to the template is NULL, but its length isn't 0".to_owned());
     }
-    if length(count) > limits::MAX_TEMPLATE {
+    if to_usize(count) > limits::MAX_TEMPLATE {
         return bad(format!("{count} attributes where at most {} are allowed", limits::MAX_TEMPLATE));
     }
     Ok(())
@@ -171,16 +171,16 @@ impl<'a> Entry<'a> {
                 [byte] => Ok(Value::Bool(*byte != 0)),
                 _ => Err(wrong_length(bytes, "1 byte, CK_BBOOL")),
             },
-            Shape::Ulong => match <[u8; ULONG]>::try_from(bytes) {
+            Shape::Ulong => match <[u8; ULONG_SIZE]>::try_from(bytes) {
                 Ok(bytes) => Ok(Value::Ulong(widen_value(CK_ULONG::from_ne_bytes(bytes)))),
-                Err(_) => Err(wrong_length(bytes, &format!("{ULONG} bytes, CK_ULONG"))),
+                Err(_) => Err(wrong_length(bytes, &format!("{ULONG_SIZE} bytes, CK_ULONG"))),
             },
             Shape::Bytes => Ok(Value::Bytes(Blob::from(bytes))),
             Shape::Date => match bytes.len() {
                 0 | 8 => Ok(Value::Bytes(Blob::from(bytes))),
                 _ => Err(wrong_length(bytes, "8 bytes, CK_DATE, or none")),
             },
-            Shape::Mechanisms => match bytes.as_chunks::<ULONG>() {
+            Shape::Mechanisms => match bytes.as_chunks::<ULONG_SIZE>() {
                 (mechanisms, []) => Ok(Value::Mechanisms(
                     mechanisms.iter().map(|bytes| widen(CK_ULONG::from_ne_bytes(*bytes))).collect(),
                 )),
@@ -200,10 +200,10 @@ impl<'a> Entry<'a> {
             let message = format!("templates are nested more than {} deep", limits::MAX_TEMPLATE_DEPTH);
             return Err(Unreadable::Nested(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message)));
         }
-        if !bytes.len().is_multiple_of(ENTRY) {
+        if !bytes.len().is_multiple_of(ATTRIBUTE_SIZE) {
             return Err(wrong_length(bytes, "a number of CK_ATTRIBUTEs"));
         }
-        let count = narrow(bytes.len() / ENTRY).map_err(Unreadable::Arguments)?;
+        let count = narrow(bytes.len() / ATTRIBUTE_SIZE).map_err(Unreadable::Arguments)?;
         // SAFETY: the application guarantees nested templates, too.
         let template = unsafe { Template::new(bytes.as_ptr().cast(), count) };
         template.read(depth, room).map(Value::Template).map_err(Unreadable::Nested)

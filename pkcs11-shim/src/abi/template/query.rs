@@ -4,8 +4,8 @@ use cryptoki_sys::{CK_ATTRIBUTE, CK_ULONG, CK_UNAVAILABLE_INFORMATION};
 use strongroom_model::{AttributeType, Attributes, Result, ReturnCode, Value};
 use strongroom_wire::AttributeResult;
 
-use super::{ENTRY, check_array};
-use crate::abi::{length, narrow, narrow_value, widen};
+use super::{ATTRIBUTE_SIZE, check_array};
+use crate::abi::{narrow, narrow_value, to_usize, widen};
 
 /// The attributes that the application asks for.
 pub(crate) struct AttributeQuery {
@@ -49,7 +49,10 @@ impl AttributeQuery {
     /// # Errors
     ///
     /// `ATTRIBUTE_SENSITIVE`, `ATTRIBUTE_TYPE_INVALID` or `BUFFER_TOO_SMALL`. If several apply, the first of these.
-    pub(crate) fn answer(&self, answer_to: impl Fn(AttributeType) -> Option<AttributeResult>) -> Result<()> {
+    pub(crate) fn write_results(
+        &self,
+        answer_to: impl Fn(AttributeType) -> Option<AttributeResult>,
+    ) -> Result<()> {
         let mut worst = AttributeStatus::Good;
         for slot in self.slots() {
             let outcome = match answer_to(AttributeType(widen(slot.read().type_))) {
@@ -69,7 +72,7 @@ impl AttributeQuery {
 
     fn slots(&self) -> impl Iterator<Item = AttributeSlot> + use<> {
         let (start, count) = (self.start, if self.start.is_null() { 0 } else { self.count });
-        (0..length(count)).map(move |at| AttributeSlot(start.wrapping_add(at)))
+        (0..to_usize(count)).map(move |at| AttributeSlot(start.wrapping_add(at)))
     }
 }
 
@@ -136,7 +139,9 @@ impl AttributeSlot {
     /// about it.
     fn put_template(&self, attributes: &Attributes) -> AttributeStatus {
         let CK_ATTRIBUTE { pValue, ulValueLen, .. } = self.read();
-        let Ok(size) = narrow(attributes.len() * ENTRY) else { return self.refuse(AttributeStatus::Invalid) };
+        let Ok(size) = narrow(attributes.len() * ATTRIBUTE_SIZE) else {
+            return self.refuse(AttributeStatus::Invalid);
+        };
         let mut worst = AttributeStatus::Good;
         if !pValue.is_null() {
             if ulValueLen < size {

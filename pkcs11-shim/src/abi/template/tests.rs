@@ -60,7 +60,7 @@ fn wrong_lengths_are_refused() {
     assert_eq!(code(&[lying(CKA_LABEL, std::ptr::null(), 3)]), ReturnCode::ARGUMENTS_BAD);
     assert_eq!(code(&[entry(CKA_TOKEN, &value[..2])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
     assert_eq!(code(&[entry(CKA_TOKEN, &[])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
-    assert_eq!(code(&[entry(CKA_CLASS, &value[..ULONG / 2])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
+    assert_eq!(code(&[entry(CKA_CLASS, &value[..ULONG_SIZE / 2])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
     assert_eq!(
         code(&[entry(ulong(AttributeType::START_DATE.0), &value[..7])]),
         ReturnCode::ATTRIBUTE_VALUE_INVALID
@@ -69,7 +69,10 @@ fn wrong_lengths_are_refused() {
         code(&[entry(ulong(AttributeType::ALLOWED_MECHANISMS.0), &value[..9])]),
         ReturnCode::ATTRIBUTE_VALUE_INVALID
     );
-    assert_eq!(code(&[entry(CKA_WRAP_TEMPLATE, &value[..ENTRY - 8])]), ReturnCode::ATTRIBUTE_VALUE_INVALID);
+    assert_eq!(
+        code(&[entry(CKA_WRAP_TEMPLATE, &value[..ATTRIBUTE_SIZE - 8])]),
+        ReturnCode::ATTRIBUTE_VALUE_INVALID
+    );
     assert_eq!(code(&[entry(0x8000_1234, b"x")]), ReturnCode::ATTRIBUTE_TYPE_INVALID);
     assert_eq!(code(&[entry(CKA_TOKEN, &[1]), entry(CKA_TOKEN, &[0])]), ReturnCode::TEMPLATE_INCONSISTENT);
     for count in [1, CK_ULONG::MAX] {
@@ -101,19 +104,19 @@ fn templates_nest_only_so_deep() {
     // One that contains itself.
     innermost[0].type_ = CKA_WRAP_TEMPLATE;
     innermost[0].pValue = innermost.as_mut_ptr().cast();
-    innermost[0].ulValueLen = ulong(ENTRY);
+    innermost[0].ulValueLen = ulong(ATTRIBUTE_SIZE);
     assert_eq!(code(&innermost), ReturnCode::TEMPLATE_INCONSISTENT);
 }
 
 #[test]
 fn a_search_for_the_unknown_finds_nothing() {
     let class = CK_ULONG::to_ne_bytes(0xce53_4353);
-    assert_eq!(template(&[entry(CKA_CLASS, &class)]).wanted().unwrap(), None);
-    assert_eq!(template(&[entry(0xce53_4363, &class)]).wanted().unwrap(), None);
-    assert_eq!(template(&[entry(CKA_TOKEN, &class)]).wanted().unwrap(), None);
-    assert_eq!(template(&[entry(CKA_TOKEN, &[1]), entry(CKA_TOKEN, &[0])]).wanted().unwrap(), None);
-    assert_eq!(template(&[]).wanted().unwrap(), Some(Attributes::new()));
-    let twice = template(&[entry(CKA_TOKEN, &[1]), entry(CKA_TOKEN, &[1])]).wanted().unwrap();
+    assert_eq!(template(&[entry(CKA_CLASS, &class)]).search_criteria().unwrap(), None);
+    assert_eq!(template(&[entry(0xce53_4363, &class)]).search_criteria().unwrap(), None);
+    assert_eq!(template(&[entry(CKA_TOKEN, &class)]).search_criteria().unwrap(), None);
+    assert_eq!(template(&[entry(CKA_TOKEN, &[1]), entry(CKA_TOKEN, &[0])]).search_criteria().unwrap(), None);
+    assert_eq!(template(&[]).search_criteria().unwrap(), Some(Attributes::new()));
+    let twice = template(&[entry(CKA_TOKEN, &[1]), entry(CKA_TOKEN, &[1])]).search_criteria().unwrap();
     assert_eq!(twice.map(|wanted| wanted.len()), Some(1));
 }
 
@@ -141,7 +144,7 @@ fn answers_fill_what_they_can() {
         AttributeType::VALUE => Some(AttributeResult::Sensitive),
         _ => None,
     };
-    assert_eq!(query.answer(answer).unwrap_err().code, ReturnCode::ATTRIBUTE_SENSITIVE);
+    assert_eq!(query.write_results(answer).unwrap_err().code, ReturnCode::ATTRIBUTE_SENSITIVE);
     let lens = entries.map(|entry| entry.ulValueLen);
     assert_eq!(lens, [4, CK_ULONG::MAX, 4, 1, CK_ULONG::MAX, CK_ULONG::MAX]);
     assert_eq!((&label, short, token), (b"name\0\0\0\0", [0; 2], [1]));
@@ -154,12 +157,12 @@ fn nested_answers_come_in_three_steps() {
     let answer = |_| Some(AttributeResult::Value(Value::Template(value.clone())));
     let ask = |outer: &mut CK_ATTRIBUTE| {
         // SAFETY: the pointer is null or to two entries, with pointers that are null or to buffers of their lengths.
-        unsafe { AttributeQuery::new(outer, 1) }.answer(answer)
+        unsafe { AttributeQuery::new(outer, 1) }.write_results(answer)
     };
     let mut outer = nested(CKA_WRAP_TEMPLATE, &[]);
     outer.pValue = std::ptr::null_mut();
     ask(&mut outer).unwrap();
-    assert_eq!({ outer.ulValueLen }, 2 * ulong(ENTRY));
+    assert_eq!({ outer.ulValueLen }, 2 * ulong(ATTRIBUTE_SIZE));
 
     let none = CK_ATTRIBUTE { type_: 0, pValue: std::ptr::null_mut(), ulValueLen: 0 };
     let mut inner = [none; 2];
@@ -174,7 +177,7 @@ fn nested_answers_come_in_three_steps() {
     outer.pValue = inner.as_mut_ptr().cast();
     ask(&mut outer).unwrap();
     assert_eq!((token, &label), ([1], b"abc"));
-    outer.ulValueLen = ulong(ENTRY);
+    outer.ulValueLen = ulong(ATTRIBUTE_SIZE);
     assert_eq!(ask(&mut outer).unwrap_err().code, ReturnCode::BUFFER_TOO_SMALL);
 }
 
@@ -187,24 +190,24 @@ fn nested_templates_are_filled_in_only_if_the_application_expects_them() {
     let answer = |_| Some(AttributeResult::Value(Value::Template(value.clone())));
     let ask = |outer: &mut CK_ATTRIBUTE| {
         // SAFETY: the pointer leads to an entry, with a pointer to as many bytes as it says.
-        unsafe { AttributeQuery::new(outer, 1) }.answer(answer)
+        unsafe { AttributeQuery::new(outer, 1) }.write_results(answer)
     };
-    let room = [0xa5_u8; 2 * ENTRY];
+    let room = [0xa5_u8; 2 * ATTRIBUTE_SIZE];
     let mut middle = [entry(CKA_LABEL, &room)];
     let mut outer = nested(CKA_WRAP_TEMPLATE, &middle);
     outer.pValue = middle.as_mut_ptr().cast();
     assert_eq!(ask(&mut outer).unwrap_err().code, ReturnCode::BUFFER_TOO_SMALL);
     assert_eq!((middle[0].type_, middle[0].ulValueLen), (CKA_WRAP_TEMPLATE, CK_UNAVAILABLE_INFORMATION));
-    assert_eq!(room, [0xa5; 2 * ENTRY]);
+    assert_eq!(room, [0xa5; 2 * ATTRIBUTE_SIZE]);
 
     let mut text = [0_u8; 3];
     let mut label = entry(CKA_LABEL, &[]);
     (label.pValue, label.ulValueLen) = (text.as_mut_ptr().cast(), 3);
     let mut last = [label];
     middle[0] = nested(CKA_WRAP_TEMPLATE, &[]);
-    (middle[0].pValue, middle[0].ulValueLen) = (last.as_mut_ptr().cast(), ulong(ENTRY));
+    (middle[0].pValue, middle[0].ulValueLen) = (last.as_mut_ptr().cast(), ulong(ATTRIBUTE_SIZE));
     outer = nested(CKA_WRAP_TEMPLATE, &[]);
-    (outer.pValue, outer.ulValueLen) = (middle.as_mut_ptr().cast(), ulong(ENTRY));
+    (outer.pValue, outer.ulValueLen) = (middle.as_mut_ptr().cast(), ulong(ATTRIBUTE_SIZE));
     ask(&mut outer).unwrap();
     assert_eq!(&text, b"abc");
 }
@@ -216,8 +219,8 @@ fn round_trip(kind: AttributeType, value: &Value) -> Result<(usize, Value)> {
         [CK_ATTRIBUTE { type_: ulong(kind.0), pValue: room.as_mut_ptr().cast(), ulValueLen: 32 }];
     // SAFETY: the entry points to as many bytes as it says.
     let query = unsafe { AttributeQuery::new(entries.as_mut_ptr(), 1) };
-    query.answer(|_| Some(AttributeResult::Value(value.clone())))?;
-    Ok((length(entries[0].ulValueLen), template(&entries).attributes()?.remove(kind).unwrap()))
+    query.write_results(|_| Some(AttributeResult::Value(value.clone())))?;
+    Ok((to_usize(entries[0].ulValueLen), template(&entries).attributes()?.remove(kind).unwrap()))
 }
 
 #[test]
@@ -232,7 +235,7 @@ fn numbers_have_the_width_of_ck_ulong_and_are_never_truncated() {
         let result = round_trip(kind, &value).map_err(|error| error.code);
         assert_eq!(
             result,
-            if fits { Ok((count * ULONG, value)) } else { Err(ReturnCode::ATTRIBUTE_TYPE_INVALID) }
+            if fits { Ok((count * ULONG_SIZE, value)) } else { Err(ReturnCode::ATTRIBUTE_TYPE_INVALID) }
         );
     }
 }

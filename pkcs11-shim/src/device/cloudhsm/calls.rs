@@ -8,13 +8,14 @@ use strongroom_model::{
 
 use super::parameters;
 use crate::abi::Call;
-use crate::device::{Target, comes_with_version_3};
-use crate::operations::Uses;
+use crate::device::{Target, is_required_by_version_3};
+use crate::operations::OperationInfo;
 use crate::sync::lock;
 
 /// Refuses a function that the library doesn't have.
 pub(super) fn check_function(settings: ProfileSettings, function: Function) -> Result<()> {
-    if settings.has(Quirk::MissingFunctions) && !is_supported(function) && !comes_with_version_3(function) {
+    if settings.has(Quirk::MissingFunctions) && !is_supported(function) && !is_required_by_version_3(function)
+    {
         return Err(unsupported(function.name()));
     }
     Ok(())
@@ -43,8 +44,8 @@ pub(super) fn check_arguments(settings: ProfileSettings, call: &Call<'_>, target
     }
 
     if let (Stage::Update, Some(session)) = (function.stage(), target.session) {
-        let operations = lock(&session.ops);
-        for running in function.continues().iter().filter_map(|init| operations.begun_by(*init)) {
+        let operations = lock(&session.operations);
+        for running in function.continues().iter().filter_map(|init| operations.started_by(*init)) {
             check_part(settings, function, running)?;
         }
     }
@@ -65,7 +66,7 @@ fn check_session(settings: ProfileSettings, call: &Call<'_>) -> Result<()> {
 }
 
 /// Refuses data in parts for a single-part mechanism. AWS's rule doesn't include `CKM_RSA_X_509`.
-fn check_part(settings: ProfileSettings, function: Function, running: Uses) -> Result<()> {
+fn check_part(settings: ProfileSettings, function: Function, running: OperationInfo) -> Result<()> {
     let quirk = match running.mechanism {
         M::AES_GCM if !function.is_for_messages() => Quirk::DrawnIv,
         M::ECDSA | M::RSA_PKCS | M::RSA_PKCS_PSS | M::CLOUDHSM_EDDSA if running.signs_unhashed => {

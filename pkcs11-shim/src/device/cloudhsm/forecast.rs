@@ -13,7 +13,7 @@ use strongroom_wire::{MechanismEntry, NoForecast, Objection, Request, Response};
 use super::{CloudHsm, calls};
 use crate::abi::Call;
 use crate::device::{Device, Target};
-use crate::operations::{Purpose, check_use, take_iv};
+use crate::operations::{Purpose, check_key_usage, take_iv_if_generated};
 use crate::session::Session;
 
 const DEVICE: CloudHsm = CloudHsm(ProfileSettings::of(Profile::CloudHsm));
@@ -41,14 +41,14 @@ impl Forecaster {
         else {
             return Ok(());
         };
-        if DEVICE.lacks(self.mechanisms(session.client())?, mechanism.kind(), operation.flag()) {
+        if DEVICE.rejects_mechanism(self.mechanisms(session.client())?, mechanism.kind(), operation.flag()) {
             return Err(Objection::Refused(ReturnCode::MECHANISM_INVALID));
         }
 
         if let (Some(purpose), Some(spec), Some(key)) =
-            (Purpose::begun_by(function), mechanism.kind().spec(), call.object())
+            (Purpose::started_by(function), mechanism.kind().spec(), call.object())
         {
-            check_use(purpose, spec, &key_info(session, target.slot.object(key))?)?;
+            check_key_usage(purpose, spec, &key_info(session, target.slot.resolve_handle(key))?)?;
         }
         Ok(DEVICE.validate_key(call, session)?)
     }
@@ -62,10 +62,12 @@ impl Forecaster {
         answer: Option<&NodeResponse>,
     ) -> Result<(), Objection> {
         let (adapted, extras) = DEVICE.adapt(session, request)?;
-        let mut adapted = session.slot().for_cluster(&adapted)?.into_owned();
+        let mut adapted = session.slot().to_cluster_request(&adapted)?.into_owned();
         match &mut adapted {
-            Request::Encrypt(operation) => take_iv(&DEVICE, Operation::Encrypt, &mut operation.mechanism),
-            Request::Wrap { mechanism, .. } => take_iv(&DEVICE, Operation::Wrap, mechanism),
+            Request::Encrypt(operation) => {
+                take_iv_if_generated(&DEVICE, Operation::Encrypt, &mut operation.mechanism)
+            }
+            Request::Wrap { mechanism, .. } => take_iv_if_generated(&DEVICE, Operation::Wrap, mechanism),
             _ => None,
         };
 

@@ -21,7 +21,7 @@ const MANUFACTURER: &str = "CloudHSM";
 pub(crate) fn is_for_module() -> bool {
     match state::module() {
         Ok(module) => module.slots().iter().all(|slot| slot.profile_settings().has(Quirk::VendorIdentity)),
-        Err(_) if crate::token_directory::is_on() => false,
+        Err(_) if crate::token_directory::is_enabled() => false,
         Err(_) => crate::configuration::preview().is_ok_and(|config| {
             config.clusters.iter().all(|cluster| cluster.local_profile().has(Quirk::VendorIdentity))
         }),
@@ -29,7 +29,7 @@ pub(crate) fn is_for_module() -> bool {
 }
 
 /// Returns the result of `C_GetInfo`.
-pub(crate) fn library() -> CK_INFO {
+pub(crate) fn library_info() -> CK_INFO {
     CK_INFO {
         cryptokiVersion: CK_VERSION { major: CRYPTOKI.0, minor: CRYPTOKI.1 },
         manufacturerID: padded(MANUFACTURER),
@@ -41,7 +41,7 @@ pub(crate) fn library() -> CK_INFO {
 
 /// Names a slot for its token.
 pub(crate) fn describe_slot(module: &Module, slot: &Slot, info: &mut CK_SLOT_INFO) {
-    if let Some(cluster) = slot.connected().and_then(|client| client.cluster()) {
+    if let Some(cluster) = slot.existing_client().and_then(|client| client.cluster()) {
         info.slotDescription = padded(label(module, slot, &cluster));
     }
     info.manufacturerID = padded(MANUFACTURER);
@@ -50,7 +50,7 @@ pub(crate) fn describe_slot(module: &Module, slot: &Slot, info: &mut CK_SLOT_INF
 /// Replaces what a token says about its kind. The lengths are those of a password, although a PIN also has
 /// the user's name.
 pub(crate) fn describe_token(module: &Module, slot: &Slot, info: &mut CK_TOKEN_INFO) {
-    if let Some(cluster) = slot.connected().and_then(|client| client.cluster()) {
+    if let Some(cluster) = slot.existing_client().and_then(|client| client.cluster()) {
         info.label = padded(label(module, slot, &cluster));
     }
     info.manufacturerID = padded(MANUFACTURER);
@@ -77,7 +77,8 @@ pub(super) fn token_flags(settings: ProfileSettings, mut flags: CK_FLAGS) -> CK_
 /// that of its source. But an application that is configured as for AWS looks for AWS's, or tells its slots
 /// apart by theirs.
 fn label<'a>(module: &Module, slot: &Slot, cluster: &'a ClusterInfo) -> &'a str {
-    let is_configured_for_aws = slot.connected().is_some_and(|client| client.config().connect_at_initialize);
+    let is_configured_for_aws =
+        slot.existing_client().is_some_and(|client| client.config().connect_at_initialize);
     let is_id = cluster.label == cluster.name
         || [&cluster.label, &cluster.name].iter().all(|text| text.starts_with("cluster-"));
     if !is_configured_for_aws || !is_id {

@@ -48,20 +48,20 @@ impl Device for CloudHsm {
         }
     }
 
-    fn mechanisms(&self, of_nodes: &[MechanismEntry]) -> Vec<MechanismEntry> {
+    fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
         if self.0.has(Quirk::VendorMechanismList) {
             return mechanism_list::entries().collect();
         }
 
-        let mut listed = of_nodes.to_vec();
+        let mut listed = node_mechanisms.to_vec();
         listed.retain(|entry| parameters::check_number(self.0, MechanismType(entry.kind)).is_ok());
         listed
     }
 
-    fn mechanism(&self, of_nodes: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
+    fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
         if !self.0.has(Quirk::VendorMechanismList) {
             parameters::check_number(self.0, kind)?;
-            return Plain.mechanism(of_nodes, kind);
+            return Plain.mechanism(node_mechanisms, kind);
         }
 
         mechanism_list::entries().find(|entry| entry.kind == kind.0).ok_or_else(|| {
@@ -131,11 +131,16 @@ impl Device for CloudHsm {
         self.0.has(Quirk::DrawnIv)
     }
 
-    fn lacks(&self, of_nodes: &[MechanismEntry], kind: MechanismType, purpose: u64) -> bool {
+    fn rejects_mechanism(
+        &self,
+        node_mechanisms: &[MechanismEntry],
+        kind: MechanismType,
+        purpose: u64,
+    ) -> bool {
         // In FIPS mode, CloudHSM refuses this only in `C_Decrypt`.
         let is_refused_later =
             (kind, purpose) == (MechanismType::RSA_PKCS, ck::CKF_DECRYPT) && self.0.has_vendor_codes();
-        !is_refused_later && Plain.lacks(of_nodes, kind, purpose)
+        !is_refused_later && Plain.rejects_mechanism(node_mechanisms, kind, purpose)
     }
 }
 
@@ -143,18 +148,19 @@ impl CloudHsm {
     fn run_in_session(&self, call: &Call<'_>, session: &Session, body: Body<'_>) -> Result<()> {
         // The body reports that the operation is active, or cancels it.
         let function = call.function();
-        if function.stage() == Stage::Init && lock(&session.ops).begun_by(function).is_some() {
+        if function.stage() == Stage::Init && lock(&session.operations).started_by(function).is_some() {
             return body();
         }
 
-        calls::check_arguments(self.0, call, Target::of(session))
+        calls::check_arguments(self.0, call, Target::for_session(session))
             .inspect_err(|_| operations::end_after_failure(session, call))?;
         if function == Function::C_SetAttributeValue && self.0.has(Quirk::MissingFunctions) {
             calls::check_change(objects::class(session, call.object().unwrap_or_default())?)?;
         }
 
         body()?;
-        self.validate_key(call, session).inspect_err(|_| lock(&session.ops).fail(session, function, function))
+        self.validate_key(call, session)
+            .inspect_err(|_| lock(&session.operations).fail(session, function, function))
     }
 
     /// Returns a request as AWS's library sends it, with its extras.
@@ -198,11 +204,11 @@ impl CloudHsm {
     ///
     /// `CKR_FUNCTION_FAILED`, as for a key that is on too few nodes. The operation reports any other refusal.
     fn validate_key(&self, call: &Call<'_>, session: &Session) -> Result<()> {
-        let Some(kind) = Purpose::begun_by(call.function()).and_then(Purpose::stream_kind) else {
+        let Some(kind) = Purpose::started_by(call.function()).and_then(Purpose::stream_kind) else {
             return Ok(());
         };
         let (Some(mechanism), Some(key)) = (call.mechanism(), call.object()) else { return Ok(()) };
-        let key = session.slot().cluster_handle(session.slot().object(key))?;
+        let key = session.slot().cluster_handle(session.slot().resolve_handle(key))?;
         if !self.0.has(Quirk::ValidateKeyAtInit) || key.location() != ObjectLocation::Cluster {
             return Ok(());
         }
@@ -224,7 +230,7 @@ fn explain_handle(call: &Call<'_>, slot: &Slot, error: Error) -> Error {
         return error;
     }
 
-    if call.object().is_some_and(|handle| slot.rotation.is_foreign(slot.object(handle))) {
+    if call.object().is_some_and(|handle| slot.rotation.is_foreign(slot.resolve_handle(handle))) {
         let why = "on CloudHSM, a handle is valid only in the process that got it: search for the key";
         return Quirk::PerProcessHandles.refusal(error.code, why);
     }

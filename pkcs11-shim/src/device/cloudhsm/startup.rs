@@ -13,7 +13,7 @@ pub(crate) struct Startup {
 
 impl Startup {
     /// Connects to the cluster if its configuration or its quirks ask for that.
-    pub(crate) fn of(client: &Client) -> Self {
+    pub(crate) fn probe(client: &Client) -> Self {
         let config = client.config();
         let mut expected = config.local_profile();
         if config.connect_at_initialize && expected.profile != Profile::CloudHsm {
@@ -44,7 +44,7 @@ impl Startup {
     /// # Errors
     ///
     /// `GENERAL_ERROR`.
-    pub(crate) fn check_any(all: &[Self]) -> Result<()> {
+    pub(crate) fn check_any_reachable(all: &[Self]) -> Result<()> {
         match all.first().and_then(|first| first.failure.as_ref()) {
             Some(failure) if all.iter().all(|each| each.failure.is_some()) => Err(failure.clone()),
             _ => Ok(()),

@@ -10,7 +10,7 @@ const MANUFACTURER: &str = "SoftHSM project";
 const VERSION: CK_VERSION = CK_VERSION { major: 2, minor: 6 };
 
 /// Returns the result of `C_GetInfo`.
-pub(crate) fn library(cryptoki: CK_VERSION) -> CK_INFO {
+pub(crate) fn library_info(cryptoki: CK_VERSION) -> CK_INFO {
     let description = if is_strict() { "Implementation of PKCS11" } else { "Strongroom in place of SoftHSM" };
 
     CK_INFO {

@@ -19,7 +19,7 @@ use crate::abi::Call;
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
-use crate::token_directory::{DirectorySlot, is_itself, token};
+use crate::token_directory::{DirectorySlot, imitates_softhsm, token};
 
 /// Mechanisms that the tables of older bindings lack. Such a binding fails when a token lists one of them.
 const RECENT_MECHANISMS: [u64; 11] = [
@@ -53,8 +53,8 @@ impl Device for SoftHsm {
         identity::describe_token(info, |info| self.inner().describe_token(module, slot, info));
     }
 
-    fn mechanisms(&self, of_nodes: &[MechanismEntry]) -> Vec<MechanismEntry> {
-        let mut listed = self.inner().mechanisms(of_nodes);
+    fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
+        let mut listed = self.inner().mechanisms(node_mechanisms);
         listed.retain(|entry| self.lists(MechanismType(entry.kind)));
         if let Some(filter) = &self.directory.config().mechanisms {
             listed.sort_by_key(|entry| filter.position(MechanismType(entry.kind)));
@@ -62,8 +62,8 @@ impl Device for SoftHsm {
         listed
     }
 
-    fn mechanism(&self, of_nodes: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
-        let mut entry = self.inner().mechanism(of_nodes, kind)?;
+    fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
+        let mut entry = self.inner().mechanism(node_mechanisms, kind)?;
         match kind.spec().and_then(|spec| spec.key_type).filter(|_| self.twin.is_none()) {
             Some(KeyType::Rsa) => entry.min_key = leniency::min_rsa_bits().into(),
             Some(key @ (KeyType::Dsa | KeyType::Dh)) => {
@@ -99,7 +99,7 @@ impl Device for SoftHsm {
         });
 
         // Its only error is that nobody is logged in, which SoftHSM accepts.
-        if call.function() == Function::C_Logout && is_itself(target.slot) { Ok(()) } else { result }
+        if call.function() == Function::C_Logout && imitates_softhsm(target.slot) { Ok(()) } else { result }
     }
 
     fn send(&self, session: &Session, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
@@ -118,7 +118,7 @@ impl Device for SoftHsm {
 
         self.inner().send(session, request, options).map_err(|error| match (request, error.code) {
             // It has no special code for a derivation with too little data.
-            (Request::Derive { .. }, ReturnCode::DATA_LEN_RANGE) if is_itself(session.slot()) => {
+            (Request::Derive { .. }, ReturnCode::DATA_LEN_RANGE) if imitates_softhsm(session.slot()) => {
                 Error { code: ReturnCode::FUNCTION_FAILED, ..error }
             }
             _ => error,
@@ -138,7 +138,7 @@ impl Device for SoftHsm {
 
 impl SoftHsm {
     fn is_strict(&self, slot: &Slot) -> bool {
-        self.twin.is_some() && is_itself(slot)
+        self.twin.is_some() && imitates_softhsm(slot)
     }
 
     fn inner(&self) -> &dyn Device {

@@ -9,7 +9,7 @@ use strongroom_model::{
 use strongroom_wire::{AttributeResult, Request, Response};
 
 use crate::abi::{Call, RawMechanism};
-use crate::device::twin::look_up;
+use crate::device::twin::send_internal;
 use crate::session::Session;
 use crate::slot::Slot;
 
@@ -27,7 +27,7 @@ pub(super) fn check_call(slot: &Slot, call: &Call<'_>) -> Result<()> {
 
     if let Some(spec) = call.mechanism().and_then(|mechanism| mechanism.kind().spec())
         && let (Algorithm::Hmac, Some(hash)) = (spec.algorithm, spec.hash)
-        && let Some(Ok(key)) = call.object().map(|key| slot.key_info(slot.object(key)))
+        && let Some(Ok(key)) = call.object().map(|key| slot.key_info(slot.resolve_handle(key)))
         && key.key_type.is_some_and(|key_type| spec.takes(key_type))
         && (key.size as usize) < hash.len()
     {
@@ -83,7 +83,7 @@ pub(super) fn check_request(session: &Session, request: &Request) -> Result<()> 
             let Ok(object) = slot.key_info(*handle) else { return Ok(()) };
             let flags = Request::GetAttributes { handle: *handle, types: vec![A::SENSITIVE, A::EXTRACTABLE] };
             let flags =
-                look_up(session, &flags, Route::Of(*handle), Patience::Reconnect)?.into_attributes()?;
+                send_internal(session, &flags, Route::Of(*handle), Patience::Reconnect)?.into_attributes()?;
             check_change(&object, &flags, template, matches!(request, Request::Copy { .. }))
         }
         Request::Wrap { key, .. } => match slot.key_info(*key).ok().and_then(|key| key.key_type) {
@@ -102,7 +102,7 @@ pub(super) fn hide_attributes(slot: &Slot, request: &Request, response: &mut Res
         && let Ok(object) = slot.key_info(*handle)
     {
         for (_, answer) in
-            types.iter().zip(answers).filter(|(attribute, _)| lacks(object.key_type, **attribute))
+            types.iter().zip(answers).filter(|(attribute, _)| rejects_mechanism(object.key_type, **attribute))
         {
             *answer = AttributeResult::Invalid;
         }
@@ -150,7 +150,7 @@ fn check_change(
 }
 
 fn check_types(template: &Attributes, key_type: Option<KeyType>) -> Result<()> {
-    match template.iter().find(|(attribute, _)| lacks(key_type, *attribute)) {
+    match template.iter().find(|(attribute, _)| rejects_mechanism(key_type, *attribute)) {
         Some((attribute, _)) => {
             Err(refusal(ReturnCode::ATTRIBUTE_TYPE_INVALID, &format!("{attribute} for this key")))
         }
@@ -159,7 +159,7 @@ fn check_types(template: &Attributes, key_type: Option<KeyType>) -> Result<()> {
 }
 
 /// Returns whether SoftHSM's keys of a type lack an attribute that the nodes accept.
-fn lacks(key_type: Option<KeyType>, attribute: A) -> bool {
+fn rejects_mechanism(key_type: Option<KeyType>, attribute: A) -> bool {
     match attribute {
         A::VALUE_LEN => matches!(key_type, Some(KeyType::Des | KeyType::Des2 | KeyType::Des3)),
         A::CHECK_VALUE => key_type.is_some_and(|key_type| !key_type.is_secret()),

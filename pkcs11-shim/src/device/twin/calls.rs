@@ -8,13 +8,13 @@ use strongroom_twin::{Operation, Question, Refusal, Subject, Word};
 use super::TwinDevice;
 use crate::abi::params::message::{Generator, MessageParams};
 use crate::abi::{Call, RawMechanism};
-use crate::device::{Body, Target, comes_with_version_3};
+use crate::device::{Body, Target, is_required_by_version_3};
 use crate::operations::end_after_failure;
 use crate::session::Session;
 use crate::sync::lock;
 
 /// The refusals that `Init` functions have left to the next call of their operation.
-pub(crate) type Deferred = Vec<(Function, Refusal)>;
+pub(crate) type DeferredRejections = Vec<(Function, Refusal)>;
 
 /// An application's call that the twin checks.
 pub(super) struct CheckedCall<'a> {
@@ -27,7 +27,7 @@ impl CheckedCall<'_> {
     /// Runs the body of an entry point, unless the twin refuses the call.
     pub(super) fn run(&self, body: Body<'_>) -> Result<()> {
         let function = self.call.function();
-        if comes_with_version_3(function) && self.device.has_version_2() {
+        if is_required_by_version_3(function) && self.device.has_version_2() {
             return body();
         }
         self.enforce(self.device.twin.check_function(function, |word| self.is_in(word)))?;
@@ -66,11 +66,9 @@ impl CheckedCall<'_> {
 
         let mut refusals = Vec::from_iter(twin.check_mechanism(operation, mechanism.kind()));
         refusals.extend(self.check_parameters(operation, mechanism));
-        refusals.extend(
-            twin.check_key(subject, || {
-                slot.key_info(slot.object(self.call.object()?)).ok().as_deref().cloned()
-            }),
-        );
+        refusals.extend(twin.check_key(subject, || {
+            slot.key_info(slot.resolve_handle(self.call.object()?)).ok().as_deref().cloned()
+        }));
         if function.stage() == Stage::Init && operation.uses_key() && self.is_in(Word::DuringSearch) {
             // A digest needs no key, so the probe asks about it on behalf of all operations.
             refusals.extend(twin.refusal(Subject::Function(Function::C_DigestInit), Word::DuringSearch));
@@ -99,7 +97,7 @@ impl CheckedCall<'_> {
         let mut refusals = Vec::new();
         let mut first_subject = None;
         for &init in function.continues() {
-            let running = lock(&session.ops).begun_by(init);
+            let running = lock(&session.operations).started_by(init);
             let (Some(running), Some(operation)) = (running, init.operation()) else { return body() };
             let subject = Subject::Use(operation, running.mechanism);
             first_subject.get_or_insert(subject);
@@ -161,12 +159,13 @@ impl CheckedCall<'_> {
         has_aad: bool,
     ) -> Vec<Refusal> {
         let params =
-            message.for_node(message.nonce().unwrap_or_default(), if has_aad { b"any" } else { b"" }, 0);
+            message.to_params(message.nonce().unwrap_or_default(), if has_aad { b"any" } else { b"" }, 0);
         let mut refusals: Vec<_> =
             self.device.twin.check_parameters(operation, &Mechanism { kind, params }).collect();
 
         // The buffer's content is no IV if the token generates that.
-        if message.generator != Generator::Given && matches!(operation, Operation::Encrypt | Operation::Wrap)
+        if message.generator != Generator::Application
+            && matches!(operation, Operation::Encrypt | Operation::Wrap)
         {
             refusals
                 .retain(|refusal| !matches!(refusal.question, Question::Word(Word::OwnIv | Word::ZeroIv)));
@@ -193,7 +192,7 @@ impl CheckedCall<'_> {
             (Word::Callback, _) => self.call.has_callback(),
             (Word::DuringSearch, Some(session)) => lock(&session.search).is_some(),
             (Word::DuringDigest, Some(session)) => {
-                lock(&session.ops).begun_by(Function::C_DigestInit).is_some()
+                lock(&session.operations).started_by(Function::C_DigestInit).is_some()
             }
             _ => false,
         }

@@ -19,8 +19,8 @@ use strongroom_twin::{Answer, Answers, Operation, Provenance, Question, Refusal,
 use strongroom_wire::token_gate::RUN_VARIABLE;
 use strongroom_wire::{MechanismEntry, Request};
 
-pub(crate) use self::calls::Deferred;
-pub(super) use self::requests::look_up;
+pub(crate) use self::calls::DeferredRejections;
+pub(super) use self::requests::send_internal;
 use super::{Body, Device, Plain, Target, call_details, unlisted};
 use crate::abi::{Call, narrow_limit};
 use crate::log::{self, Level};
@@ -76,13 +76,13 @@ impl Device for TwinDevice {
         info.flags = self.with_flag(info.flags, Word::PinPad, CKF_PROTECTED_AUTHENTICATION_PATH);
     }
 
-    fn mechanisms(&self, of_nodes: &[MechanismEntry]) -> Vec<MechanismEntry> {
-        of_nodes.iter().filter_map(|entry| self.listed(*entry)).collect()
+    fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
+        node_mechanisms.iter().filter_map(|entry| self.listed(*entry)).collect()
     }
 
-    fn mechanism(&self, of_nodes: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
+    fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
         self.enforce(self.twin.refusal(Subject::Mechanisms, Question::Mechanism(kind)))?;
-        self.listed(Plain.mechanism(of_nodes, kind)?).ok_or_else(|| unlisted(kind))
+        self.listed(Plain.mechanism(node_mechanisms, kind)?).ok_or_else(|| unlisted(kind))
     }
 
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
@@ -144,7 +144,7 @@ impl TwinDevice {
     }
 
     /// Returns the twin for a forked child.
-    pub(crate) fn in_child(&self) -> Self {
+    pub(crate) fn for_forked_child(&self) -> Self {
         let created = self.created.try_lock().map(|created| created.clone()).unwrap_or_default();
         Self {
             twin: self.twin.clone(),
@@ -214,7 +214,7 @@ impl TwinDevice {
         let text = format!("{}:{}: {refusal}", self.name, refusal.line);
         let verb = if self.only_reports { "would refuse" } else { "refuses" };
         log::write(Level::Warn, format_args!("the twin {verb}: {text}"));
-        call_details::twin_refusal(&text);
+        call_details::record_twin_rejection(&text);
         text
     }
 }
@@ -233,7 +233,7 @@ pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
             .filter(|slot| !slot.is_spare())
             .map(|slot| version(slot.device_choice.twin()?.twin.answers()))
             .collect(),
-        Err(_) if token_directory::is_on() && process_log::variable(RUN_VARIABLE).is_none() => None,
+        Err(_) if token_directory::is_enabled() && process_log::variable(RUN_VARIABLE).is_none() => None,
         Err(_) => crate::configuration::preview()
             .ok()?
             .clusters

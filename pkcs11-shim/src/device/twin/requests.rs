@@ -117,7 +117,7 @@ impl TwinDevice {
             unreachable!("`send_adapted` passes only these requests")
         };
         let handle = *handle;
-        let object = look_up(session, &Request::Object { handle }, options.route, Patience::Reconnect)?
+        let object = send_internal(session, &Request::Object { handle }, options.route, Patience::Reconnect)?
             .into_object()?;
         let kind = Kind::new(object.class, object.key_type);
         // The module has added the source's `CKA_TOKEN`, which is no change.
@@ -203,7 +203,8 @@ fn with_kind(
 /// Returns the template that a key imposes on those that it unwraps or derives.
 fn imposed(session: &Session, key: Handle, attribute: A) -> Option<Attributes> {
     let request = Request::GetAttributes { handle: key, types: vec![attribute] };
-    let Ok(Response::Answers(mut results)) = look_up(session, &request, Route::Of(key), Patience::Reconnect)
+    let Ok(Response::Answers(mut results)) =
+        send_internal(session, &request, Route::Of(key), Patience::Reconnect)
     else {
         return None;
     };
@@ -214,7 +215,8 @@ fn imposed(session: &Session, key: Handle, attribute: A) -> Option<Attributes> {
 fn exists(session: &Session, template: Attributes) -> bool {
     let mut search = Search::new(session.client(), template);
     while search.has_more()
-        && let Ok(found) = search.ask(|request, route, patience| look_up(session, request, route, patience))
+        && let Ok(found) =
+            search.ask(|request, route, patience| send_internal(session, request, route, patience))
     {
         if !found.is_empty() {
             return true;
@@ -225,14 +227,14 @@ fn exists(session: &Session, template: Attributes) -> bool {
 
 /// Sends a request that only the twin needs. It names no session, so it can't take the fault that a plan has
 /// for the call.
-pub(in crate::device) fn look_up(
+pub(in crate::device) fn send_internal(
     session: &Session,
     request: &Request,
     route: Route,
     patience: Patience,
 ) -> Result<Response> {
     let options = SendOptions { route, patience, ..SendOptions::default() };
-    Ok(session.client().send(&*session.slot().for_cluster(request)?, options)?.response)
+    Ok(session.client().send(&*session.slot().to_cluster_request(request)?, options)?.response)
 }
 
 fn value(result: &AttributeResult) -> Result<&Value, ReturnCode> {

@@ -5,16 +5,16 @@ use super::*;
 
 const ENCRYPT: Direction = Direction::Encrypt;
 const DECRYPT: Direction = Direction::Decrypt;
-const STREAMED: [Cipher; 9] = [
-    Cipher::Blocks(AES_BLOCK),
-    Cipher::Padded(AES_BLOCK),
-    Cipher::Blocks(DES_BLOCK),
-    Cipher::Padded(DES_BLOCK),
-    Cipher::Bytes,
-    Cipher::Stealing { held: AES_BLOCK },
-    Cipher::Stealing { held: AES_BLOCK + 1 },
-    Cipher::Tagged { tag: 16 },
-    Cipher::Sealed { tag: 12, stated: None },
+const STREAMED: [CipherLengths; 9] = [
+    CipherLengths::Blocks(AES_BLOCK),
+    CipherLengths::Padded(AES_BLOCK),
+    CipherLengths::Blocks(DES_BLOCK),
+    CipherLengths::Padded(DES_BLOCK),
+    CipherLengths::Bytes,
+    CipherLengths::Stealing { held: AES_BLOCK },
+    CipherLengths::Stealing { held: AES_BLOCK + 1 },
+    CipherLengths::Tagged { tag: 16 },
+    CipherLengths::Sealed { tag: 12, declared_len: None },
 ];
 
 fn key(key_type: KeyType, size: u32) -> ObjectInfo {
@@ -32,7 +32,7 @@ fn key(key_type: KeyType, size: u32) -> ObjectInfo {
     }
 }
 
-fn exact(size: Result<Size>) -> usize {
+fn exact(size: Result<OutputLen>) -> usize {
     let size = size.unwrap();
     assert!(size.exact);
     size.max
@@ -78,7 +78,7 @@ fn every_mechanism_has_an_output_length() {
             _ => key(KeyType::Rsa, 2048),
         };
         if row.purposes.contains(strongroom_model::ck::CKF_ENCRYPT) {
-            assert!(Cipher::of(&mechanism, row.algorithm, &key).is_ok(), "{}", row.name);
+            assert!(CipherLengths::new(&mechanism, row.algorithm, &key).is_ok(), "{}", row.name);
         }
         if row.purposes.contains(strongroom_model::ck::CKF_SIGN) {
             let mac = row.mac_len(&mechanism.params);
@@ -89,40 +89,51 @@ fn every_mechanism_has_an_output_length() {
 
 #[test]
 fn rsa_leaves_room_for_its_padding() {
-    let pkcs1 = Cipher::Rsa { modulus: 256, overhead: 11 };
-    assert_eq!(exact(pkcs1.whole(ENCRYPT, 245)), 256);
-    assert_eq!(pkcs1.whole(ENCRYPT, 246).unwrap_err().code, ReturnCode::DATA_LEN_RANGE);
-    assert_eq!(pkcs1.whole(DECRYPT, 256).unwrap(), Size::at_most(245));
-    assert_eq!(pkcs1.whole(DECRYPT, 255).unwrap_err().code, ReturnCode::ENCRYPTED_DATA_LEN_RANGE);
-    let raw = Cipher::Rsa { modulus: 256, overhead: 0 };
-    assert_eq!(exact(raw.whole(DECRYPT, 256)), 256);
+    let pkcs1 = CipherLengths::Rsa { modulus: 256, overhead: 11 };
+    assert_eq!(exact(pkcs1.single_part_len(ENCRYPT, 245)), 256);
+    assert_eq!(pkcs1.single_part_len(ENCRYPT, 246).unwrap_err().code, ReturnCode::DATA_LEN_RANGE);
+    assert_eq!(pkcs1.single_part_len(DECRYPT, 256).unwrap(), OutputLen::at_most(245));
+    assert_eq!(pkcs1.single_part_len(DECRYPT, 255).unwrap_err().code, ReturnCode::ENCRYPTED_DATA_LEN_RANGE);
+    let raw = CipherLengths::Rsa { modulus: 256, overhead: 0 };
+    assert_eq!(exact(raw.single_part_len(DECRYPT, 256)), 256);
     // A key too small for its padding takes nothing, and says so without arithmetic going wrong.
-    assert!(Cipher::Rsa { modulus: 128, overhead: 130 }.whole(ENCRYPT, 0).is_err());
-    assert_eq!(Cipher::Rsa { modulus: 128, overhead: 130 }.whole(DECRYPT, 128).unwrap().max, 0);
+    assert!(CipherLengths::Rsa { modulus: 128, overhead: 130 }.single_part_len(ENCRYPT, 0).is_err());
+    assert_eq!(
+        CipherLengths::Rsa { modulus: 128, overhead: 130 }.single_part_len(DECRYPT, 128).unwrap().max,
+        0
+    );
 }
 
 #[test]
 fn lengths_of_secret_key_ciphers() {
-    assert_eq!(exact(Cipher::Padded(AES_BLOCK).whole(ENCRYPT, 0)), 16);
-    assert_eq!(exact(Cipher::Padded(AES_BLOCK).whole(ENCRYPT, 16)), 32);
-    assert_eq!(Cipher::Padded(AES_BLOCK).whole(DECRYPT, 32).unwrap(), Size::at_most(32));
-    assert!(Cipher::Padded(AES_BLOCK).whole(DECRYPT, 0).is_err());
-    assert!(Cipher::Blocks(AES_BLOCK).whole(ENCRYPT, 17).is_err());
-    assert_eq!(exact(Cipher::Tagged { tag: 12 }.whole(DECRYPT, 12)), 0);
-    assert!(Cipher::Tagged { tag: 16 }.whole(DECRYPT, 15).is_err());
-    assert_eq!(exact(Cipher::KeyWrap.whole(ENCRYPT, 16)), 24);
-    assert!(Cipher::KeyWrap.whole(ENCRYPT, 8).is_err());
-    assert_eq!(exact(Cipher::KeyWrapPad.whole(ENCRYPT, 1)), 16);
-    assert_eq!(exact(Cipher::KeyWrapPad.whole(ENCRYPT, 17)), 32);
-    assert_eq!(Cipher::KeyWrapPad.whole(DECRYPT, 16).unwrap(), Size::at_most(8));
+    assert_eq!(exact(CipherLengths::Padded(AES_BLOCK).single_part_len(ENCRYPT, 0)), 16);
+    assert_eq!(exact(CipherLengths::Padded(AES_BLOCK).single_part_len(ENCRYPT, 16)), 32);
+    assert_eq!(
+        CipherLengths::Padded(AES_BLOCK).single_part_len(DECRYPT, 32).unwrap(),
+        OutputLen::at_most(32)
+    );
+    assert!(CipherLengths::Padded(AES_BLOCK).single_part_len(DECRYPT, 0).is_err());
+    assert!(CipherLengths::Blocks(AES_BLOCK).single_part_len(ENCRYPT, 17).is_err());
+    assert_eq!(exact(CipherLengths::Tagged { tag: 12 }.single_part_len(DECRYPT, 12)), 0);
+    assert!(CipherLengths::Tagged { tag: 16 }.single_part_len(DECRYPT, 15).is_err());
+    assert_eq!(exact(CipherLengths::KeyWrap.single_part_len(ENCRYPT, 16)), 24);
+    assert!(CipherLengths::KeyWrap.single_part_len(ENCRYPT, 8).is_err());
+    assert_eq!(exact(CipherLengths::KeyWrapPad.single_part_len(ENCRYPT, 1)), 16);
+    assert_eq!(exact(CipherLengths::KeyWrapPad.single_part_len(ENCRYPT, 17)), 32);
+    assert_eq!(CipherLengths::KeyWrapPad.single_part_len(DECRYPT, 16).unwrap(), OutputLen::at_most(8));
 }
 
 #[test]
 fn absurd_lengths_are_refused() {
-    for cipher in [Cipher::Padded(AES_BLOCK), Cipher::Bytes, Cipher::KeyWrapPad, Cipher::Tagged { tag: 16 }] {
-        assert!(cipher.whole(ENCRYPT, usize::MAX).is_err());
+    for cipher in [
+        CipherLengths::Padded(AES_BLOCK),
+        CipherLengths::Bytes,
+        CipherLengths::KeyWrapPad,
+        CipherLengths::Tagged { tag: 16 },
+    ] {
+        assert!(cipher.single_part_len(ENCRYPT, usize::MAX).is_err());
     }
-    assert!(Cipher::Bytes.last(ENCRYPT, u64::MAX).is_err());
+    assert!(CipherLengths::Bytes.final_len(ENCRYPT, u64::MAX).is_err());
 }
 
 #[test]
@@ -132,10 +143,10 @@ fn parts_and_the_last_one_add_up_to_the_whole() {
             for step in [1, 3, 15, 16, 17, 40] {
                 let (mut given, mut total) = (0, 0_u64);
                 for _ in 0..20 {
-                    given += cipher.part(direction, total, step);
+                    given += cipher.update_len(direction, total, step);
                     total += step as u64;
-                    let Ok(whole) = cipher.whole(direction, total as usize) else { continue };
-                    assert_eq!(given + cipher.last(direction, total).unwrap().max, whole.max);
+                    let Ok(whole) = cipher.single_part_len(direction, total as usize) else { continue };
+                    assert_eq!(given + cipher.final_len(direction, total).unwrap().max, whole.max);
                 }
             }
         }
@@ -144,11 +155,11 @@ fn parts_and_the_last_one_add_up_to_the_whole() {
 
 #[test]
 fn decryption_with_padding_holds_back_a_block() {
-    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 0, 16), 0);
-    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 16, 15), 0);
-    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 16, 16), 16);
-    assert_eq!(Cipher::Padded(AES_BLOCK).part(DECRYPT, 0, 32), 16);
-    assert_eq!(Cipher::Padded(AES_BLOCK).last(DECRYPT, 32).unwrap(), Size::at_most(16));
-    assert_eq!(Cipher::Tagged { tag: 16 }.part(DECRYPT, 0, 100), 0);
-    assert_eq!(exact(Cipher::Tagged { tag: 16 }.last(DECRYPT, 100)), 84);
+    assert_eq!(CipherLengths::Padded(AES_BLOCK).update_len(DECRYPT, 0, 16), 0);
+    assert_eq!(CipherLengths::Padded(AES_BLOCK).update_len(DECRYPT, 16, 15), 0);
+    assert_eq!(CipherLengths::Padded(AES_BLOCK).update_len(DECRYPT, 16, 16), 16);
+    assert_eq!(CipherLengths::Padded(AES_BLOCK).update_len(DECRYPT, 0, 32), 16);
+    assert_eq!(CipherLengths::Padded(AES_BLOCK).final_len(DECRYPT, 32).unwrap(), OutputLen::at_most(16));
+    assert_eq!(CipherLengths::Tagged { tag: 16 }.update_len(DECRYPT, 0, 100), 0);
+    assert_eq!(exact(CipherLengths::Tagged { tag: 16 }.final_len(DECRYPT, 100)), 84);
 }

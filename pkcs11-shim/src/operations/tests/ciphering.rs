@@ -2,20 +2,25 @@
 
 use strongroom_model::{Handle, Hash, MechanismType, Params};
 
-use super::super::cipher::Ciphering;
+use super::super::cipher::CipherOperation;
 use super::super::lengths::Direction;
-use super::super::stream::CHUNK;
+use super::super::stream::MAX_CHUNK;
 use super::world::{Buffer, World, input, mechanism, plain};
 use super::*;
 
-fn open<'a>(world: &'a World, direction: Direction, how: &Parsed, key: Handle) -> Run<'a, Ciphering> {
-    let new = |nodes: &dyn Nodes, parsed, key| Ciphering::new(nodes, direction, parsed, key);
+fn open<'a>(
+    world: &'a World,
+    direction: Direction,
+    how: &ParsedMechanism,
+    key: Handle,
+) -> Run<'a, CipherOperation> {
+    let new = |nodes: &dyn Nodes, parsed, key| CipherOperation::new(nodes, direction, parsed, key);
     Run::new(world, start(new, world, how.clone(), key))
 }
 
-fn whole(world: &World, direction: Direction, how: &Parsed, key: Handle, data: &[u8]) -> Vec<u8> {
+fn whole(world: &World, direction: Direction, how: &ParsedMechanism, key: Handle, data: &[u8]) -> Vec<u8> {
     let mut run = open(world, direction, how, key);
-    let result = run.whole(|running, nodes, out| running.whole(nodes, input(data), out));
+    let result = run.whole(|running, nodes, out| running.single_part(nodes, input(data), out));
     assert!(run.is_over());
     result
 }
@@ -23,7 +28,7 @@ fn whole(world: &World, direction: Direction, how: &Parsed, key: Handle, data: &
 fn in_parts(
     world: &World,
     direction: Direction,
-    how: &Parsed,
+    how: &ParsedMechanism,
     key: Handle,
     data: &[u8],
     step: usize,
@@ -33,12 +38,12 @@ fn in_parts(
     for part in data.chunks(step) {
         result.extend(run.whole(|running, nodes, out| running.update(nodes, input(part), out)));
     }
-    result.extend(run.whole(|running, nodes, out| running.last(nodes, out)));
+    result.extend(run.whole(|running, nodes, out| running.finalize(nodes, out)));
     assert!(run.is_over());
     result
 }
 
-fn aes_mechanisms() -> [(Parsed, usize); 5] {
+fn aes_mechanisms() -> [(ParsedMechanism, usize); 5] {
     let iv = || Params::Iv([7; 16].into());
     let gcm = Params::Gcm { iv: [3; 12].into(), aad: (*b"who").into(), tag_bits: 128 };
     [
@@ -74,11 +79,11 @@ fn parts_give_what_the_whole_gives() {
 fn more_than_a_message_holds_is_sent_in_parts() {
     let world = World::new();
     let key = world.aes();
-    let data = vec![0x42; 2 * CHUNK + 32];
+    let data = vec![0x42; 2 * MAX_CHUNK + 32];
     for (how, _) in aes_mechanisms() {
         let mut run = open(&world, Direction::Encrypt, &how, key);
         let mut encrypted = Buffer::of(data.len() + 16);
-        run.step(|running, nodes| running.whole(nodes, input(&data), &encrypted.out())).unwrap();
+        run.step(|running, nodes| running.single_part(nodes, input(&data), &encrypted.out())).unwrap();
         let decrypted = whole(&world, Direction::Decrypt, &how, key, encrypted.content());
         assert!(decrypted == data, "{how:?}");
     }
@@ -126,10 +131,10 @@ fn a_result_that_did_not_fit_is_kept() {
     let first = whole(&world, Direction::Encrypt, &how, public, b"a message");
     let second = whole(&world, Direction::Encrypt, &how, public, b"another one");
     let mut run = open(&world, Direction::Decrypt, &how, private);
-    let decrypt = |run: &mut Run<'_, Ciphering>, data: &[u8], buffer: &mut Buffer| {
+    let decrypt = |run: &mut Run<'_, CipherOperation>, data: &[u8], buffer: &mut Buffer| {
         let (mut result, mut sent) = (ReturnCode::OK, 0);
         sent += world.calls(|| {
-            result = code(run.step(|running, nodes| running.whole(nodes, input(data), &buffer.out())));
+            result = code(run.step(|running, nodes| running.single_part(nodes, input(data), &buffer.out())));
         });
         (result, sent, buffer.len())
     };
@@ -152,9 +157,9 @@ fn questions_and_small_buffers_cost_no_message() {
     let key = world.aes();
     let (gcm, _) = aes_mechanisms()[4].clone();
     let mut run = open(&world, Direction::Encrypt, &gcm, key);
-    let encrypt = |run: &mut Run<'_, Ciphering>, mut buffer: Buffer| {
+    let encrypt = |run: &mut Run<'_, CipherOperation>, mut buffer: Buffer| {
         world.calls(|| {
-            let _ = run.step(|running, nodes| running.whole(nodes, input(b"data"), &buffer.out()));
+            let _ = run.step(|running, nodes| running.single_part(nodes, input(b"data"), &buffer.out()));
         })
     };
     assert_eq!(encrypt(&mut run, Buffer::question()), 0);
@@ -172,7 +177,7 @@ fn an_end_without_parts_encrypts_nothing() {
         assert_eq!(encrypted, whole(&world, Direction::Encrypt, &how, key, b""));
         let mut run = open(&world, Direction::Encrypt, &how, key);
         run.step(|running, nodes| running.update(nodes, input(b""), &Buffer::of(0).out())).unwrap();
-        assert_eq!(run.whole(|running, nodes, out| running.last(nodes, out)), encrypted);
+        assert_eq!(run.whole(|running, nodes, out| running.finalize(nodes, out)), encrypted);
     }
 }
 
@@ -190,7 +195,7 @@ fn final_call_needs_the_key_only_for_padding_or_a_tag() {
             world.destroy(key);
 
             let mut buffer = Buffer::of(64);
-            let ended = run.step(|running, nodes| running.last(nodes, &buffer.out()));
+            let ended = run.step(|running, nodes| running.finalize(nodes, &buffer.out()));
             assert_eq!(code(ended), expected, "{how:?} {direction:?}");
             assert!(run.is_over());
         }

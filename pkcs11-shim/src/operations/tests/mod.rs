@@ -7,9 +7,9 @@ mod world;
 
 use strongroom_model::{Handle, Result, ReturnCode};
 
-use super::{After, Nodes, Running, step};
-use crate::abi::Out;
-use crate::abi::params::Parsed;
+use super::{ActiveOperation, Nodes, Progress, step};
+use crate::abi::OutBytes;
+use crate::abi::params::ParsedMechanism;
 use world::{Buffer, World};
 
 /// One operation and what it runs on.
@@ -18,18 +18,18 @@ struct Run<'a, T> {
     slot: Option<T>,
 }
 
-impl<'a, T: Running> Run<'a, T> {
+impl<'a, T: ActiveOperation> Run<'a, T> {
     fn new(world: &'a World, operation: T) -> Self {
         Self { world, slot: Some(operation) }
     }
 
-    fn step(&mut self, call: impl FnOnce(&mut T, &dyn Nodes) -> Result<After>) -> Result<()> {
+    fn step(&mut self, call: impl FnOnce(&mut T, &dyn Nodes) -> Result<Progress>) -> Result<()> {
         step(&mut self.slot, self.world, |running| call(running, self.world))
     }
 
     /// Asks for the length, offers a byte less, then just enough; returns the result. Shows that
     /// neither question nor refusal ends the operation, and that the length is the right one.
-    fn whole(&mut self, call: impl Fn(&mut T, &dyn Nodes, &Out) -> Result<After>) -> Vec<u8> {
+    fn whole(&mut self, call: impl Fn(&mut T, &dyn Nodes, &OutBytes) -> Result<Progress>) -> Vec<u8> {
         let mut question = Buffer::question();
         self.step(|running, nodes| call(running, nodes, &question.out())).unwrap();
         let mut small = Buffer::of(question.len().saturating_sub(1));
@@ -60,9 +60,9 @@ fn code<T>(result: Result<T>) -> ReturnCode {
 
 /// An `Init` that is expected to succeed.
 fn start<T>(
-    new: impl FnOnce(&dyn Nodes, Parsed, Handle) -> Result<T>,
+    new: impl FnOnce(&dyn Nodes, ParsedMechanism, Handle) -> Result<T>,
     world: &World,
-    parsed: Parsed,
+    parsed: ParsedMechanism,
     key: Handle,
 ) -> T {
     new(world, parsed, key).unwrap()

@@ -5,21 +5,21 @@ use strongroom_model::{AttributeType, Attributes, Function, Handle, Hash, Mechan
 use strongroom_wire::StreamKind;
 
 use super::super::checked_key::Purpose;
-use super::super::cipher::Ciphering;
-use super::super::digest::Digesting;
+use super::super::cipher::CipherOperation;
+use super::super::digest::DigestOperation;
 use super::super::lengths::Direction;
-use super::super::recovery::Recovering;
-use super::super::signature::Signing;
-use super::super::{Operations, begin};
+use super::super::recovery::RecoveryOperation;
+use super::super::signature::SignatureOperation;
+use super::super::{Operations, init_operation};
 use super::world::{Buffer, World, input, mechanism, plain};
 use super::*;
-use crate::abi::{Out, RawMechanism};
+use crate::abi::{OutBytes, RawMechanism};
 
-fn init(world: &World, kind: StreamKind, how: Parsed, key: Handle) -> ReturnCode {
+fn init(world: &World, kind: StreamKind, how: ParsedMechanism, key: Handle) -> ReturnCode {
     match kind {
-        StreamKind::Encrypt => code(Ciphering::new(world, Direction::Encrypt, how, key)),
-        StreamKind::Decrypt => code(Ciphering::new(world, Direction::Decrypt, how, key)),
-        StreamKind::Sign | StreamKind::Verify => code(Signing::new(world, kind, how, key)),
+        StreamKind::Encrypt => code(CipherOperation::new(world, Direction::Encrypt, how, key)),
+        StreamKind::Decrypt => code(CipherOperation::new(world, Direction::Decrypt, how, key)),
+        StreamKind::Sign | StreamKind::Verify => code(SignatureOperation::new(world, kind, how, key)),
     }
 }
 
@@ -88,7 +88,10 @@ fn a_query_answers_as_the_call() {
         (plain(MechanismType::RSA_PKCS), 0, ReturnCode::OK),
     ] {
         let mut query = Buffer::question();
-        let mut run = Run::new(&world, Signing::new(&world, StreamKind::Sign, how.clone(), private).unwrap());
+        let mut run = Run::new(
+            &world,
+            SignatureOperation::new(&world, StreamKind::Sign, how.clone(), private).unwrap(),
+        );
         let said = run.step(|running, nodes| running.sign(nodes, input(&vec![1; len]), &query.out()));
         assert_eq!(code(said), expected, "{how:?} {len}");
     }
@@ -103,9 +106,9 @@ fn a_query_answers_as_the_call() {
         (&ctr, 33, ReturnCode::DATA_LEN_RANGE),
     ] {
         let mut query = Buffer::question();
-        let encrypt = Ciphering::new(&world, Direction::Encrypt, how.clone(), world.aes()).unwrap();
+        let encrypt = CipherOperation::new(&world, Direction::Encrypt, how.clone(), world.aes()).unwrap();
         let said = Run::new(&world, encrypt)
-            .step(|running, nodes| running.whole(nodes, input(&vec![1; len]), &query.out()));
+            .step(|running, nodes| running.single_part(nodes, input(&vec![1; len]), &query.out()));
         assert_eq!(code(said), expected, "{how:?} {len}");
     }
 }
@@ -147,19 +150,19 @@ fn each_call_that_uses_a_key_needs_the_login_that_the_key_wants() {
     let private = private.with(AttributeType::PRIVATE, true).with(AttributeType::ALWAYS_AUTHENTICATE, true);
     let public = Attributes::new().with(AttributeType::MODULUS_BITS, 1024);
     let key = world.pair(MechanismType::RSA_PKCS_KEY_PAIR_GEN, public, private).1;
-    let sign = |call: &dyn Fn(&mut Signing, &Out) -> Result<After>| {
+    let sign = |call: &dyn Fn(&mut SignatureOperation, &OutBytes) -> Result<Progress>| {
         let how = plain(MechanismType::SHA256_RSA_PKCS);
-        let mut signing = Signing::new(&world, StreamKind::Sign, how, key).unwrap();
+        let mut signing = SignatureOperation::new(&world, StreamKind::Sign, how, key).unwrap();
         code(call(&mut signing, &Buffer::question().out()))
     };
-    let decrypt = |call: &dyn Fn(&mut Ciphering, &Out) -> Result<After>| {
+    let decrypt = |call: &dyn Fn(&mut CipherOperation, &OutBytes) -> Result<Progress>| {
         let how = plain(MechanismType::RSA_PKCS);
-        let mut cipher = Ciphering::new(&world, Direction::Decrypt, how, key).unwrap();
+        let mut cipher = CipherOperation::new(&world, Direction::Decrypt, how, key).unwrap();
         code(call(&mut cipher, &Buffer::question().out()))
     };
     let recover = || {
         let how = plain(MechanismType::RSA_PKCS);
-        let mut signing = Recovering::new(&world, Purpose::SignRecover, how, key).unwrap();
+        let mut signing = RecoveryOperation::new(&world, Purpose::SignRecover, how, key).unwrap();
         code(signing.sign(&world, input(b"data"), &Buffer::question().out()))
     };
     let uses = || {
@@ -167,7 +170,7 @@ fn each_call_that_uses_a_key_needs_the_login_that_the_key_wants() {
             sign(&|signing, out| signing.sign(&world, input(b"data"), out)),
             sign(&|signing, _| signing.update(&world, input(b"data"))),
             sign(&|signing, out| signing.sign_final(&world, out)),
-            decrypt(&|cipher, out| cipher.whole(&world, input(&[1; 128]), out)),
+            decrypt(&|cipher, out| cipher.single_part(&world, input(&[1; 128]), out)),
             decrypt(&|cipher, out| cipher.update(&world, input(&[1; 128]), out)),
             recover(),
         ]
@@ -181,23 +184,27 @@ fn each_call_that_uses_a_key_needs_the_login_that_the_key_wants() {
 fn an_error_ends_the_operation() {
     let world = World::new();
     let aes = world.aes();
-    let ecb = || Ciphering::new(&world, Direction::Encrypt, plain(MechanismType::AES_ECB), aes).unwrap();
+    let ecb =
+        || CipherOperation::new(&world, Direction::Encrypt, plain(MechanismType::AES_ECB), aes).unwrap();
     let mut room = Buffer::of(100);
 
     let mut run = Run::new(&world, ecb());
-    let odd = run.step(|running, nodes| running.whole(nodes, input(b"odd"), &room.out()));
+    let odd = run.step(|running, nodes| running.single_part(nodes, input(b"odd"), &room.out()));
     assert_eq!(code(odd), ReturnCode::DATA_LEN_RANGE);
     assert!(run.is_over());
 
     let mut run = Run::new(&world, ecb());
     run.step(|running, nodes| running.update(nodes, input(b"odd"), &room.out())).unwrap();
-    assert_eq!(code(run.step(|running, nodes| running.last(nodes, &room.out()))), ReturnCode::DATA_LEN_RANGE);
-    let gone = run.step(|running, nodes| running.last(nodes, &room.out()));
+    assert_eq!(
+        code(run.step(|running, nodes| running.finalize(nodes, &room.out()))),
+        ReturnCode::DATA_LEN_RANGE
+    );
+    let gone = run.step(|running, nodes| running.finalize(nodes, &room.out()));
     assert_eq!(code(gone), ReturnCode::OPERATION_NOT_INITIALIZED);
 
     let mut run = Run::new(&world, ecb());
     run.step(|running, nodes| running.update(nodes, input(&[1; 16]), &Buffer::of(16).out())).unwrap();
-    let mixed = run.step(|running, nodes| running.whole(nodes, input(&[1; 16]), &Buffer::of(16).out()));
+    let mixed = run.step(|running, nodes| running.single_part(nodes, input(&[1; 16]), &Buffer::of(16).out()));
     assert_eq!(code(mixed), ReturnCode::OPERATION_ACTIVE);
     assert!(run.is_over());
 }
@@ -209,22 +216,23 @@ fn a_wrong_tag_or_padding_is_told_at_the_end() {
 
     // Arbitrary bytes have valid padding under one key in 256. A plaintext that ends in zero never has.
     let cbc = mechanism(MechanismType::AES_CBC, Params::Iv([0; 16].into()));
-    let mut encrypt = Run::new(&world, Ciphering::new(&world, Direction::Encrypt, cbc, aes).unwrap());
-    let wrong = encrypt.whole(|running, nodes, out| running.whole(nodes, input(&[0; 32]), out));
+    let mut encrypt = Run::new(&world, CipherOperation::new(&world, Direction::Encrypt, cbc, aes).unwrap());
+    let wrong = encrypt.whole(|running, nodes, out| running.single_part(nodes, input(&[0; 32]), out));
 
     let gcm = Params::Gcm { iv: [3; 12].into(), aad: [].into(), tag_bits: 128 };
     let pad = Params::Iv([0; 16].into());
     let cases = [mechanism(MechanismType::AES_GCM, gcm), mechanism(MechanismType::AES_CBC_PAD, pad)];
     for how in cases {
         let decrypt = || {
-            let operation = Ciphering::new(&world, Direction::Decrypt, how.clone(), aes).unwrap();
+            let operation = CipherOperation::new(&world, Direction::Decrypt, how.clone(), aes).unwrap();
             Run::new(&world, operation)
         };
         let (mut single, mut parts) = (decrypt(), decrypt());
-        let result = single.step(|running, nodes| running.whole(nodes, input(&wrong), &Buffer::of(32).out()));
+        let result =
+            single.step(|running, nodes| running.single_part(nodes, input(&wrong), &Buffer::of(32).out()));
         assert_eq!(code(result), ReturnCode::ENCRYPTED_DATA_INVALID, "{how:?}");
         parts.step(|running, nodes| running.update(nodes, input(&wrong), &Buffer::of(32).out())).unwrap();
-        let result = parts.step(|running, nodes| running.last(nodes, &Buffer::of(32).out()));
+        let result = parts.step(|running, nodes| running.finalize(nodes, &Buffer::of(32).out()));
         assert_eq!(code(result), ReturnCode::ENCRYPTED_DATA_INVALID, "{how:?}");
         assert!(single.is_over() && parts.is_over());
     }
@@ -235,7 +243,8 @@ fn a_message_too_long_for_the_mechanism_is_refused() {
     let world = World::new();
     let (public, private) = world.rsa();
     let long = vec![0; 100_000];
-    let sign = Signing::new(&world, StreamKind::Sign, plain(MechanismType::RSA_PKCS), private).unwrap();
+    let sign =
+        SignatureOperation::new(&world, StreamKind::Sign, plain(MechanismType::RSA_PKCS), private).unwrap();
     let mut run = Run::new(&world, sign);
     run.step(|running, nodes| running.update(nodes, input(&long[..60_000]))).unwrap();
     let result = run.step(|running, nodes| running.update(nodes, input(&long)));
@@ -243,7 +252,7 @@ fn a_message_too_long_for_the_mechanism_is_refused() {
     assert!(run.is_over());
 
     let how = plain(MechanismType::RSA_PKCS);
-    let mut run = Run::new(&world, Ciphering::new(&world, Direction::Encrypt, how, public).unwrap());
+    let mut run = Run::new(&world, CipherOperation::new(&world, Direction::Encrypt, how, public).unwrap());
     let result = run.step(|running, nodes| running.update(nodes, input(&long), &Buffer::of(0).out()));
     assert_eq!(code(result), ReturnCode::DATA_LEN_RANGE);
 }
@@ -251,12 +260,14 @@ fn a_message_too_long_for_the_mechanism_is_refused() {
 #[test]
 fn null_mechanism_cancels_active_operation() {
     let world = World::new();
-    let mut slot: Option<Digesting> = None;
+    let mut slot: Option<DigestOperation> = None;
     let ck = CK_MECHANISM { mechanism: CKM_SHA256, pParameter: std::ptr::null_mut(), ulParameterLen: 0 };
     // SAFETY: NULL, or a mechanism that lives.
     let (null, sha256) = (None, unsafe { RawMechanism::new(Function::C_DigestInit, &raw const ck) });
     let mut digest = |mechanism| {
-        code(begin(&mut slot, &world, mechanism, |mechanism| Digesting::new(&mechanism.parse()?)))
+        code(init_operation(&mut slot, &world, mechanism, |mechanism| {
+            DigestOperation::new(&mechanism.parse()?)
+        }))
     };
     assert_eq!(digest(null), ReturnCode::ARGUMENTS_BAD);
     assert_eq!(digest(sha256), ReturnCode::OK);
@@ -269,12 +280,12 @@ fn null_mechanism_cancels_active_operation() {
 fn giving_up_ends_the_stream_on_the_node() {
     let world = World::new();
     let aes = world.aes();
-    let ecb = Ciphering::new(&world, Direction::Encrypt, plain(MechanismType::AES_ECB), aes).unwrap();
+    let ecb = CipherOperation::new(&world, Direction::Encrypt, plain(MechanismType::AES_ECB), aes).unwrap();
     let mut slot = Some(ecb);
     let mut room = Buffer::of(16);
     step(&mut slot, &world, |running| running.update(&world, input(&[0; 16]), &room.out())).unwrap();
     let mut copy = slot.clone();
-    begin(&mut slot, &world, None, |_| unreachable!()).unwrap();
+    init_operation(&mut slot, &world, None, |_| unreachable!()).unwrap();
     assert!(slot.is_none());
     let late = step(&mut copy, &world, |running| running.update(&world, input(&[0; 16]), &room.out()));
     assert_eq!(code(late), ReturnCode::OPERATION_NOT_INITIALIZED);
@@ -286,19 +297,20 @@ fn a_child_goes_on_with_what_no_node_has_begun() {
     let (aes, secret) = (world.aes(), world.secret());
     let mut operations = Box::new(Operations {
         encrypt: Some(
-            Ciphering::new(&world, Direction::Encrypt, plain(MechanismType::AES_ECB), aes).unwrap(),
+            CipherOperation::new(&world, Direction::Encrypt, plain(MechanismType::AES_ECB), aes).unwrap(),
         ),
         sign: Some(
-            Signing::new(&world, StreamKind::Sign, plain(MechanismType::SHA256_HMAC), secret).unwrap(),
+            SignatureOperation::new(&world, StreamKind::Sign, plain(MechanismType::SHA256_HMAC), secret)
+                .unwrap(),
         ),
-        digest: Some(Digesting::new(&plain(MechanismType::SHA256)).unwrap()),
+        digest: Some(DigestOperation::new(&plain(MechanismType::SHA256)).unwrap()),
         ..Operations::default()
     });
     let mut room = Buffer::of(16);
     step(&mut operations.encrypt, &world, |running| running.update(&world, input(&[0; 16]), &room.out()))
         .unwrap();
     step(&mut operations.sign, &world, |running| running.update(&world, input(b"held"))).unwrap();
-    let child = operations.in_child();
+    let child = operations.for_forked_child();
     assert!(child.encrypt.is_none());
     assert!(child.sign.is_some() && child.digest.is_some());
 }
@@ -317,14 +329,14 @@ fn digests_take_readable_secret_keys_only() {
     else {
         panic!("no object");
     };
-    let mut slot = Some(Digesting::new(&plain(MechanismType::SHA_1)).unwrap());
+    let mut slot = Some(DigestOperation::new(&plain(MechanismType::SHA_1)).unwrap());
     step(&mut slot, &world, |running| running.key(&world, readable.handle)).unwrap();
     let mut room = Buffer::of(20);
-    step(&mut slot, &world, |running| running.last(&room.out())).unwrap();
+    step(&mut slot, &world, |running| running.finalize(&room.out())).unwrap();
     assert_eq!(room.content()[..4], [0xa9, 0x99, 0x3e, 0x36]);
 
     for key in [world.rsa().1, world.secret()] {
-        let mut slot = Some(Digesting::new(&plain(MechanismType::SHA_1)).unwrap());
+        let mut slot = Some(DigestOperation::new(&plain(MechanismType::SHA_1)).unwrap());
         let refused = step(&mut slot, &world, |running| running.key(&world, key));
         assert_eq!(code(refused), ReturnCode::KEY_INDIGESTIBLE);
         assert!(slot.is_none());

@@ -3,23 +3,28 @@
 use strongroom_model::{Handle, Hash, MechanismType, Params};
 use strongroom_wire::StreamKind;
 
-use super::super::signature::Signing;
+use super::super::signature::SignatureOperation;
 use super::world::{Buffer, World, input, mechanism, plain};
 use super::*;
 
-fn open<'a>(world: &'a World, kind: StreamKind, how: &Parsed, key: Handle) -> Run<'a, Signing> {
-    let new = |nodes: &dyn Nodes, parsed, key| Signing::new(nodes, kind, parsed, key);
+fn open<'a>(
+    world: &'a World,
+    kind: StreamKind,
+    how: &ParsedMechanism,
+    key: Handle,
+) -> Run<'a, SignatureOperation> {
+    let new = |nodes: &dyn Nodes, parsed, key| SignatureOperation::new(nodes, kind, parsed, key);
     Run::new(world, start(new, world, how.clone(), key))
 }
 
-fn sign(world: &World, how: &Parsed, key: Handle, data: &[u8]) -> Vec<u8> {
+fn sign(world: &World, how: &ParsedMechanism, key: Handle, data: &[u8]) -> Vec<u8> {
     let mut run = open(world, StreamKind::Sign, how, key);
     let signature = run.whole(|running, nodes, out| running.sign(nodes, input(data), out));
     assert!(run.is_over());
     signature
 }
 
-fn sign_in_parts(world: &World, how: &Parsed, key: Handle, data: &[u8], step: usize) -> Vec<u8> {
+fn sign_in_parts(world: &World, how: &ParsedMechanism, key: Handle, data: &[u8], step: usize) -> Vec<u8> {
     let mut run = open(world, StreamKind::Sign, how, key);
     for part in data.chunks(step) {
         run.step(|running, nodes| running.update(nodes, input(part))).unwrap();
@@ -29,7 +34,7 @@ fn sign_in_parts(world: &World, how: &Parsed, key: Handle, data: &[u8], step: us
     signature
 }
 
-fn verify(world: &World, how: &Parsed, key: Handle, data: &[u8], signature: &[u8]) -> ReturnCode {
+fn verify(world: &World, how: &ParsedMechanism, key: Handle, data: &[u8], signature: &[u8]) -> ReturnCode {
     let mut run = open(world, StreamKind::Verify, how, key);
     let single = code(run.step(|running, nodes| running.verify(nodes, input(data), input(signature))));
     assert!(run.is_over());

@@ -16,8 +16,8 @@ use strongroom_store::MemoryStore;
 use strongroom_wire::{Destination, Envelope, Hello, InstanceId, Login, Request, Response};
 
 use super::super::{NodeResponse, Nodes, Route};
-use crate::abi::params::Parsed;
-use crate::abi::{In, Out, ulong};
+use crate::abi::params::ParsedMechanism;
+use crate::abi::{InBytes, OutBytes, ulong};
 use crate::sync::lock;
 
 /// The OID of P-256, in DER.
@@ -151,7 +151,7 @@ impl Nodes for World {
         }
     }
 
-    fn key_anew(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
+    fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         self.key(handle)
     }
 
@@ -159,7 +159,12 @@ impl Nodes for World {
         *lock(&self.authenticated) == Some(key)
     }
 
-    fn make(&self, templates: &[&Attributes], uses: &[Handle], request: &Request) -> Result<Response> {
+    fn create_objects(
+        &self,
+        templates: &[&Attributes],
+        uses: &[Handle],
+        request: &Request,
+    ) -> Result<Response> {
         let session = templates.iter().any(|template| template.bool(AttributeType::TOKEN) != Some(true));
         let home = if session { Route::Node(NodeId(0)) } else { Route::Any };
         self.call(uses.first().map_or(home, |key| Route::Of(*key)), request)
@@ -192,17 +197,17 @@ impl Nodes for World {
     }
 }
 
-pub(super) fn mechanism(kind: MechanismType, params: Params) -> Parsed {
-    Parsed { mechanism: Mechanism { kind, params }, spec: kind.spec().unwrap() }
+pub(super) fn mechanism(kind: MechanismType, params: Params) -> ParsedMechanism {
+    ParsedMechanism { mechanism: Mechanism { kind, params }, spec: kind.spec().unwrap() }
 }
 
-pub(super) fn plain(kind: MechanismType) -> Parsed {
+pub(super) fn plain(kind: MechanismType) -> ParsedMechanism {
     mechanism(kind, Params::None)
 }
 
-pub(super) fn input(bytes: &[u8]) -> In<'_> {
+pub(super) fn input(bytes: &[u8]) -> InBytes<'_> {
     // SAFETY: the bytes are borrowed for as long.
-    unsafe { In::new(bytes.as_ptr(), ulong(bytes.len())) }
+    unsafe { InBytes::new(bytes.as_ptr(), ulong(bytes.len())) }
 }
 
 /// An application's output buffer. Without bytes it asks for the length.
@@ -221,10 +226,10 @@ impl Buffer {
     }
 
     /// Returns the arguments for one call.
-    pub(super) fn out(&mut self) -> Out {
+    pub(super) fn out(&mut self) -> OutBytes {
         let pointer = self.bytes.as_mut().map_or(std::ptr::null_mut(), Vec::as_mut_ptr);
         // SAFETY: tests use it while the buffer lives.
-        unsafe { Out::new(pointer, &raw mut self.len) }
+        unsafe { OutBytes::new(pointer, &raw mut self.len) }
     }
 
     pub(super) fn len(&self) -> usize {

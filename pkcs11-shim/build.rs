@@ -1,15 +1,17 @@
-//! Links the module so that it calls its own functions whatever else is loaded.
+//! Links the module so that its calls to its own `C_*` functions never resolve to another library's.
 //!
-//! rustc's own version script limits the exports to `C_*`. GNU ld accepts no second one.
+//! This script passes no version script to the linker. rustc already passes one, which limits the exports to
+//! `C_*`, and GNU ld doesn't accept a second.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rustc-check-cfg=cfg(fuzzing)");
-    // Other systems need no options: each library has its own names.
+
+    // On Windows and macOS, each library has its own symbol namespace, so no linker option is needed.
     if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {
         return;
     }
 
-    // Other PKCS#11 modules may be loaded with RTLD_GLOBAL beside this one and export the same names.
+    // The application may load other PKCS#11 modules with `RTLD_GLOBAL`, and they export the same names.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-Bsymbolic");
 }

@@ -1,5 +1,7 @@
-//! Reads the module's configuration. Servers clear the environment of their workers, or run them as another
-//! user. Such a worker keeps its parent's configuration, because a new search could find another cluster.
+//! Loads the module's configuration.
+//!
+//! Servers often clear the environment of their forked workers, or run the workers as another user. Such a
+//! worker keeps its parent's configuration, because a new search could find a different cluster.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -13,23 +15,26 @@ use strongroom_client::{CONFIG_VARIABLE, Choice, Config, ConfigError, HOME_VARIA
 use crate::sync::lock;
 use crate::{library_name, log, state};
 
-/// The latest configuration of this process or an ancestor. Lock it only while holding [`state::block_forks`].
-static LATEST: Mutex<Option<Arc<Loaded>>> = Mutex::new(None);
+/// The configuration that this process or an ancestor loaded last. Lock it only while holding
+/// [`state::block_forks`].
+static LATEST: Mutex<Option<Arc<LoadedConfig>>> = Mutex::new(None);
 
 /// A configuration, and the circumstances in which it was chosen.
-struct Loaded {
+struct LoadedConfig {
     config: Config,
+    /// The file, and the step of the search order that found it.
     choice: Choice,
-    process: u32,
-    /// The result of [`named_by_environment`].
+    /// The ID of the process that loaded the configuration.
+    pid: u32,
+    /// The result of [`explicit_environment`] when the configuration was loaded.
     environment: [Option<OsString>; 2],
-    /// Those variables of the choice's step that were set.
+    /// The environment variables that the successful search step reads, and that were set.
     deciding_variables: Vec<&'static str>,
 }
 
-/// Reads the file that the application has named, or searches for one, and applies its settings for the log.
-pub(crate) fn load(named: Option<&Path>) -> Result<Config, ConfigError> {
-    let loaded = current(named)?;
+/// Loads the configuration from `explicit_path` or searches for it, and applies its log settings.
+pub(crate) fn load(explicit_path: Option<&Path>) -> Result<Config, ConfigError> {
+    let loaded = resolve(explicit_path)?;
     if let Some(logging) = &loaded.config.logging {
         log::configured(logging);
     }
@@ -38,31 +43,34 @@ pub(crate) fn load(named: Option<&Path>) -> Result<Config, ConfigError> {
     Ok(lock(&LATEST).insert(loaded).config.clone())
 }
 
-/// Returns the configuration that `C_Initialize` would use without arguments.
+/// Returns the configuration that `C_Initialize` would use without arguments, and doesn't apply it.
 pub(crate) fn preview() -> Result<Config, ConfigError> {
-    Ok(current(library_name::bound_config_path().as_deref())?.config.clone())
+    Ok(resolve(library_name::bound_config_path().as_deref())?.config.clone())
 }
 
-fn current(named: Option<&Path>) -> Result<Arc<Loaded>, ConfigError> {
+/// Reads the configuration, or reuses the latest one if this process can no longer find or read it.
+fn resolve(explicit_path: Option<&Path>) -> Result<Arc<LoadedConfig>, ConfigError> {
     let latest = {
         let _fork_guard = state::block_forks();
         lock(&LATEST).clone()
     };
-    let latest = latest.filter(|latest| latest.named() == named);
-    if let Some(latest) = latest.as_ref().filter(|latest| latest.is_out_of_workers_reach()) {
+    let latest = latest.filter(|latest| latest.explicit_path() == explicit_path);
+    if let Some(latest) = &latest
+        && latest.must_be_inherited()
+    {
         return Ok(Arc::clone(latest));
     }
 
-    match Loaded::read(named) {
-        // Some applications clear their environment without a fork.
+    match LoadedConfig::read(explicit_path) {
+        // Some applications clear their environment without forking, so the search no longer finds the file.
         Err(error @ (ConfigError::NotFound { .. } | ConfigError::NoAddress { .. })) => latest.ok_or(error),
         loaded => loaded.map(Arc::new),
     }
 }
 
-impl Loaded {
-    fn read(named: Option<&Path>) -> Result<Self, ConfigError> {
-        let (choice, config) = match named {
+impl LoadedConfig {
+    fn read(explicit_path: Option<&Path>) -> Result<Self, ConfigError> {
+        let (choice, config) = match explicit_path {
             Some(path) => (Choice { path: path.to_owned(), step: Step::Argument }, Config::from_file(path)?),
             None => Resolver::new(library_name::caller(), &variable).load()?,
         };
@@ -70,49 +78,50 @@ impl Loaded {
         let set_variables = choice.step.variables().iter().copied().filter(|name| variable(name).is_some());
         Ok(Self {
             config,
-            process: std::process::id(),
-            environment: named_by_environment(),
+            pid: std::process::id(),
+            environment: explicit_environment(),
             deciding_variables: set_variables.collect(),
             choice,
         })
     }
 
-    /// Returns the file, if the application has named it.
-    fn named(&self) -> Option<&Path> {
+    /// Returns the configuration's path if the application named the file, and `None` if a search found it.
+    fn explicit_path(&self) -> Option<&Path> {
         if self.choice.step == Step::Argument { Some(&self.choice.path) } else { None }
     }
 
-    /// Reports whether this is a forked child that can't repeat its parent's choice, and has made no other.
-    fn is_out_of_workers_reach(&self) -> bool {
-        if std::process::id() == self.process {
+    /// Returns whether this process is a forked child that must keep this configuration: the child hasn't
+    /// chosen another, and has lost the variables or the file permissions that it needs to load this one.
+    fn must_be_inherited(&self) -> bool {
+        if std::process::id() == self.pid {
             return false;
         }
 
-        let environment = named_by_environment();
+        let environment = explicit_environment();
         let is_unset = environment == [None, None];
         if is_unset && self.deciding_variables.iter().any(|name| variable(name).is_none()) {
             return true;
         }
 
         let has_made_no_choice = is_unset || environment == self.environment;
-        has_made_no_choice && self.files().any(is_denied)
+        has_made_no_choice && self.files().any(is_permission_denied)
     }
 
-    /// Returns the configuration's file, and the certificates and keys that it names.
+    /// Returns the paths of the configuration file, and of the certificates and keys that it refers to.
     fn files(&self) -> impl Iterator<Item = &Path> {
         let tls = self.config.clusters.iter().filter_map(|cluster| Some(cluster.tls.as_ref()?.files()));
-        let named = tls.flat_map(|files| {
+        let tls_paths = tls.flat_map(|files| {
             files.own.iter().flat_map(|(certificate, key)| [certificate, key]).chain([&files.ca])
         });
-        named.chain([&self.choice.path]).map(|path| path.as_path())
+        tls_paths.chain([&self.choice.path]).map(|path| path.as_path())
     }
 }
 
-/// Returns the variables with which a process chooses its cluster explicitly.
-fn named_by_environment() -> [Option<OsString>; 2] {
+/// Returns the values of the environment variables with which a process chooses its cluster explicitly.
+fn explicit_environment() -> [Option<OsString>; 2] {
     [CONFIG_VARIABLE, HOME_VARIABLE].map(variable)
 }
 
-fn is_denied(path: &Path) -> bool {
+fn is_permission_denied(path: &Path) -> bool {
     File::open(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
 }

@@ -1,8 +1,12 @@
-//! The handles that the application has. They are those of the cluster until the user logs out. From then on, private objects get
-//! handles with a mark, and each further logout changes the mark. So handles from before a logout stay invalid after the next login
-//! (PKCS#11 3.2, section 5.6).
+//! Makes the application's object handles differ from the cluster's where PKCS#11 or a device requires it.
 //!
-//! These handles have 64 bits. Where the application's have 32, [`HandleTable`] translates them at the entry points.
+//! Three translations apply, in this order from the cluster to the application:
+//!
+//! 1. [`LogoutCounter`] adds a *logout mark* to the handles of private token objects. There is no mark before
+//!    the first logout, and each logout changes the mark. A handle from before a logout therefore stays
+//!    invalid after the next login (PKCS#11 3.2, section 5.6).
+//! 2. [`HandleTable`] maps the 64-bit handles to 32 bits, for applications that can't hold more.
+//! 3. [`HandleRotation`] adds an offset, so that handles differ between processes or after a fault.
 
 mod rotation;
 mod table;
@@ -14,75 +18,78 @@ use strongroom_model::{Handle, ObjectInfo, ObjectLocation};
 pub(crate) use self::rotation::HandleRotation;
 pub(crate) use self::table::{HandleTable, is_unknown};
 
-/// The number of logouts.
+/// The number of logouts from a slot, which determines the logout mark in the handles of private objects.
 #[derive(Default)]
 pub(crate) struct LogoutCounter(AtomicU64);
 
-/// What the mark of a handle says.
+/// The validity of a handle from the application, according to its logout mark.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum MarkedHandle {
-    /// The object's handle in the cluster.
+    /// The handle is valid. The value is the cluster's handle, without the mark.
     Valid(Handle),
-    /// This handle is valid only if the object is public.
+    /// The handle has no mark although there has been a logout, so it's valid only if the object is public.
     IfPublic(Handle),
-    /// The handle is from before a logout.
+    /// The handle has the mark of an earlier login.
     Outdated,
 }
 
-/// The place of the mark. No cluster creates so many objects that their handles reach it.
-const SHIFT: u32 = 40;
-const MARKS: u64 = (1 << 20) - 1;
+/// The position of the logout mark's lowest bit. No cluster creates enough objects for handles to reach it.
+const MARK_SHIFT: u32 = 40;
+/// The largest logout mark, which is also the mask of the mark's 20 bits.
+const MAX_MARK: u64 = (1 << 20) - 1;
 
 impl LogoutCounter {
-    /// Makes the handles of private objects invalid.
-    pub(crate) fn count(&self) {
+    /// Counts a logout, which invalidates the application's handles of private objects.
+    pub(crate) fn increment(&self) {
         self.0.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Reports whether all handles are those of the cluster.
-    pub(crate) fn is_none(&self) -> bool {
+    /// Returns whether there has been no logout yet, so that no handle has a mark.
+    pub(crate) fn is_zero(&self) -> bool {
         self.0.load(Ordering::Acquire) == 0
     }
 
-    /// Returns the same number for a forked child, which inherits the handles.
+    /// Copies the count for a forked child, so that the handles that the child inherits stay valid.
     pub(crate) fn for_forked_child(&self) -> Self {
         Self(AtomicU64::new(self.0.load(Ordering::Acquire)))
     }
 
-    /// Replaces the handle from a node by that for the application.
+    /// Adds the current logout mark to the handle of a private token object from a node's response.
     pub(crate) fn mark(&self, object: &mut ObjectInfo) {
-        if object.private && has_room(object.handle) {
-            object.handle.0 |= self.current() << SHIFT;
+        if object.private && can_be_marked(object.handle) {
+            object.handle.0 |= self.current_mark() << MARK_SHIFT;
         }
     }
 
-    /// Reads a handle from the application.
-    pub(crate) fn read(&self, handle: Handle) -> MarkedHandle {
-        let (current, mark) = (self.current(), handle.0 >> SHIFT & MARKS);
-        if current == 0 || handle.location() != ObjectLocation::Cluster || handle.0 >= Handle::FIRST_BUILT_IN
-        {
-            MarkedHandle::Valid(handle)
-        } else if mark == 0 {
-            MarkedHandle::IfPublic(handle)
-        } else if mark == current {
-            MarkedHandle::Valid(Handle(handle.0 & !(MARKS << SHIFT)))
-        } else {
-            MarkedHandle::Outdated
+    /// Checks and removes the logout mark of a handle from the application.
+    pub(crate) fn unmark(&self, handle: Handle) -> MarkedHandle {
+        let current_mark = self.current_mark();
+        let is_never_marked =
+            handle.location() != ObjectLocation::Cluster || handle.0 >= Handle::FIRST_BUILT_IN;
+        if current_mark == 0 || is_never_marked {
+            return MarkedHandle::Valid(handle);
+        }
+
+        match (handle.0 >> MARK_SHIFT) & MAX_MARK {
+            0 => MarkedHandle::IfPublic(handle),
+            mark if mark == current_mark => MarkedHandle::Valid(Handle(handle.0 & !(MAX_MARK << MARK_SHIFT))),
+            _ => MarkedHandle::Outdated,
         }
     }
 
-    /// Returns the mark; 0 before the first logout, and never again.
-    fn current(&self) -> u64 {
+    /// Returns the mark for new handles: 0 before the first logout, then cycling through 1 to [`MAX_MARK`].
+    fn current_mark(&self) -> u64 {
         match self.0.load(Ordering::Acquire) {
             0 => 0,
-            logouts => (logouts - 1) % MARKS + 1,
+            logouts => (logouts - 1) % MAX_MARK + 1,
         }
     }
 }
 
-/// Session objects need no mark: a logout destroys the private ones.
-fn has_room(handle: Handle) -> bool {
-    handle.location() == ObjectLocation::Cluster && handle.0 < 1 << SHIFT
+/// Returns whether the handle is a token object's and has free bits for a logout mark. Session objects need
+/// no mark, because a logout destroys the private ones.
+fn can_be_marked(handle: Handle) -> bool {
+    handle.location() == ObjectLocation::Cluster && handle.0 < 1 << MARK_SHIFT
 }
 
 #[cfg(test)]
@@ -112,21 +119,21 @@ mod tests {
     fn a_logout_outdates_the_handles_of_private_token_objects() {
         let (logouts, object) = (LogoutCounter::default(), Handle(7));
         assert_eq!(marked(&logouts, object, true), object);
-        assert_eq!(logouts.read(object), MarkedHandle::Valid(object));
+        assert_eq!(logouts.unmark(object), MarkedHandle::Valid(object));
         let mut before = Vec::new();
         for _ in 0..3 {
-            logouts.count();
+            logouts.increment();
             let now = marked(&logouts, object, true);
             assert!(now != object && !before.contains(&now));
-            assert_eq!(logouts.read(now), MarkedHandle::Valid(object));
-            assert!(before.iter().all(|handle| logouts.read(*handle) == MarkedHandle::Outdated));
+            assert_eq!(logouts.unmark(now), MarkedHandle::Valid(object));
+            assert!(before.iter().all(|handle| logouts.unmark(*handle) == MarkedHandle::Outdated));
             before.push(now);
             assert_eq!(marked(&logouts, object, false), object);
-            assert_eq!(logouts.read(object), MarkedHandle::IfPublic(object));
+            assert_eq!(logouts.unmark(object), MarkedHandle::IfPublic(object));
         }
         for other in [Handle::session(NodeId(3), 1, 9), Handle(Handle::FIRST_BUILT_IN | 5)] {
             assert_eq!(marked(&logouts, other, true), other);
-            assert_eq!(logouts.read(other), MarkedHandle::Valid(other));
+            assert_eq!(logouts.unmark(other), MarkedHandle::Valid(other));
         }
     }
 }

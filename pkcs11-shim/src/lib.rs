@@ -1,22 +1,26 @@
-//! The PKCS#11 module: C ABI, sessions and operations.
+//! The PKCS#11 module: the shared library that applications load.
 //!
-//! `abi` defines the `C_*` functions, catches panics and converts errors. Only it follows the application's
-//! pointers: all other code gets them in types that are safe to use. A call then passes `watched` (fault
-//! plans and recordings) and its slot's `device` (CloudHSM, SoftHSM or a twin), before its body runs in
-//! `slots`, `login`, `objects` or `operations`. `state` has the state after `C_Initialize`, and describes
-//! what happens in a fork.
+//! A call passes through these layers:
 //!
-//! The module runs inside applications. So it starts no threads, changes no signal handlers, prints nothing unless
-//! the log is on, has no exit handlers, and works also after `main` has returned.
+//! 1. `abi` defines the `C_*` functions, catches panics and converts errors to return codes. Only `abi`
+//!    dereferences the application's pointers. All other code receives them in safe wrappers.
+//! 2. `watched` applies fault plans and records calls.
+//! 3. `device` imitates the library of CloudHSM, SoftHSM or a twin.
+//! 4. `slot`, `login`, `objects` and `operations` implement the functions.
+//!
+//! `state` owns what `C_Initialize` creates, and explains how a forked child inherits it.
+//!
+//! Because the module runs inside other programs, it starts no threads, changes no signal handlers, prints
+//! nothing unless the log is on, has no exit handlers, and keeps working after `main` has returned.
 
 mod abi;
 mod configuration;
 mod device;
-mod library_name;
-// Its layouts assume that numbers and pointers have the same size.
+// The fuzzer's structure layouts assume that `CK_ULONG` is as wide as a pointer, which is false on Windows.
 #[cfg(all(any(test, fuzzing), not(windows)))]
 pub mod fuzzing;
 mod handles;
+mod library_name;
 mod log;
 mod login;
 mod lost_sessions;

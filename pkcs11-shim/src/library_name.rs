@@ -1,29 +1,33 @@
-//! The names of the module's file that choose its configuration: AWS's, and that of a bound copy.
+//! Recognizes the two file names of the module that change where it looks for its configuration.
 //!
-//! A process has one environment, and most clients pass no arguments to `C_Initialize`. So a test kit reaches
-//! a second cluster through a copy of the module in that cluster's home directory.
+//! Under the name of AWS's library, the module searches in AWS's locations. Under the name
+//! `strongroom-bound`, it's a *bound copy*, and reads the `client.toml` in its own directory.
+//!
+//! Bound copies exist because a process has only one environment, and most clients pass no arguments to
+//! `C_Initialize`. To reach a second cluster, a test kit copies the module into that cluster's home
+//! directory.
 
 use std::path::{Path, PathBuf};
 
 use strongroom_client::{CLOUDHSM_FILE, Caller};
 
-/// The name of a bound copy, without the extension. The kits for Python and Rust have it, too.
-const FILE_STEM: &str = "strongroom-bound";
-/// The names of AWS's library on Linux and Windows, without the extension.
+/// The file name of a bound copy, without the extension. The test kits for Python and Rust use the same name.
+const BOUND_COPY_STEM: &str = "strongroom-bound";
+/// The file names of AWS's library on Linux and on Windows, without the extension.
 const AWS_STEMS: [&str; 2] = ["libcloudhsm_pkcs11", "cloudhsm_pkcs11"];
 
-/// Reports whether the application has loaded the module as AWS's library.
+/// Returns whether the application has loaded the module under the file name of AWS's library.
 pub(crate) fn has_aws_name() -> bool {
     let path = strongroom_os::library::loaded_path().unwrap_or_default();
     path.file_stem().is_some_and(|stem| AWS_STEMS.iter().any(|name| stem == *name))
 }
 
-/// Returns the path of the configuration, if this library is a bound copy.
+/// Returns the path of the `client.toml` beside this library, if the library is a bound copy.
 pub(crate) fn bound_config_path() -> Option<PathBuf> {
     config_beside(&strongroom_os::library::loaded_path()?)
 }
 
-/// Returns whose search order belongs to the library's name.
+/// Returns the identity that selects the search order for the configuration: AWS's library, or the module.
 pub(crate) fn caller() -> Caller<'static> {
     if has_aws_name() {
         Caller::AwsName { file: CLOUDHSM_FILE, tool: "configure-pkcs11" }
@@ -32,9 +36,14 @@ pub(crate) fn caller() -> Caller<'static> {
     }
 }
 
-/// Only the name decides. If the file's existence did, the copy of a deleted cluster would use another one.
+/// Returns the path of the `client.toml` beside `library`, if `library` has the name of a bound copy.
+///
+/// The file needn't exist. Otherwise, the copy for a deleted cluster would fall back to a different cluster.
 fn config_beside(library: &Path) -> Option<PathBuf> {
-    (library.file_stem()? == FILE_STEM).then(|| library.with_file_name("client.toml"))
+    if library.file_stem()? != BOUND_COPY_STEM {
+        return None;
+    }
+    Some(library.with_file_name("client.toml"))
 }
 
 #[cfg(test)]

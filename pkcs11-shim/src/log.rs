@@ -1,14 +1,18 @@
-//! The module's log. Without `STRONGROOM_LOG` the module prints only why it can't do what another variable asks for.
+//! The module's log, which `STRONGROOM_LOG` turns on.
+//!
+//! With the log off, the module prints only why it can't do what another environment variable requests.
 
 pub(crate) use strongroom_client::process_log::{Level, configured, enabled, of_client, set_up, write};
 use strongroom_model::{Error, ReturnCode};
 
-/// Logs the error of a function.
+/// Logs the error that a PKCS#11 function returns. Errors that correct applications expect, such as
+/// `CKR_BUFFER_TOO_SMALL`, appear only at the debug level.
 pub(crate) fn failure(function: &str, error: &Error) {
+    let has_message = !error.message.is_empty();
     let level = match error.code {
         ReturnCode::GENERAL_ERROR | ReturnCode::HOST_MEMORY => Level::Error,
-        code if code.is_expected(!error.message.is_empty()) => Level::Debug,
-        _ if error.message.is_empty() => Level::Info,
+        code if code.is_expected(has_message) => Level::Debug,
+        _ if !has_message => Level::Info,
         _ => Level::Warn,
     };
     write(level, format_args!("{function}: {error}"));

@@ -1,5 +1,7 @@
-//! Logging in and out, and changing passwords. A PIN is `user:password`, split at the first colon. Without a colon
-//! it's the password of the role's default user. In a token directory a PIN is always that.
+//! The PKCS#11 functions that log in and out, initialize a token, and set PINs.
+//!
+//! A PIN has the form `user:password`, and is split at the first colon. A PIN without a colon is the password
+//! of the role's default user. In SoftHSM mode, the whole PIN is always the default user's password.
 
 use cryptoki_sys::{CK_SLOT_ID, CK_USER_TYPE, CKU_CONTEXT_SPECIFIC, CKU_SO, CKU_USER};
 use strongroom_client::pin::{exact, split_pin, without_mark};
@@ -10,24 +12,28 @@ use strongroom_wire::{Login, Request};
 use crate::abi::InBytes;
 use crate::device::call_details;
 use crate::module::Module;
-use crate::session::Session;
+use crate::session::{Session, closed_concurrently};
 use crate::slot::Slot;
 use crate::sync::lock;
 use crate::token_directory::{self, token};
 
-/// The most bytes in a PIN: a user's name, a colon and a password.
+/// The maximum length of a PIN in bytes: a user's name, a colon and a password.
 pub(crate) const MAX_PIN: usize = UserName::MAX_LEN + 1 + limits::MAX_PASSWORD;
 /// The name of the officer that `C_InitToken` creates.
 const OFFICER: &str = "admin";
-/// The variable that has what the user enters on a twin's PIN pad. `strongroom run` sets it.
+/// The environment variable that simulates input on a twin's PIN pad. `strongroom run` sets it.
 const PIN_PAD_VARIABLE: &str = "STRONGROOM_PIN";
 
-/// `C_Login`.
+/// A user's name and password. Without a name, the password is that of the role's default user.
+type Credentials = (Option<UserName>, Blob);
+
+/// Implements `C_Login`.
 pub(crate) fn login(session: &Session, user: CK_USER_TYPE, pin: InBytes<'_>) -> Result<()> {
     log_in(session, user, || Pin(&entered_pin(session, &pin)?).into_parts(ReturnCode::PIN_INCORRECT))
 }
 
-/// `C_LoginUser`. With a name, the PIN is the password alone. Without one, it has the same format as in `C_Login`.
+/// Implements `C_LoginUser`. With a user name, the PIN is only the password. With an empty name, the PIN has
+/// the same format as in `C_Login`.
 pub(crate) fn login_user(
     session: &Session,
     user: CK_USER_TYPE,
@@ -46,17 +52,18 @@ pub(crate) fn login_user(
             .and_then(|name| name.parse().ok())
             .ok_or_else(|| Error::new(ReturnCode::PIN_INCORRECT, "the user's name is invalid"))?;
 
-        // The variable of the PIN pad usually has the user's name before the password.
-        let password = if pin.is_null() { Pin(&entered).of(Some(&name)) } else { entered };
+        // A PIN from the PIN pad's environment variable usually starts with `name:`.
+        let password = if pin.is_null() { Pin(&entered).without_name(Some(&name)) } else { entered };
         Ok((Some(name), password))
     })
 }
 
-/// Returns the PIN of a login: the application's, or for NULL the entry on a twin's PIN pad.
+/// Returns the PIN for a login. If the application passes NULL and the slot's twin has a PIN pad, the PIN
+/// comes from [`PIN_PAD_VARIABLE`].
 ///
 /// # Errors
 ///
-/// `FUNCTION_CANCELED` if the PIN pad has no entry, and those of [`Pin::read`].
+/// `CKR_FUNCTION_CANCELED` if that variable is needed but unset, and the errors of [`Pin::read`].
 fn entered_pin(session: &Session, pin: &InBytes<'_>) -> Result<Blob> {
     if !pin.is_null() || !session.device().has_pin_pad() {
         return Ok(Blob::from(Pin::read(pin, ReturnCode::PIN_INCORRECT)?.0));
@@ -70,94 +77,107 @@ fn entered_pin(session: &Session, pin: &InBytes<'_>) -> Result<Blob> {
     Ok(Blob::from(Pin::within_limit(&entry, ReturnCode::PIN_INCORRECT)?.0))
 }
 
-/// Logs in with a name and a password. Without a name, logs in the role's default user.
+/// Logs in as the given user type. `credentials` is called only after the user type has been validated.
 fn log_in(
     session: &Session,
-    user: CK_USER_TYPE,
-    credentials: impl FnOnce() -> Result<(Option<UserName>, Blob)>,
+    user_type: CK_USER_TYPE,
+    credentials: impl FnOnce() -> Result<Credentials>,
 ) -> Result<()> {
-    let role = match user {
+    let role = match user_type {
         CKU_USER => Role::CryptoUser,
         CKU_SO => Role::Admin,
         CKU_CONTEXT_SPECIFIC => {
             let (name, password) = credentials()?;
-            return authenticate(session, name, password);
+            return authenticate_for_operation(session, name, password);
         }
-        _ => return Err(Error::new(ReturnCode::USER_TYPE_INVALID, format!("there is no user type {user}"))),
+        _ => {
+            return Err(Error::new(
+                ReturnCode::USER_TYPE_INVALID,
+                format!("there is no user type {user_type}"),
+            ));
+        }
     };
     let (name, password) = credentials()?;
+
     let slot = session.slot();
-    let _login = lock(&slot.login_lock);
-    // In a forked child, the inherited login may have ended with the parent.
+    let _login_guard = lock(&slot.login_lock);
+    // In a forked child, the inherited login may have ended with the parent. Renewing the ticket reveals
+    // that.
     session.client().renew_if_due();
-    check_no_login(slot, role, name.as_ref())?;
+    check_logged_out(slot, role, name.as_ref())?;
     if role == Role::Admin {
         slot.login_state.start_officer_login()?;
     }
 
     let result = token::track_pin_check(slot, role, || {
-        session
-            .client()
-            .login(session.handle(), Login { role, user: name.clone(), password: password.clone() })
+        let login = Login { role, user: name.clone(), password: password.clone() };
+        session.client().login(session.handle(), login)
     });
-    if result.is_ok() {
-        token::record_login(slot, Some((role, &password)));
-        let login = Login { role, user: name.clone(), password: Blob::new() };
-        call_details::record_request(session, &Request::Login(login), &[], None);
+    if let Err(error) = result {
+        slot.set_user(None);
+        return Err(error);
     }
 
-    slot.set_user(result.is_ok().then_some((role, name)));
-    // Another thread may have closed the last session before the login existed, so the login didn't end with it.
-    if result.is_ok() && log_out_without_sessions(slot) {
-        return Err(Error::new(
-            ReturnCode::SESSION_CLOSED,
-            "another thread closed the session in the meantime",
-        ));
+    token::record_login(slot, Some((role, &password)));
+    let login_without_password = Login { role, user: name.clone(), password: Blob::new() };
+    call_details::record_request(session, &Request::Login(login_without_password), &[], None);
+    slot.set_user(Some((role, name)));
+
+    // If another thread closed the slot's last session during the request, that thread found no login to end.
+    if log_out_if_no_sessions(slot) {
+        return Err(closed_concurrently());
     }
-    result
+    Ok(())
 }
 
-/// Authenticates the user for the active operation, whose key needs that for each use. Only the user who is logged in
-/// can do that.
-fn authenticate(session: &Session, name: Option<UserName>, password: Blob) -> Result<()> {
+/// Handles a `CKU_CONTEXT_SPECIFIC` login, which authorizes one use of the active operation's key. Only the
+/// user who is logged in can do that.
+fn authenticate_for_operation(session: &Session, name: Option<UserName>, password: Blob) -> Result<()> {
     let Some(key) = lock(&session.operations).key_needing_login() else {
         let message = "no active operation needs an authentication of its own";
         return Err(Error::new(ReturnCode::OPERATION_NOT_INITIALIZED, message));
     };
-    let slot = session.slot();
-    let (_, present) = slot.user().ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-    let default = || session.client().cluster().and_then(|cluster| cluster.default_user.clone());
-    if name.is_some() && name != present.or_else(default) {
+
+    let (_, current_name) = session.slot().user().ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
+    if name.is_some() && name != current_name.or_else(|| default_user(session)) {
         let message = "only the user who is logged in can authenticate for an operation";
         return Err(Error::new(ReturnCode::PIN_INCORRECT, message));
     }
+
     session.authenticate_for(key, password)
 }
 
-/// `C_Logout`.
+fn default_user(session: &Session) -> Option<UserName> {
+    session.client().cluster()?.default_user.clone()
+}
+
+/// Implements `C_Logout`. The module drops its record of the login even if the request fails.
 pub(crate) fn logout(session: &Session) -> Result<()> {
     let slot = session.slot();
-    let _login = lock(&slot.login_lock);
+    let _login_guard = lock(&slot.login_lock);
+
     let result = session.client().logout();
     slot.set_user(None);
     token::record_login(slot, None);
     result
 }
 
-/// Ends the login after the last session of a slot was closed.
-pub(crate) fn end_with_last_session(slot: &Slot) {
-    let _login = lock(&slot.login_lock);
-    log_out_without_sessions(slot);
+/// Logs the user out after the slot's last session has been closed.
+pub(crate) fn log_out_after_last_session(slot: &Slot) {
+    let _login_guard = lock(&slot.login_lock);
+    // The session count is checked again, since another thread may have opened a session in the meantime.
+    log_out_if_no_sessions(slot);
 }
 
-/// Ends the login if no session is open. Returns whether none is. The caller holds the slot's `login_lock`.
-fn log_out_without_sessions(slot: &Slot) -> bool {
-    // Another thread may have opened a session since.
+/// Logs the user out and returns true, unless the slot has an open session. The caller must hold the slot's
+/// `login_lock`.
+fn log_out_if_no_sessions(slot: &Slot) -> bool {
     if slot.has_sessions() {
         return false;
     }
+
     if let Some(client) = slot.existing_client() {
-        // It fails if no user is logged in any more, which is fine.
+        // The logout fails if the user is already logged out, which is the state that we want.
         let _ = client.logout();
         slot.set_user(None);
         token::record_login(slot, None);
@@ -165,7 +185,7 @@ fn log_out_without_sessions(slot: &Slot) -> bool {
     true
 }
 
-/// `C_InitToken`. The label is 32 bytes, padded with spaces.
+/// Implements `C_InitToken`. `label` has 32 bytes, padded with spaces.
 pub(crate) fn init_token(
     module: &Module,
     slot: CK_SLOT_ID,
@@ -173,30 +193,33 @@ pub(crate) fn init_token(
     label: InBytes<'_>,
 ) -> Result<()> {
     let slot = module.slot(slot)?;
-    let password = Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.of_officer()?;
+    let password = Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.into_officer_password()?;
     if label.is_null() {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pLabel must not be NULL"));
     }
-    // PyKCS11 passes a C string of any length. The bytes after its end aren't part of the label.
+    // Some bindings pass a C string instead of a padded field, so the label ends at the first zero byte.
     let label = label.bytes()?.split(|byte| *byte == 0).next().unwrap_or_default();
-    let _login = lock(&slot.login_lock);
-    if slot.login_state.sessions() != (0, 0) {
+
+    let _login_guard = lock(&slot.login_lock);
+    if slot.has_sessions() {
         let message = "close all sessions before you initialize the token";
         return Err(Error::new(ReturnCode::SESSION_EXISTS, message));
     }
     if let Some(directory) = &slot.directory {
         return token::initialize(slot, directory, &password, label);
     }
+
     let label = String::from_utf8_lossy(label).trim_end_matches(' ').to_owned();
     let client = slot.client()?;
     client.send(&Request::InitToken { password, label }, SendOptions::default())?;
     slot.clear_cache();
-    // Updates the token's information for the application's next call.
+
+    // The probe refreshes the client's copy of the token information for the application's next call.
     client.probe()?;
     Ok(())
 }
 
-/// `C_InitPIN`.
+/// Implements `C_InitPIN`.
 pub(crate) fn init_pin(session: &Session, pin: InBytes<'_>) -> Result<()> {
     let (user, password) = Pin::read(&pin, ReturnCode::PIN_LEN_RANGE)?.into_parts(ReturnCode::PIN_INVALID)?;
     if session.slot().role() != Some(Role::Admin) {
@@ -205,38 +228,44 @@ pub(crate) fn init_pin(session: &Session, pin: InBytes<'_>) -> Result<()> {
             "log in as officer to set a user's first PIN",
         ));
     }
+
     session.call(Route::Any, &Request::InitPin { user, password })?;
-    refresh(session);
+    refresh_token_info(session);
     token::record_user_pin(session.slot())
 }
 
-/// `C_SetPIN`. The new PIN may contain the user's name, too.
+/// Implements `C_SetPIN`. The new PIN may repeat the user's name from the old PIN.
 pub(crate) fn set_pin(session: &Session, old: InBytes<'_>, new: InBytes<'_>) -> Result<()> {
     let old = Pin::read(&old, ReturnCode::PIN_INCORRECT)?;
     let new = Pin::read(&new, ReturnCode::PIN_LEN_RANGE)?;
     if !session.is_read_write() {
         return Err(Error::new(ReturnCode::SESSION_READ_ONLY, "only a read-write session can change a PIN"));
     }
+
     let slot = session.slot();
-    let _login = lock(&slot.login_lock);
+    let _login_guard = lock(&slot.login_lock);
     let role = slot.role().unwrap_or(Role::CryptoUser);
-    let (user, password) = old.into_parts(ReturnCode::PIN_INCORRECT)?;
-    let new = new.of(user.as_ref());
+    let (user, old_password) = old.into_parts(ReturnCode::PIN_INCORRECT)?;
+    let new_password = new.without_name(user.as_ref());
+
     token::track_pin_check(slot, role, || {
-        let login = Login { role, user: user.clone(), password: password.clone() };
-        session.client().set_pin(session.handle(), login, new.clone())
+        let login = Login { role, user: user.clone(), password: old_password.clone() };
+        session.client().set_pin(session.handle(), login, new_password.clone())
     })?;
-    token::record_login(slot, slot.role().map(|role| (role, &*new)));
-    refresh(session);
+
+    token::record_login(slot, slot.role().map(|role| (role, &*new_password)));
+    refresh_token_info(session);
     Ok(())
 }
 
-/// Returns `USER_ALREADY_LOGGED_IN` or `USER_ANOTHER_ALREADY_LOGGED_IN` if a user is logged in.
-fn check_no_login(slot: &Slot, role: Role, name: Option<&UserName>) -> Result<()> {
-    let Some((present, present_name)) = slot.user() else { return Ok(()) };
-    // A login without a name may be that of the same user.
-    let same_name = name.is_none() || present_name.is_none() || name == present_name.as_ref();
-    let code = if present == role && same_name {
+/// Fails with `CKR_USER_ALREADY_LOGGED_IN` or `CKR_USER_ANOTHER_ALREADY_LOGGED_IN` if a user is logged in.
+/// `role` and `name` describe the user who is trying to log in.
+fn check_logged_out(slot: &Slot, role: Role, name: Option<&UserName>) -> Result<()> {
+    let Some((current_role, current_name)) = slot.user() else { return Ok(()) };
+
+    // If either login has no name, it refers to the default user, who may be the same user.
+    let may_be_same_name = name.is_none() || current_name.is_none() || name == current_name.as_ref();
+    let code = if current_role == role && may_be_same_name {
         ReturnCode::USER_ALREADY_LOGGED_IN
     } else {
         ReturnCode::USER_ANOTHER_ALREADY_LOGGED_IN
@@ -244,36 +273,38 @@ fn check_no_login(slot: &Slot, role: Role, name: Option<&UserName>) -> Result<()
     Err(Error::new(code, "log out first"))
 }
 
-/// Updates the token's information. The change itself has succeeded, so errors don't matter.
-fn refresh(session: &Session) {
+/// Refreshes the client's copy of the token information after a PIN change. Errors are ignored, because the
+/// change itself has succeeded.
+fn refresh_token_info(session: &Session) {
     let _ = session.client().probe();
 }
 
 /// A PIN from the application.
 ///
-/// The module removes a byte-order mark only before a user's name, which can't have one. The password goes to the node as it is: only
-/// the node can tell whether a line end belongs to it, and that in one attempt (`crates/crypto/src/password.rs`).
+/// The module strips a byte-order mark only in front of a user's name, which can't contain one. It sends the
+/// password unchanged, because only the node can decide in a single login attempt whether a trailing newline
+/// is part of the password (`crates/crypto/src/password.rs`).
 struct Pin<'a>(&'a [u8]);
 
 impl<'a> Pin<'a> {
-    /// Reads a PIN.
+    /// Borrows a PIN from the application's memory.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for a null pointer; `too_long` for more than [`MAX_PIN`] bytes.
-    fn read(pin: &InBytes<'a>, too_long: ReturnCode) -> Result<Self> {
+    /// `CKR_ARGUMENTS_BAD` for a null pointer, and `too_long_code` for more than [`MAX_PIN`] bytes.
+    fn read(pin: &InBytes<'a>, too_long_code: ReturnCode) -> Result<Self> {
         if pin.is_null() {
             return Err(Error::new(
                 ReturnCode::ARGUMENTS_BAD,
                 "pPin must not be NULL, since the token has no keypad for this call",
             ));
         }
-        Self::within_limit(pin.bytes()?, too_long)
+        Self::within_limit(pin.bytes()?, too_long_code)
     }
 
-    fn within_limit(pin: &'a [u8], too_long: ReturnCode) -> Result<Self> {
+    fn within_limit(pin: &'a [u8], too_long_code: ReturnCode) -> Result<Self> {
         if pin.len() > MAX_PIN {
-            return Err(Error::new(too_long, format!("a PIN has at most {MAX_PIN} bytes")));
+            return Err(Error::new(too_long_code, format!("a PIN has at most {MAX_PIN} bytes")));
         }
         Ok(Self(pin))
     }
@@ -282,40 +313,45 @@ impl<'a> Pin<'a> {
     ///
     /// # Errors
     ///
-    /// `invalid` for an invalid name.
-    fn into_parts(self, invalid: ReturnCode) -> Result<(Option<UserName>, Blob)> {
-        if token_directory::is_enabled() { Ok((None, exact(self.0))) } else { split_pin(self.0, invalid) }
+    /// `invalid_name_code` if the text before the colon isn't a valid user name.
+    fn into_parts(self, invalid_name_code: ReturnCode) -> Result<Credentials> {
+        if token_directory::is_enabled() {
+            return Ok((None, exact(self.0)));
+        }
+        split_pin(self.0, invalid_name_code)
     }
 
     /// Returns the password for the officer that `C_InitToken` creates.
     ///
     /// # Errors
     ///
-    /// `PIN_INVALID` for another user's PIN.
-    fn of_officer(self) -> Result<Blob> {
-        match self.into_parts(ReturnCode::PIN_INVALID)? {
-            (Some(name), _) if name.as_str() != OFFICER => {
-                let message = format!(
-                    "the officer of a new token is {OFFICER:?}; the PIN must be {OFFICER}:password, or a password \
-                     without a colon"
-                );
-                Err(Error::new(ReturnCode::PIN_INVALID, message))
-            }
-            (_, password) => Ok(password),
+    /// `CKR_PIN_INVALID` if the PIN names a user other than [`OFFICER`].
+    fn into_officer_password(self) -> Result<Blob> {
+        let (name, password) = self.into_parts(ReturnCode::PIN_INVALID)?;
+        if name.is_some_and(|name| name.as_str() != OFFICER) {
+            let message = format!(
+                "the officer of a new token is {OFFICER:?}; the PIN must be {OFFICER}:password, or a password \
+                 without a colon"
+            );
+            return Err(Error::new(ReturnCode::PIN_INVALID, message));
         }
+        Ok(password)
     }
 
-    /// Returns the password without `name` and the colon before it.
-    fn of(self, name: Option<&UserName>) -> Blob {
+    /// Returns the PIN as a password. If the PIN starts with `name` and a colon, that prefix is removed.
+    fn without_name(self, name: Option<&UserName>) -> Blob {
         if token_directory::is_enabled() {
             return exact(self.0);
         }
-        let new = without_mark(self.0);
-        let password = name.and_then(|name| {
-            let (prefix, rest) = new.split_at_checked(name.as_str().len())?;
-            rest.strip_prefix(b":").filter(|_| prefix.eq_ignore_ascii_case(name.as_str().as_bytes()))
-        });
-        Blob::from(password.unwrap_or(new))
+
+        let pin = without_mark(self.0);
+        if let Some(name) = name
+            && let Some((prefix, [b':', password @ ..])) = pin.split_at_checked(name.as_str().len())
+            && prefix.eq_ignore_ascii_case(name.as_str().as_bytes())
+        {
+            return Blob::from(password);
+        }
+        Blob::from(pin)
     }
 }
 
@@ -346,7 +382,7 @@ mod tests {
     #[test]
     fn a_new_pin_may_repeat_the_name() {
         let app: UserName = "app".parse().unwrap();
-        let new = |pin: &'static str, name: Option<&UserName>| Pin(pin.as_bytes()).of(name);
+        let new = |pin: &'static str, name: Option<&UserName>| Pin(pin.as_bytes()).without_name(name);
         assert_eq!(new("app:new", Some(&app)), Blob::from(*b"new"));
         assert_eq!(new("APP:new", Some(&app)), Blob::from(*b"new"));
         assert_eq!(new("new", Some(&app)), Blob::from(*b"new"));
@@ -357,21 +393,21 @@ mod tests {
 
     #[test]
     fn a_token_is_initialised_by_its_officer() {
-        assert_eq!(Pin(b"admin:x").of_officer().unwrap(), Blob::from(*b"x"));
-        assert_eq!(Pin(b"12345678").of_officer().unwrap(), Blob::from(*b"12345678"));
-        assert_eq!(Pin(b"app:x").of_officer().unwrap_err().code, ReturnCode::PIN_INVALID);
+        assert_eq!(Pin(b"admin:x").into_officer_password().unwrap(), Blob::from(*b"x"));
+        assert_eq!(Pin(b"12345678").into_officer_password().unwrap(), Blob::from(*b"12345678"));
+        assert_eq!(Pin(b"app:x").into_officer_password().unwrap_err().code, ReturnCode::PIN_INVALID);
     }
 
     #[test]
     fn a_pin_must_be_there() {
-        // SAFETY: a null pointer isn't read.
+        // SAFETY: `InBytes::new` accepts a null pointer, and never reads through it.
         let none = unsafe { InBytes::new(std::ptr::null(), 0) };
         assert_eq!(
             Pin::read(&none, ReturnCode::PIN_LEN_RANGE).err().map(|error| error.code),
             Some(ReturnCode::ARGUMENTS_BAD)
         );
         let long = vec![b'x'; MAX_PIN + 1];
-        // SAFETY: the bytes are there.
+        // SAFETY: The pointer and the length are those of a vector that outlives the wrapper.
         let long = unsafe { InBytes::new(long.as_ptr(), crate::abi::ulong(long.len())) };
         assert_eq!(
             Pin::read(&long, ReturnCode::PIN_LEN_RANGE).err().map(|error| error.code),

@@ -1,4 +1,5 @@
-//! Ends the sessions that a fault plan takes away, and remembers why they ended.
+//! Closes sessions when a fault plan removes the token or restarts the HSM, and records why each was closed,
+//! so that later errors can name the cause.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -11,30 +12,32 @@ use crate::slot::Slot;
 use crate::state;
 use crate::sync::lock;
 
-/// The most lost sessions of a slot whose cause is remembered.
-const MAX_REMEMBERED: usize = 2048;
+/// The maximum number of lost sessions per slot whose cause is kept.
+const MAX_RECORDED_SESSIONS: usize = 2048;
 
-/// Why a session has ended although the application didn't close it.
+/// Why a session was closed although the application didn't close it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LossCause {
-    /// Sessions end when the token is removed from its slot (PKCS#11 3.2, section 5.6).
+    /// The token was removed from its slot, which closes all sessions (PKCS#11 3.2, section 5.6).
     Removal,
+    /// The HSM restarted.
     Restart,
+    /// The session had no calls for too long.
     Idle,
 }
 
-/// The lost sessions of a slot.
+/// The sessions of a slot that a fault plan has closed.
 #[derive(Default)]
 pub(crate) struct LostSessions {
-    /// The handles and the causes, the newest first.
+    /// The session handles and their causes, newest first.
     causes: Mutex<VecDeque<(u64, LossCause)>>,
-    /// Held while a thread checks for a removal and closes the sessions. A session that another thread opened
-    /// meanwhile would be closed, too.
-    checking: Mutex<()>,
+    /// Held while a thread checks for a removal and closes the sessions. Without this lock, a session that
+    /// another thread opened in the meantime would be closed too.
+    check_lock: Mutex<()>,
 }
 
 impl LossCause {
-    /// Returns the error of a call whose session has ended for this cause.
+    /// Returns the error for a call on a session that was closed for this cause.
     pub(crate) fn error(self, code: ReturnCode) -> Error {
         let message = match self {
             Self::Removal => "the session ended when the token was removed from its slot (fault plan)",
@@ -46,40 +49,41 @@ impl LossCause {
 }
 
 impl LostSessions {
-    /// Returns why a session was lost, if it was.
+    /// Returns why a fault plan has closed the session, or `None` if there is no record of that.
     pub(crate) fn cause(&self, handle: u64) -> Option<LossCause> {
-        lock(&self.causes).iter().find(|(lost, _)| *lost == handle).map(|(_, loss)| *loss)
+        lock(&self.causes).iter().find(|(lost, _)| *lost == handle).map(|(_, cause)| *cause)
     }
 
-    pub(crate) fn record(&self, handle: u64, loss: LossCause) {
+    /// Records why a session was closed. If the list is full, the oldest record is dropped.
+    pub(crate) fn record(&self, handle: u64, cause: LossCause) {
         let _fork_guard = state::block_forks();
         let mut causes = lock(&self.causes);
-        causes.truncate(MAX_REMEMBERED - 1);
-        causes.push_front((handle, loss));
+        causes.truncate(MAX_RECORDED_SESSIONS - 1);
+        causes.push_front((handle, cause));
     }
 
-    /// Returns the state for a forked child.
+    /// Copies the records for a forked child, unless they were locked during the fork.
     pub(crate) fn for_forked_child(&self) -> Self {
         let causes = self.causes.try_lock().map(|causes| causes.clone()).unwrap_or_default();
-        Self { causes: Mutex::new(causes), checking: Mutex::default() }
+        Self { causes: Mutex::new(causes), check_lock: Mutex::default() }
     }
 }
 
-/// Ends all sessions of a slot, and gives its objects new handles.
-pub(crate) fn close_all(module: &Module, slot: &Arc<Slot>, loss: LossCause) {
-    module.close_slot_sessions(slot, |handle| slot.lost_sessions.record(handle, loss));
+/// Closes all sessions of a slot, records the cause, and invalidates the slot's object handles.
+pub(crate) fn close_all(module: &Module, slot: &Arc<Slot>, cause: LossCause) {
+    module.close_slot_sessions(slot, |handle| slot.lost_sessions.record(handle, cause));
     slot.rotation.randomize();
 }
 
-/// Ends the sessions of a slot if its token was removed since they were opened.
+/// Closes the sessions of a slot if its token has been removed since they were opened.
 ///
 /// # Errors
 ///
-/// If sessions have ended: `DEVICE_REMOVED` while the token is still out of its slot, and
-/// `SESSION_HANDLE_INVALID` afterward. Another thread may have ended them without an error here.
+/// If this call closes the sessions, it returns `CKR_DEVICE_REMOVED` while the token is still absent, and
+/// `CKR_SESSION_HANDLE_INVALID` once the token is back. It succeeds if another thread has closed them first.
 #[cold]
 pub(crate) fn check_removal(module: &Module, slot: &Arc<Slot>, client: &Client) -> Result<()> {
-    let _checking = lock(&slot.lost_sessions.checking);
+    let _check_guard = lock(&slot.lost_sessions.check_lock);
     if !client.needs_removal_check() {
         return Ok(());
     }
@@ -94,24 +98,24 @@ pub(crate) fn check_removal(module: &Module, slot: &Arc<Slot>, client: &Client) 
     result
 }
 
-/// Ends the sessions that a removal has taken from a slot, so that a new session isn't mistaken for one of
-/// them.
+/// Handles any earlier removal of the token before a session is opened, so that the removal doesn't close the
+/// new session together with the old ones.
 pub(crate) fn before_new_session(module: &Module, slot: &Arc<Slot>, client: &Client) {
-    // Without sessions, a remote client sends no request by which it could have learned of a removal.
+    // A remote client learns of a removal only through requests, and it sends none while it has no sessions.
     if !slot.has_sessions() {
         client.renew_removal_check();
     }
 
     if client.needs_removal_check() {
-        // The error concerns only the old sessions.
+        // An error here concerns only the old sessions, so it must not fail `C_OpenSession`.
         let _ = check_removal(module, slot, client);
     }
 }
 
-/// Ends the sessions of a slot after a node has refused a request because of a removal.
+/// Closes the sessions of a slot after a node has rejected a request with `CKR_DEVICE_REMOVED`.
 #[cold]
 pub(crate) fn after_device_removed(module: &Module, slot: &Arc<Slot>, client: &Client) {
     client.renew_removal_check();
-    // The call returns the node's error.
+    // The application gets the node's error, so the result of the check isn't needed.
     let _ = check_removal(module, slot, client);
 }

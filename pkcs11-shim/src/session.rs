@@ -1,4 +1,4 @@
-//! PKCS#11 sessions.
+//! A PKCS#11 session: its active operations, and how it sends requests to the cluster.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -20,43 +20,44 @@ use crate::operations::{Operations, RandomBlock};
 use crate::slot::Slot;
 use crate::sync::lock;
 
-/// A session. Several threads may use it; its locks make them take turns.
+/// An open session. Several threads may use a session at once, and its locks serialize them.
 pub(crate) struct Session {
     handle: u64,
     slot: Arc<Slot>,
     client: Arc<Client>,
     device: Arc<dyn Device>,
     read_write: bool,
-    /// The active operations. Boxed, since they are large and applications have threads with small stacks.
+    /// The active operations. They're boxed because they're large, and applications may have small stacks.
     pub(crate) operations: Mutex<Box<Operations>>,
-    /// The active search.
+    /// The search that `C_FindObjectsInit` has started.
     pub(crate) search: Mutex<Option<Search>>,
-    /// The key that the user authenticated to use once, and the node that knows it.
+    /// The key for which a `CKU_CONTEXT_SPECIFIC` login allows one use, and the node that accepted the login.
     authenticated: Mutex<Option<(Handle, NodeId)>>,
-    /// What the device will refuse in the active operations.
+    /// The errors that the slot's twin will return from the next call of an active operation.
     pub(crate) deferred: Mutex<DeferredRejections>,
-    /// Random bytes for the next calls.
+    /// Prefetched bytes for `C_GenerateRandom`.
     pub(crate) random: Mutex<RandomBlock>,
-    /// When the session was opened, or its last call under a fault plan or a recording ended.
+    /// When the session's last watched call returned, or else when the session was opened. Fault plans
+    /// measure the idle time from here.
     pub(crate) last_call: Mutex<Instant>,
-    /// True if a fault hit the last announced call. If that call sent no request, the node keeps the fault
-    /// for the session's next request, until another announcement replaces it.
+    /// Whether a fault hit the last call that the daemon was notified of. If that call sent no request, the
+    /// node keeps the fault for the session's next request, until another notification replaces the fault.
     pub(crate) had_fault: AtomicBool,
-    /// True if nodes may have objects or operations that end with this session.
+    /// Whether a node may hold session objects or multi-part operations of this session.
     has_node_state: AtomicBool,
-    /// True if the session was removed from the table.
+    /// Whether the session has been removed from the module's session table.
     closed: AtomicBool,
-    /// True in a forked child, if its parent has opened the session.
+    /// Whether this process is a forked child that has inherited the session from its parent.
     pub(crate) is_inherited: bool,
 }
 
 impl Session {
-    /// Creates a session. The caller counts it.
+    /// Creates a session for `C_OpenSession`. The caller must add it to the slot's session count.
     ///
     /// # Errors
     ///
-    /// `SESSION_PARALLEL_NOT_SUPPORTED`, `SESSION_ASYNC_NOT_SUPPORTED`, `TOKEN_NOT_PRESENT`, and the
-    /// device's.
+    /// `CKR_SESSION_PARALLEL_NOT_SUPPORTED` or `CKR_SESSION_ASYNC_NOT_SUPPORTED` for wrong flags,
+    /// `CKR_TOKEN_NOT_PRESENT` if the cluster can't be reached, and the errors of [`Device::check`].
     pub(crate) fn open(slot: &Arc<Slot>, call: &Call<'_>, handle: u64) -> Result<Self> {
         let flags = call.flags();
         if flags & CKF_ASYNC_SESSION != 0 {
@@ -68,7 +69,8 @@ impl Session {
             return Err(Error::new(ReturnCode::SESSION_PARALLEL_NOT_SUPPORTED, message));
         }
 
-        // The device of a remote cluster is known only after this.
+        // The device depends on the cluster's profile, and a remote cluster's profile is unknown until a
+        // probe.
         let client = slot.client()?;
         if client.cluster().is_none() {
             client.probe()?;
@@ -76,10 +78,10 @@ impl Session {
         slot.device().check(call, Target { slot, session: None })?;
 
         let read_write = flags & CKF_RW_SESSION != 0;
-        Ok(Self::with(handle, slot.clone(), client.clone(), read_write, Box::default()))
+        Ok(Self::new(handle, slot.clone(), client.clone(), read_write, Box::default()))
     }
 
-    fn with(
+    fn new(
         handle: u64,
         slot: Arc<Slot>,
         client: Arc<Client>,
@@ -105,37 +107,33 @@ impl Session {
         }
     }
 
-    /// Returns the session's handle.
     pub(crate) fn handle(&self) -> u64 {
         self.handle
     }
 
-    /// Returns the session's slot.
     pub(crate) fn slot(&self) -> &Arc<Slot> {
         &self.slot
     }
 
-    /// Returns the cluster's client.
     pub(crate) fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Returns the device that the session imitates.
+    /// Returns the device that the slot imitated when the session was opened.
     pub(crate) fn device(&self) -> &dyn Device {
         &*self.device
     }
 
-    /// Reports whether it's a read-write session.
     pub(crate) fn is_read_write(&self) -> bool {
         self.read_write
     }
 
-    /// Sends a request of this session to a node. The slot's cache learns the objects in the answer.
-    /// `long_data` and `destination` are as in [`SendOptions`].
+    /// Sends a request of this session to a node, through the slot's device, and caches the objects in the
+    /// response. [`SendOptions`] explains `long_data` and `destination`.
     ///
     /// # Errors
     ///
-    /// Those of [`Client::send`].
+    /// The errors of the device and of [`Client::send`].
     pub(crate) fn send(
         &self,
         route: Route,
@@ -143,18 +141,18 @@ impl Session {
         long_data: &[u8],
         destination: Option<&Destination<'_>>,
     ) -> Result<NodeResponse> {
-        let route = self.authenticated_route(request).unwrap_or(route);
+        let route = self.take_authenticated_route(request).unwrap_or(route);
         let options =
             SendOptions { route, session: self.handle, long_data, destination, ..SendOptions::default() };
 
-        let answer = self.device.send(self, request, options)?;
+        let reply = self.device.send(self, request, options)?;
         if strongroom_client::is_watched() {
-            call_details::record_request(self, request, long_data, Some(&answer));
+            call_details::record_request(self, request, long_data, Some(&reply));
         }
-        Ok(answer)
+        Ok(reply)
     }
 
-    /// Sends a request that the device has adapted.
+    /// Sends a request without passing it through the device. Devices call this after adapting a request.
     pub(crate) fn send_unchanged(&self, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
         if request.leaves_session_state() {
             self.has_node_state.store(true, Ordering::SeqCst);
@@ -162,86 +160,96 @@ impl Session {
         let request = &*self.slot.to_cluster_request(request)?;
         let mut result = self.client.send(request, options);
 
-        // This comes before the clean-up, so that a session that was closed meanwhile leaves no handles behind.
-        for object in result.iter_mut().flat_map(|answer| answer.response.objects_mut()) {
-            self.slot.register_object(object, request.leaves_session_state().then_some(self.handle));
+        // New objects are registered before the cleanup, so that the cleanup also removes their handles if
+        // another thread has closed the session.
+        if let Ok(reply) = &mut result {
+            let creator = if request.leaves_session_state() { Some(self.handle) } else { None };
+            for object in reply.response.objects_mut() {
+                self.slot.register_object(object, creator);
+            }
         }
-        self.clean_up_if_closed(request, result.as_ref().ok().map(|answer| &answer.response))?;
+        self.clean_up_if_closed(request, result.as_ref().ok().map(|reply| &reply.response))?;
 
-        let mut answer = result?;
-        for object in answer.response.objects_mut() {
+        let mut reply = result?;
+        for object in reply.response.objects_mut() {
             self.slot.cache_object(object.clone());
         }
-        Ok(answer)
+        Ok(reply)
     }
 
-    /// Sends a request as [`Self::send`] does, for callers that don't need to know the node.
+    /// Sends a request like [`Self::send`], for callers that don't need to know which node has responded.
     ///
     /// # Errors
     ///
-    /// Those of [`Client::send`].
+    /// The errors of the device and of [`Client::send`].
     pub(crate) fn call(&self, route: Route, request: &Request) -> Result<Response> {
-        self.send(route, request, &[], None).map(|answer| answer.response)
+        self.send(route, request, &[], None).map(|reply| reply.response)
     }
 
     /// Authenticates the user for one use of a key (`CKU_CONTEXT_SPECIFIC`).
     ///
     /// # Errors
     ///
-    /// Those of a login.
+    /// The same errors as a login, such as `CKR_PIN_INCORRECT`.
     pub(crate) fn authenticate_for(&self, key: Handle, password: Blob) -> Result<()> {
         *lock(&self.authenticated) = None;
-        let answer = self.send(Route::Of(key), &Request::Confirm { key, password }, &[], None)?;
-        *lock(&self.authenticated) = Some((key, answer.node));
+        let reply = self.send(Route::Of(key), &Request::Confirm { key, password }, &[], None)?;
+        *lock(&self.authenticated) = Some((key, reply.node));
         Ok(())
     }
 
-    /// Reports whether the user has authenticated for a key since its last use.
+    /// Returns whether the user has authenticated for `key` since the key was last used.
     pub(crate) fn is_authenticated_for(&self, key: Handle) -> bool {
         lock(&self.authenticated).is_some_and(|(authenticated, _)| authenticated == key)
     }
 
-    /// Returns the route for the first use of a key after an authentication for it: only one node knows about that.
-    fn authenticated_route(&self, request: &Request) -> Option<Route> {
+    /// Consumes the `CKU_CONTEXT_SPECIFIC` login for the request's key, if there is one, and returns the
+    /// route to the node that accepted the login. No other node knows about that login.
+    fn take_authenticated_route(&self, request: &Request) -> Option<Route> {
         let key = match request {
             Request::Sign { operation, .. } | Request::Open { operation, .. } => operation.key,
             Request::Decrypt(operation) | Request::SignRecover(operation) => operation.key,
             _ => return None,
         };
+
         let (key, node) = lock(&self.authenticated).take_if(|(authenticated, _)| *authenticated == key)?;
         Some(Route::Authenticated { key, node })
     }
 
-    /// Deletes what the request left on nodes if another thread closed the session in the meantime. Token objects
-    /// stay, so the application must get their handles.
+    /// Deletes what a request has left on the nodes, if another thread closed the session during the request.
+    ///
+    /// The call then fails with `CKR_SESSION_CLOSED`, unless it has created a token object. A token object
+    /// outlives the session, so the application must receive its handle.
     fn clean_up_if_closed(&self, request: &Request, response: Option<&Response>) -> Result<()> {
         if !request.leaves_session_state() || !self.closed.load(Ordering::SeqCst) {
             return Ok(());
         }
+
         self.client.close_session(self.handle);
         self.slot.remove_session_objects(self.handle);
+
         if response.is_some_and(|response| response.objects().any(|object| object.token)) {
             return Ok(());
         }
-        Err(Error::new(ReturnCode::SESSION_CLOSED, "another thread closed the session in the meantime"))
+        Err(closed_concurrently())
     }
 
-    /// Checks that the session can create an object with this template.
+    /// Checks that the session may create an object with this template.
     ///
     /// # Errors
     ///
-    /// `SESSION_READ_ONLY` for a token object in a read-only session.
+    /// `CKR_SESSION_READ_ONLY` for a token object in a read-only session.
     pub(crate) fn check_can_create(&self, template: &Attributes) -> Result<()> {
         self.check_can_change(template.bool(AttributeType::TOKEN) == Some(true))
     }
 
-    /// Checks that the session can create or change a token object, or a session object.
+    /// Checks that the session may create, change or destroy an object.
     ///
     /// # Errors
     ///
-    /// `SESSION_READ_ONLY` for a token object in a read-only session.
-    pub(crate) fn check_can_change(&self, token: bool) -> Result<()> {
-        if token && !self.read_write {
+    /// `CKR_SESSION_READ_ONLY` for a token object in a read-only session.
+    pub(crate) fn check_can_change(&self, is_token_object: bool) -> Result<()> {
+        if is_token_object && !self.read_write {
             let message = "only a read-write session can create or change token objects";
             return Err(Error::new(ReturnCode::SESSION_READ_ONLY, message));
         }
@@ -257,6 +265,7 @@ impl Session {
             (Some(Role::CryptoUser), true) => CKS_RW_USER_FUNCTIONS,
             (Some(Role::Admin | Role::UnactivatedAdmin | Role::Appliance), _) => CKS_RW_SO_FUNCTIONS,
         };
+
         Ok(CK_SESSION_INFO {
             slotID: narrow(self.slot.id())?,
             state,
@@ -265,7 +274,8 @@ impl Session {
         })
     }
 
-    /// Closes the session on the nodes that have its objects or operations. Call this after removing it from the table.
+    /// Closes the session on the nodes that hold its objects or operations. Call this after removing the
+    /// session from the module's session table.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::SeqCst);
         if self.has_node_state.load(Ordering::SeqCst) {
@@ -274,30 +284,37 @@ impl Session {
         }
     }
 
-    /// Returns the session for a forked child. The parent's session objects stay when the child closes it.
+    /// Copies the session for a forked child, without the parts that were locked during the fork. When the
+    /// child closes its copy, the parent's session objects stay.
     pub(crate) fn for_forked_child(&self, slot: &Arc<Slot>) -> Option<Self> {
-        let operations = self
-            .operations
-            .try_lock()
-            .map(|mut operations| std::mem::take(&mut *operations).for_forked_child())
-            .unwrap_or_default();
+        let operations = match self.operations.try_lock() {
+            Ok(mut operations) => std::mem::take(&mut *operations).for_forked_child(),
+            Err(_) => Box::default(),
+        };
         let client = slot.existing_client()?.clone();
         slot.register_session(self.read_write).ok()?;
+
         let search = self.search.try_lock().ok().and_then(|mut search| search.take());
-        let child = Self::with(self.handle, slot.clone(), client, self.read_write, operations);
         let deferred = self.deferred.try_lock().map(|deferred| deferred.clone()).unwrap_or_default();
         let last_call = self.last_call.try_lock().map_or_else(|_| Instant::now(), |last_call| *last_call);
+
         Some(Self {
             search: Mutex::new(search),
             deferred: Mutex::new(deferred),
             last_call: Mutex::new(last_call),
             is_inherited: true,
-            ..child
+            ..Self::new(self.handle, slot.clone(), client, self.read_write, operations)
         })
     }
 }
 
-/// `C_GetSessionValidationFlags` (PKCS#11 3.2, section 5.6). Strongroom has no validated operations, so the flags are 0.
+/// Returns the error for a call whose session another thread has closed while the call was in progress.
+pub(crate) fn closed_concurrently() -> Error {
+    Error::new(ReturnCode::SESSION_CLOSED, "another thread closed the session in the meantime")
+}
+
+/// Implements `C_GetSessionValidationFlags` (PKCS#11 3.2, section 5.6). Strongroom has no validated
+/// operations, so the flags are always 0.
 pub(crate) fn validation_flags(
     kind: CK_SESSION_VALIDATION_FLAGS_TYPE,
     flags: OutPtr<CK_FLAGS>,

@@ -1,27 +1,28 @@
-//! The module of this process ([`Module`]), which `C_Initialize` creates, and what happens to it in a fork.
+//! The global state: the [`Module`] that `C_Initialize` creates, and how a forked child inherits it.
 //!
-//! Every call reads it, and calls must not wait for each other. So there are several references to it, each with a
-//! lock and a reference counter of its own. A thread always uses the same one.
+//! Every call needs the module, and calls must not wait for each other. The state therefore holds several
+//! references to the module, each with its own lock and reference counter. A thread always uses the same
+//! reference.
 //!
 //! # Forks
 //!
-//! A forked child inherits the parent's sessions and logins: daemons such as NGINX initialise the module, fork, and
-//! use it in the child. But a fork copies locks in their current state. If another thread holds one, it stays locked
-//! in the child. So:
+//! A forked child inherits the parent's sessions and logins, because servers such as NGINX initialize the
+//! module, fork, and use the module in the child. But a fork copies locks in their current state, so a lock
+//! that another thread holds stays locked in the child forever. The module avoids that as follows:
 //!
-//! 1. A thread that changes anything that a child inherits holds [`block_forks`] meanwhile, and does no I/O.
-//! 2. Before a fork, [`before_fork`] waits for these threads and keeps new ones out. It does the same for the threads
-//!    that change a client's login or nodes (`crates/client/src/fork_safe.rs`).
-//! 3. After the fork, the parent lets them continue ([`after_in_parent`]).
-//! 4. The child leaves the parent's locks as they are ([`after_in_child`]). It never locks, changes or frees the
-//!    parent's [`ProcessState`].
-//! 5. At its first call, the child notices that it's another process ([`ForkDetector`]). It creates a `ProcessState`
-//!    of its own and copies slots, sessions and logins from the parent's ([`Module::for_forked_child`]).
-//! 6. Each slot gets a new client with its own connections (`Client::fork_child`). The client exchanges the parent's
-//!    ticket for its own with its first request.
+//! 1. While a thread changes state that a child inherits, it holds [`block_forks`] and does no I/O.
+//! 2. Before a fork, [`before_fork`] waits for those threads and keeps new ones out. It does the same for
+//!    threads that change a client's login or nodes (`crates/client/src/fork_safe.rs`).
+//! 3. After the fork, the parent releases the locks ([`after_fork_in_parent`]).
+//! 4. The child leaves the parent's locks as they are ([`after_fork_in_child`]). It never locks, changes or
+//!    frees the parent's [`ProcessState`].
+//! 5. At its first call, the child detects that it is a new process ([`ForkDetector`]). It creates its own
+//!    `ProcessState`, and copies the parent's slots, sessions and logins ([`Module::for_forked_child`]).
+//! 6. Each slot gets a new client with its own connections (`Client::fork_child`). With its first request,
+//!    the client exchanges the parent's ticket for its own.
 //!
-//! If a process forks without step 2, by `clone` or from a signal handler during a change, the child skips what it
-//! finds locked. It may then have to log in again.
+//! A fork can bypass step 2: through `clone`, or from a signal handler that interrupts a change. The child
+//! then skips the state that it finds locked, and may have to log in again.
 
 use std::cell::{Cell, UnsafeCell};
 use std::mem::ManuallyDrop;
@@ -42,33 +43,35 @@ use crate::module::Module;
 use crate::sync::{lock, read, write};
 use crate::{log, token_directory};
 
-/// The number of references to the module.
-const REFERENCES: usize = 16;
-/// How often a fork tries to get the lock of [`block_forks`], with a [`FORK_PAUSE`] before each further attempt.
-const FORK_ATTEMPTS: u32 = 5000;
-const FORK_PAUSE: Duration = Duration::from_micros(20);
-/// The pause of a thread while another one creates the process's state.
-const CREATION_PAUSE: Duration = Duration::from_micros(20);
+/// The number of references to the module, over which threads are spread.
+const REFERENCE_COUNT: usize = 16;
+/// How often a fork tries to take the lock of [`block_forks`] before it proceeds without the lock.
+const MAX_FORK_LOCK_ATTEMPTS: u32 = 5000;
+/// The delay between two attempts of a fork to take the lock of [`block_forks`].
+const FORK_LOCK_DELAY: Duration = Duration::from_micros(20);
+/// How long a thread sleeps before it checks again whether another thread has created the process's state.
+const CREATION_DELAY: Duration = Duration::from_micros(20);
 
-/// The state of one process. It's never freed, since an application may call the module until the process ends.
+/// The state of one process. It's never freed, since an application may call the module until it exits.
 struct ProcessState {
-    /// Notices that a forked child uses the parent's state.
+    /// Detects that this state belongs to the parent of the current process.
     fork_detector: ForkDetector,
-    references: [ModuleReference; REFERENCES],
-    /// Held while a thread replaces the module.
-    replacing: Mutex<()>,
-    /// Held for reading while a thread changes anything that a child inherits, and for writing during a fork.
-    changes: RwLock<()>,
+    references: [ModuleReference; REFERENCE_COUNT],
+    /// Serializes `C_Initialize` and `C_Finalize` while they replace the module.
+    replace_lock: Mutex<()>,
+    /// Held for reading while a thread changes state that a child inherits, and for writing during a fork.
+    fork_lock: RwLock<()>,
 }
 
-/// A reference to the module with its own cache line. The `Arc` around [`Current`] has its own reference counter.
+/// A reference to the module, aligned so that it shares no cache line with the other references.
 #[repr(align(128))]
-struct ModuleReference(RwLock<Option<Arc<Current>>>);
+struct ModuleReference(RwLock<Option<Arc<ModuleHandle>>>);
 
-/// The module, as one of the references returns it.
-pub(crate) struct Current(Arc<Module>);
+/// A pointer to the module. Each [`ModuleReference`] wraps its handle in a separate `Arc`, so that threads
+/// don't contend for one reference counter.
+pub(crate) struct ModuleHandle(Arc<Module>);
 
-impl Deref for Current {
+impl Deref for ModuleHandle {
     type Target = Module;
 
     fn deref(&self) -> &Module {
@@ -82,69 +85,81 @@ static PROCESS_STATE: AtomicPtr<ProcessState> = AtomicPtr::new(std::ptr::null_mu
 ///
 /// # Errors
 ///
-/// `CRYPTOKI_NOT_INITIALIZED`.
-pub(crate) fn module() -> Result<Arc<Current>> {
+/// `CKR_CRYPTOKI_NOT_INITIALIZED` before `C_Initialize` and after `C_Finalize`.
+pub(crate) fn module() -> Result<Arc<ModuleHandle>> {
     process_state().module().ok_or_else(|| ReturnCode::CRYPTOKI_NOT_INITIALIZED.into())
 }
 
-/// Locks out forks. Hold the result while changing anything that a forked child inherits, but never during I/O.
+/// Delays forks until the returned guard is dropped.
+///
+/// Hold the guard while changing state that a forked child inherits, but never during I/O.
 pub(crate) fn block_forks() -> RwLockReadGuard<'static, ()> {
-    read(&process_state().changes)
+    read(&process_state().fork_lock)
 }
 
-/// `C_Initialize` (PKCS#11 2.40, section 5.4). The module creates no threads, and always uses the operating system's
-/// locks instead of the application's. `announce` gets the module before the call takes effect, and its error ends the call.
+/// Implements `C_Initialize` (PKCS#11 2.40, section 5.4).
+///
+/// The module creates no threads, and always uses the operating system's locks instead of the application's.
+/// `notify` reports the call to the daemons before it takes effect. If `notify` fails, so does the call.
 pub(crate) fn initialize(
     arguments: InitializeArguments,
-    announce: impl FnOnce(&Module) -> Result<()>,
+    notify: impl FnOnce(&Module) -> Result<()>,
 ) -> Result<()> {
     check_mutex_functions(arguments.mutex_functions)?;
-    let config = named_config(&arguments)?;
+    let config_path = config_path_argument(&arguments)?;
 
     register_fork_handlers();
     let state = process_state();
     if let Some(module) = state.module() {
-        // The standard wants a forked child to call C_Initialize. The first such call succeeds and keeps what the
-        // child inherited.
+        // The standard requires a forked child to call `C_Initialize`. The first such call succeeds, and
+        // keeps the sessions and logins that the child has inherited.
         if module.is_inherited() {
-            announce(&module)?;
+            notify(&module)?;
         }
-        return if module.take_inherited() { Ok(()) } else { Err(already()) };
+        return if module.take_inherited() { Ok(()) } else { Err(already_initialized()) };
     }
+
     {
         let _fork_guard = block_forks();
         log::set_up();
         trace_file::set_up();
     }
-    // This reads files, so it needs to be outside of the lock. If several threads do it, the first one wins.
-    let module = Module::new(config)?;
+
+    // Creating the module reads files, so no lock may be held. If several threads race, the first to take
+    // `replace_lock` wins.
+    let module = Module::new(config_path)?;
     hold_output_files();
-    announce(&module)?;
-    let _replacing = lock(&state.replacing);
+    notify(&module)?;
+
+    let _replace_guard = lock(&state.replace_lock);
     if state.module().is_some() {
-        return Err(already());
+        return Err(already_initialized());
     }
     state.publish(Some(Arc::new(module)));
     Ok(())
 }
 
-/// `C_Finalize`. Calls in other threads finish normally.
-pub(crate) fn finalize(reserved: bool) -> Result<()> {
+/// Implements `C_Finalize`. Calls that are in progress in other threads finish normally.
+pub(crate) fn finalize(has_reserved: bool) -> Result<()> {
     let state = process_state();
-    // Dropped last, after the lock is released.
+    // This reference keeps the module from being dropped while `replace_lock` is held.
     let _module = module()?;
-    if reserved {
+    if has_reserved {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pReserved must be NULL"));
     }
-    let _replacing = lock(&state.replacing);
+
+    let _replace_guard = lock(&state.replace_lock);
+    // Another thread may have finalized the module while this thread waited for the lock.
     module()?;
     state.publish(None);
     Ok(())
 }
 
-/// Returns the path of the configuration that the application names in `pReserved`: `config=/path`. The standard has no use for that
-/// member, and many clients let their users set it, such as Java by `nssArgs`. A Java program can't set environment variables.
-fn named_config(arguments: &InitializeArguments) -> Result<Option<Arc<Path>>> {
+/// Returns the path of the configuration file that the application passes in `pReserved`, as `config=/path`.
+///
+/// The standard has no use for `pReserved`, and many clients let their users set it, such as Java through
+/// `nssArgs`. That matters because a Java program can't set environment variables.
+fn config_path_argument(arguments: &InitializeArguments) -> Result<Option<Arc<Path>>> {
     if !arguments.has_reserved {
         return Ok(None);
     }
@@ -158,8 +173,8 @@ fn named_config(arguments: &InitializeArguments) -> Result<Option<Arc<Path>>> {
     }
 }
 
-fn check_mutex_functions(callbacks: [bool; 4]) -> Result<()> {
-    if callbacks.contains(&true) && callbacks.contains(&false) {
+fn check_mutex_functions(is_set: [bool; 4]) -> Result<()> {
+    if is_set.contains(&true) && is_set.contains(&false) {
         return Err(Error::new(
             ReturnCode::ARGUMENTS_BAD,
             "the application must set all four mutex functions or none",
@@ -168,104 +183,116 @@ fn check_mutex_functions(callbacks: [bool; 4]) -> Result<()> {
     Ok(())
 }
 
-fn already() -> Error {
+fn already_initialized() -> Error {
     ReturnCode::CRYPTOKI_ALREADY_INITIALIZED.into()
 }
 
 impl ProcessState {
-    /// Creates a state that is never freed.
+    /// Allocates a state and leaks it.
     fn new(module: Option<Arc<Module>>) -> *mut Self {
-        let reference = |_| ModuleReference(RwLock::new(current(module.as_ref())));
         Box::into_raw(Box::new(Self {
             fork_detector: ForkDetector::new(),
-            references: std::array::from_fn(reference),
-            replacing: Mutex::new(()),
-            changes: RwLock::new(()),
+            references: std::array::from_fn(|_| ModuleReference(RwLock::new(new_handle(module.as_ref())))),
+            replace_lock: Mutex::new(()),
+            fork_lock: RwLock::new(()),
         }))
     }
 
-    fn module(&self) -> Option<Arc<Current>> {
-        read(&self.references[own_reference()].0).clone()
+    fn module(&self) -> Option<Arc<ModuleHandle>> {
+        read(&self.references[reference_index()].0).clone()
     }
 
     /// Replaces the module in all references.
     fn publish(&self, module: Option<Arc<Module>>) {
-        let _fork_guard = read(&self.changes);
+        let _fork_guard = read(&self.fork_lock);
         for reference in &self.references {
-            *write(&reference.0) = current(module.as_ref());
+            *write(&reference.0) = new_handle(module.as_ref());
         }
     }
 
-    /// Returns the parent's module, in a forked child. Uses the first reference that isn't locked: without the fork
-    /// handlers (after `clone`), one may stay locked.
-    fn inherited(&self) -> Option<Arc<Module>> {
-        self.references
-            .iter()
-            .find_map(|reference| reference.0.try_read().ok())
-            .and_then(|module| module.as_ref().map(|current| current.0.clone()))
+    /// Returns the parent's module to a forked child.
+    ///
+    /// Reads the first reference that isn't locked. `clone` doesn't run the fork handlers, so the child may
+    /// have copied a reference in the locked state.
+    fn inherited_module(&self) -> Option<Arc<Module>> {
+        let reference = self.references.iter().find_map(|reference| reference.0.try_read().ok())?;
+        reference.as_ref().map(|handle| handle.0.clone())
     }
 }
 
-/// Returns the state of this process.
+/// Returns the state of this process, and creates it at the first call and after a fork.
 fn process_state() -> &'static ProcessState {
     loop {
-        let current = PROCESS_STATE.load(Ordering::Acquire);
-        // SAFETY: a state is never freed.
-        let state = unsafe { current.as_ref() };
+        let pointer = PROCESS_STATE.load(Ordering::Acquire);
+        // SAFETY: `PROCESS_STATE` is null or comes from `ProcessState::new`, whose allocation is never freed.
+        let state = unsafe { pointer.as_ref() };
         match state {
             Some(state) if !state.fork_detector.is_forked_child() => return state,
-            _ => replace(current, state),
+            _ => try_create_state(pointer, state),
         }
     }
 }
 
-/// Creates the first state of a process. A forked child copies the parent's module into it, unless SoftHSM's
-/// configuration has `library.reset_on_fork`.
+/// Creates the first state of a process, or waits a moment if another thread is creating it.
+///
+/// `expected` is the value of [`PROCESS_STATE`] that the caller has seen. In a forked child, it points to
+/// `parent`.
 #[cold]
-fn replace(current: *mut ProcessState, old: Option<&'static ProcessState>) {
-    /// The process that is creating a state, or 0. A value from the parent process doesn't count, since its thread
-    /// doesn't exist in the child.
-    static CREATING: AtomicU32 = AtomicU32::new(0);
+fn try_create_state(expected: *mut ProcessState, parent: Option<&'static ProcessState>) {
+    /// The ID of the process in which a thread is creating the state, or 0. A forked child ignores its
+    /// parent's ID, because the thread that stored the ID doesn't exist in the child.
+    static CREATOR: AtomicU32 = AtomicU32::new(0);
+
     let pid = std::process::id();
-    let others = CREATING.load(Ordering::Acquire);
-    if others == pid || CREATING.compare_exchange(others, pid, Ordering::AcqRel, Ordering::Acquire).is_err() {
-        std::thread::sleep(CREATION_PAUSE);
+    let creator = CREATOR.load(Ordering::Acquire);
+    if creator == pid || CREATOR.compare_exchange(creator, pid, Ordering::AcqRel, Ordering::Acquire).is_err()
+    {
+        std::thread::sleep(CREATION_DELAY);
         return;
     }
 
-    if PROCESS_STATE.load(Ordering::Acquire) == current {
-        let module = old.and_then(ProcessState::inherited).and_then(|parents| {
-            // Other threads of the parent may have been using its module, so the child mustn't drop that.
-            let parents = ManuallyDrop::new(parents);
-            if token_directory::resets_on_fork(parents.slots()) {
-                return None;
-            }
-            Some(Arc::new(Module::for_forked_child(&parents)))
-        });
+    if PROCESS_STATE.load(Ordering::Acquire) == expected {
+        let module = parent.and_then(inherit_module);
         PROCESS_STATE.store(ProcessState::new(module), Ordering::Release);
     }
-    CREATING.store(0, Ordering::Release);
+    CREATOR.store(0, Ordering::Release);
 }
 
-/// The locks that a thread holds while it forks.
-struct ForkGuard(UnsafeCell<Option<Held>>);
+/// Copies the parent's module for a forked child, unless `softhsm2.conf` sets `library.reset_on_fork`.
+fn inherit_module(parent: &ProcessState) -> Option<Arc<Module>> {
+    // Other threads of the parent may have been using the module during the fork, so the child must never
+    // drop it.
+    let parent_module = ManuallyDrop::new(parent.inherited_module()?);
+    if token_directory::resets_on_fork(parent_module.slots()) {
+        return None;
+    }
+    Some(Arc::new(Module::for_forked_child(&parent_module)))
+}
 
-type Held = (RwLockWriteGuard<'static, ()>, Option<Arc<Current>>);
+/// Storage for the locks that [`before_fork`] takes, until the handler that runs after the fork.
+struct ForkLocks(UnsafeCell<Option<HeldLocks>>);
 
-// SAFETY: only the thread that holds the write lock of `changes` uses it.
-unsafe impl Sync for ForkGuard {}
+/// The write guard of `fork_lock`, and the module whose clients are locked.
+type HeldLocks = (RwLockWriteGuard<'static, ()>, Option<Arc<ModuleHandle>>);
 
-static FORK_GUARD: ForkGuard = ForkGuard(UnsafeCell::new(None));
+// SAFETY: Only the fork handlers access the cell, either while their thread holds `fork_lock` for writing, or
+// in a new child, which has a single thread.
+unsafe impl Sync for ForkLocks {}
+
+static FORK_LOCKS: ForkLocks = ForkLocks(UnsafeCell::new(None));
 
 thread_local! {
-    /// Whether this thread filled [`FORK_GUARD`]. Another thread may fork at the same time without getting the lock.
-    static HAS_GUARD: Cell<bool> = const { Cell::new(false) };
+    /// Whether this thread has filled [`FORK_LOCKS`]. Another thread may fork at the same time without
+    /// getting the locks.
+    static HOLDS_FORK_LOCKS: Cell<bool> = const { Cell::new(false) };
     /// The number of this thread's forks in progress. A signal handler may fork during another fork.
-    static FORKS: Cell<u32> = const { Cell::new(0) };
+    static FORK_DEPTH: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Registers the fork handlers, once. From then on, the module stays loaded, except in SoftHSM's place:
-/// programs reset that library by unloading it.
+/// Registers the fork handlers, once per process.
+///
+/// From then on, the library can't be unloaded, except in SoftHSM mode. Programs reset SoftHSM by unloading
+/// it, so in that mode the module finalizes itself when it's unloaded.
 fn register_fork_handlers() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -278,50 +305,66 @@ fn register_fork_handlers() {
             unload::prevent();
         }
 
-        // SAFETY: the module stays loaded, or its destructor removes the handlers.
-        if let Err(error) = unsafe { fork::register_handlers(before_fork, after_in_parent, after_in_child) } {
+        // SAFETY: The handlers can't outlive their code. Either `unload::prevent` keeps the library loaded,
+        // or the library's destructor removes the handlers.
+        let result =
+            unsafe { fork::register_handlers(before_fork, after_fork_in_parent, after_fork_in_child) };
+        if let Err(error) = result {
             log::write(log::Level::Warn, format_args!("can't register fork handlers: {error}"));
         }
     });
 }
 
 extern "C" fn before_fork() {
-    if FORKS.replace(FORKS.get() + 1) > 0 {
+    let is_nested = FORK_DEPTH.replace(FORK_DEPTH.get() + 1) > 0;
+    if is_nested {
         return;
     }
+
     let state = process_state();
-    // Changes are short. But a signal handler may fork in a thread that is changing something. It would wait for
-    // itself, so the fork goes on after some attempts.
-    let Some(guard) = (0..FORK_ATTEMPTS).find_map(|attempt| {
-        if attempt > 0 {
-            std::thread::sleep(FORK_PAUSE);
-        }
-        state.changes.try_write().ok()
-    }) else {
-        return;
-    };
+    let Some(guard) = try_lock_for_fork(state) else { return };
     let module = state.module();
     if let Some(module) = &module {
         module.before_fork();
     }
-    // SAFETY: this thread has the write lock.
-    unsafe { *FORK_GUARD.0.get() = Some((guard, module)) };
-    HAS_GUARD.set(true);
+
+    // SAFETY: `guard` is the write guard of `fork_lock`, so no other thread accesses `FORK_LOCKS`.
+    unsafe { *FORK_LOCKS.0.get() = Some((guard, module)) };
+    HOLDS_FORK_LOCKS.set(true);
 }
 
-/// Counts the end of a fork. Returns whether it happened during another fork.
-fn end_nested_fork() -> bool {
-    let others = FORKS.get().saturating_sub(1);
-    FORKS.set(others);
-    others > 0
+/// Waits until no thread holds [`block_forks`], but only for a limited number of attempts.
+///
+/// Threads hold that guard only briefly. But a signal handler may fork in a thread that holds the guard, and
+/// waiting without a limit would deadlock that thread.
+fn try_lock_for_fork(state: &'static ProcessState) -> Option<RwLockWriteGuard<'static, ()>> {
+    for attempt in 0..MAX_FORK_LOCK_ATTEMPTS {
+        if attempt > 0 {
+            std::thread::sleep(FORK_LOCK_DELAY);
+        }
+        if let Ok(guard) = state.fork_lock.try_write() {
+            return Some(guard);
+        }
+    }
+    None
 }
 
-extern "C" fn after_in_parent() {
-    if end_nested_fork() || !HAS_GUARD.replace(false) {
+/// Records that a fork has finished. Returns whether the fork was nested in another fork of this thread.
+fn leave_fork() -> bool {
+    let depth = FORK_DEPTH.get().saturating_sub(1);
+    FORK_DEPTH.set(depth);
+    depth > 0
+}
+
+extern "C" fn after_fork_in_parent() {
+    let was_nested = leave_fork();
+    if was_nested || !HOLDS_FORK_LOCKS.replace(false) {
         return;
     }
-    // SAFETY: this thread has the write lock.
-    if let Some((guard, module)) = unsafe { (*FORK_GUARD.0.get()).take() } {
+
+    // SAFETY: `HOLDS_FORK_LOCKS` was set, so this thread holds `fork_lock` for writing, and no other thread
+    // accesses `FORK_LOCKS`.
+    if let Some((guard, module)) = unsafe { (*FORK_LOCKS.0.get()).take() } {
         if let Some(module) = &module {
             module.after_fork();
         }
@@ -330,31 +373,36 @@ extern "C" fn after_in_parent() {
     }
 }
 
-extern "C" fn after_in_child() {
-    end_nested_fork();
-    HAS_GUARD.set(false);
-    // The parent's lock stays as it is, whichever thread holds it.
-    // SAFETY: this is the only thread.
-    std::mem::forget(unsafe { (*FORK_GUARD.0.get()).take() });
-    // SAFETY: a state is never freed.
+extern "C" fn after_fork_in_child() {
+    leave_fork();
+    HOLDS_FORK_LOCKS.set(false);
+
+    // The guard is leaked, because the child must leave the parent's lock as it is, whichever thread holds
+    // it.
+    // SAFETY: A new child has a single thread, so nothing else accesses `FORK_LOCKS`.
+    std::mem::forget(unsafe { (*FORK_LOCKS.0.get()).take() });
+
+    // SAFETY: `PROCESS_STATE` is null or comes from `ProcessState::new`, whose allocation is never freed.
     if let Some(state) = unsafe { PROCESS_STATE.load(Ordering::Acquire).as_ref() } {
         state.fork_detector.note_fork();
     }
 }
 
-fn current(module: Option<&Arc<Module>>) -> Option<Arc<Current>> {
-    module.map(|module| Arc::new(Current(module.clone())))
+fn new_handle(module: Option<&Arc<Module>>) -> Option<Arc<ModuleHandle>> {
+    module.map(|module| Arc::new(ModuleHandle(module.clone())))
 }
 
-/// Returns the index of this thread's reference.
-fn own_reference() -> usize {
-    // It has no destructor, so it works until the thread and the process end.
-    thread_local!(static REFERENCE: Cell<usize> = const { Cell::new(usize::MAX) });
-    static NEXT: AtomicUsize = AtomicUsize::new(0);
-    REFERENCE.with(|reference| {
-        if reference.get() == usize::MAX {
-            reference.set(NEXT.fetch_add(1, Ordering::Relaxed) % REFERENCES);
+/// Returns the index of the [`ModuleReference`] that this thread uses. Threads get their index round robin.
+fn reference_index() -> usize {
+    const UNASSIGNED: usize = usize::MAX;
+    static NEXT_INDEX: AtomicUsize = AtomicUsize::new(0);
+    // A `Cell<usize>` has no destructor, so it stays accessible while the thread or the process exits.
+    thread_local!(static INDEX: Cell<usize> = const { Cell::new(UNASSIGNED) });
+
+    INDEX.with(|index| {
+        if index.get() == UNASSIGNED {
+            index.set(NEXT_INDEX.fetch_add(1, Ordering::Relaxed) % REFERENCE_COUNT);
         }
-        reference.get()
+        index.get()
     })
 }

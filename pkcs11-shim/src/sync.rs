@@ -1,25 +1,28 @@
-//! Locks that still work after a panic, and a hasher for handles.
+//! Lock helpers that ignore poisoning, and a fast hasher for maps that are keyed by handle.
 
 use std::hash::Hasher;
 use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-/// Locks a mutex, also after a thread panicked while it held the lock. That call returned `CKR_GENERAL_ERROR`, and
-/// the data is consistent after every statement.
+/// Locks a mutex, even if a thread has panicked while holding it.
+///
+/// Ignoring the poison is safe: the call that panicked has returned `CKR_GENERAL_ERROR`, and the module's
+/// shared data is consistent after every statement.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Locks for reading, as [`lock`] does.
+/// Locks for reading. Ignores poisoning, like [`lock`].
 pub(crate) fn read<T>(lock: &RwLock<T>) -> RwLockReadGuard<'_, T> {
     lock.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Locks for writing, as [`lock`] does.
+/// Locks for writing. Ignores poisoning, like [`lock`].
 pub(crate) fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
     lock.write().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A fast hasher for handles. The module assigns them itself, so an attacker can't choose them.
+/// A fast hasher for handles. It needs no resistance to collision attacks, because the module assigns the
+/// handles and an attacker can't choose them.
 #[derive(Default)]
 pub(crate) struct HandleHasher(u64);
 
@@ -35,7 +38,7 @@ impl Hasher for HandleHasher {
     }
 
     fn write_u64(&mut self, number: u64) {
-        // The hash table also uses the highest bits.
+        // The multiplication spreads small handles into the highest bits, which `HashMap` also uses.
         self.0 = (self.0 ^ number).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
 }

@@ -1,5 +1,7 @@
-//! Announces calls for a fault plan or a recording, and reports them to whoever records them. Only `C_Initialize` and failed calls come here
-//! otherwise.
+//! Applies fault plans to calls, and records calls.
+//!
+//! While a fault plan or a recording is active, the module notifies the daemon before each call, and reports
+//! the call's result afterward. Otherwise, only `C_Initialize` and failed calls pass through this code.
 
 mod failure_report;
 
@@ -26,24 +28,26 @@ use crate::sync::lock;
 use crate::{login, objects, operations, state};
 
 thread_local! {
-    /// The answer that a fault plan wants for this thread's present call.
-    static ANSWER: Cell<Option<UnusualAnswer>> = const { Cell::new(None) };
+    /// The unusual but valid result that a fault plan demands from this thread's current call.
+    static DEMANDED_ANSWER: Cell<Option<UnusualAnswer>> = const { Cell::new(None) };
 }
 
-/// A call that a daemon or the user wants to know about.
+/// A call that a fault plan may affect, or that a daemon or a trace file records.
 pub(crate) struct WatchedCall<'a> {
     call: &'a Call<'a>,
     slot: Option<Arc<Slot>>,
     session: Option<Arc<Session>>,
     mechanism: Option<MechanismType>,
-    /// The cluster's handle of the key, if the call was announced.
+    /// The cluster's handle of the call's key, as sent in the notification.
     key: Option<Handle>,
-    /// The clusters that the call concerns, each with what its daemon said about it.
+    /// The clients of the clusters that the call concerns, each with its daemon's response to the
+    /// notification.
     clusters: Vec<(Arc<Client>, CallFacts)>,
     is_recorded: bool,
-    /// Whether a fault plan has ended the sessions of the process.
+    /// Whether a fault plan has simulated a restart of the HSM, which closes the process's sessions.
     has_restarted: bool,
-    /// Whether a forked child uses its parent's initialization or session, which PKCS#11 doesn't promise.
+    /// Whether a forked child is using its parent's initialization or session, which PKCS#11 doesn't
+    /// guarantee to work.
     is_inherited: bool,
     start: CallStart,
 }
@@ -64,75 +68,84 @@ impl<'a> WatchedCall<'a> {
         }
     }
 
-    /// Announces the call to the daemon of its slot or session, or to all if it has none.
+    /// Notifies the daemon of the call's slot, or all daemons if the call has no slot, and applies the fault
+    /// that a plan has for the call.
     ///
     /// # Errors
     ///
-    /// The error that the function must return.
+    /// The error that a fault plan injects into the call.
     pub(crate) fn notify(&mut self) -> Result<()> {
         let Ok(module) = state::module() else { return Ok(()) };
         self.find_session_and_slot(&module);
         self.is_inherited =
             module.is_inherited() || self.session.as_ref().is_some_and(|session| session.is_inherited);
 
-        // A query for a length is no call of its own for a fault plan.
-        let function = self.call.function();
-        let can_fail =
-            self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
-        let question = match &self.session {
-            _ if !can_fail || self.call.is_length_query() => CallQuery::Facts,
-            Some(session) if skip_announcement(session, function) => return Ok(()),
-            Some(session) => {
-                let idle = lock(&session.last_call).elapsed();
-                CallQuery::VerdictAfterIdle(u64::try_from(idle.as_millis()).unwrap_or(u64::MAX))
-            }
-            None => CallQuery::Verdict,
-        };
+        let Some(query) = self.choose_query() else { return Ok(()) };
         let result = match self.slot.clone() {
-            Some(slot) => self.announce_to(&[slot], Scope::Cluster, question),
-            None => self.announce_to(module.slots(), Scope::Module, question),
+            Some(slot) => self.notify_daemons(&[slot], Scope::Cluster, query),
+            None => self.notify_daemons(module.slots(), Scope::Module, query),
         };
 
         let error = result.as_ref().err();
         self.apply_losses(&module, error)?;
         if error.is_some_and(|error| error.code != ReturnCode::BUFFER_TOO_SMALL) {
-            // There may be nothing to end.
-            let _ = self.end_after_failure(&module);
+            // The cleanup fails if there is nothing to clean up, and the injected error takes precedence
+            // anyway.
+            let _ = self.clean_up_after_fault(&module);
         }
         result
     }
 
-    /// Ends the sessions and invalidates the handles that a fault has taken away.
+    /// Returns what to request from the daemon about the call, or `None` if no notification is needed.
+    fn choose_query(&self) -> Option<CallQuery> {
+        let function = self.call.function();
+        let can_fail =
+            self.slot.is_some() || (function.scope() == function::Scope::Module && !function.is_local());
+        // Fault plans don't count a length query as a separate call.
+        if !can_fail || self.call.is_length_query() {
+            return Some(CallQuery::Facts);
+        }
+
+        let Some(session) = &self.session else { return Some(CallQuery::Verdict) };
+        if try_skip_notification(session, function) {
+            return None;
+        }
+
+        let idle_time = lock(&session.last_call).elapsed();
+        Some(CallQuery::VerdictAfterIdle(u64::try_from(idle_time.as_millis()).unwrap_or(u64::MAX)))
+    }
+
+    /// Closes the sessions and invalidates the object handles that the call's fault affects.
     fn apply_losses(&self, module: &Module, error: Option<&Error>) -> Result<()> {
         let Some(slot) = &self.slot else { return Ok(()) };
         if self.has_restarted {
             lost_sessions::close_all(module, slot, LossCause::Restart);
         }
 
-        match (error, &self.session) {
-            (Some(error), Some(_)) if error.code == ReturnCode::DEVICE_REMOVED => {
-                lost_sessions::close_all(module, slot, LossCause::Removal);
-            }
-            (Some(error), Some(session)) if error.message == IDLE_SESSION_ENDED => {
-                slot.lost_sessions.record(session.handle(), LossCause::Idle);
-                // Another thread may have closed the session.
-                let _ = module.close_session(narrow(session.handle())?);
-            }
-            (Some(error), _)
-                if error.message == NEEDS_REINITIALIZATION || error.message == HANDLES_CHANGED =>
-            {
-                slot.rotation.randomize();
-            }
-            _ => {}
+        let Some(error) = error else { return Ok(()) };
+        if self.session.is_some() && error.code == ReturnCode::DEVICE_REMOVED {
+            lost_sessions::close_all(module, slot, LossCause::Removal);
+        } else if let Some(session) = &self.session
+            && error.message == IDLE_SESSION_ENDED
+        {
+            slot.lost_sessions.record(session.handle(), LossCause::Idle);
+            // Closing fails only if another thread has already closed the session.
+            let _ = module.close_session(narrow(session.handle())?);
+        } else if error.message == NEEDS_REINITIALIZATION || error.message == HANDLES_CHANGED {
+            slot.rotation.randomize();
         }
         Ok(())
     }
 
-    /// Ends what the call would end if no node answered. A search or a session that outlived its closing call
-    /// would fail applications that survive a real outage.
-    fn end_after_failure(&self, module: &Module) -> Result<()> {
+    /// Ends the search, operation, login or session that the call would also end during a real outage.
+    ///
+    /// An injected error skips the function's body. Without this cleanup, a search or session would outlive
+    /// the call that closes it, and the fault would break applications that survive a real outage.
+    fn clean_up_after_fault(&self, module: &Module) -> Result<()> {
         let call = self.call;
-        if let (Function::C_CloseAllSessions, Some(slot)) = (call.function(), call.slot()) {
+        if call.function() == Function::C_CloseAllSessions
+            && let Some(slot) = call.slot()
+        {
             return module.close_all_sessions(slot);
         }
 
@@ -158,85 +171,112 @@ impl<'a> WatchedCall<'a> {
         };
     }
 
-    /// Announces `C_Initialize` to the daemons of the module that it's about to put into use.
+    /// Notifies the daemons of all slots of `C_Initialize`, before the call publishes `module`.
     ///
     /// # Errors
     ///
-    /// The error that the function must return.
+    /// The error that a fault plan injects into the call.
     pub(crate) fn notify_initialization(&mut self, module: &Module) -> Result<()> {
-        self.announce_to(module.slots(), Scope::Module, CallQuery::Verdict)
+        self.notify_daemons(module.slots(), Scope::Module, CallQuery::Verdict)
     }
 
-    /// Prepares the record of a `C_Initialize` that failed by itself, since the module is initialised already. No plan counts it.
+    /// Prepares the record of a `C_Initialize` that has failed because the module is already initialized.
+    /// Fault plans don't count such a call.
     pub(crate) fn prepare_rejected_initialization(&mut self) {
-        if let (true, Ok(module)) = (self.clusters.is_empty(), state::module()) {
-            // No fault happens after this question.
-            let _ = self.announce_to(module.slots(), Scope::Module, CallQuery::Facts);
+        if self.clusters.is_empty()
+            && let Ok(module) = state::module()
+        {
+            // `CallQuery::Facts` never triggers a fault, so there is no error to return.
+            let _ = self.notify_daemons(module.slots(), Scope::Module, CallQuery::Facts);
         }
     }
 
-    /// Asks the daemons of slots, until one makes the call fail. It leaves out those without a plan, unless the call is recorded.
-    fn announce_to(&mut self, slots: &[Arc<Slot>], scope: Scope, question: CallQuery) -> Result<()> {
+    /// Notifies the daemons of `slots` in order, until one of them makes the call fail. Skips a daemon
+    /// without a fault plan, unless the call is recorded.
+    fn notify_daemons(&mut self, slots: &[Arc<Slot>], scope: Scope, query: CallQuery) -> Result<()> {
         let clients = slots.iter().filter_map(|slot| slot.existing_client());
         self.clusters = clients.map(|client| (client.clone(), CallFacts::default())).collect();
         self.is_recorded =
             trace_file::is_on() || self.clusters.iter().any(|(client, _)| client.wants_records());
-        let is_recorded = self.is_recorded;
-        if is_recorded {
+        if self.is_recorded {
             call_details::start();
-        }
-
-        // A plan can change the number of slots.
-        let counts_slots = self.call.function() == Function::C_GetSlotList;
-        let is_asked = |client: &Client| match question {
-            // A daemon that the process hasn't reached has no numbers for it.
-            CallQuery::Facts => {
-                (is_recorded || (counts_slots && client.has_plan())) && client.cluster().is_some()
-            }
-            _ => trace_file::is_on() || client.wants_records() || client.has_plan(),
-        };
-        if !is_recorded && !self.clusters.iter().any(|(client, _)| is_asked(client)) {
+        } else if !self.clusters.iter().any(|(client, _)| self.must_notify(client, query)) {
             return Ok(());
         }
 
         let (mechanism, key) = self.mechanism_and_key();
         self.mechanism = mechanism;
+        let notification = self.build_notification(key, query);
+        self.key = notification.key;
+
         let session = self.session.as_ref().map_or(0, |session| session.handle());
         let options = SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
-        let (question, key) = match (&self.session, key) {
-            (Some(session), Some(key)) if question == CallQuery::Facts => {
-                (question, session.slot().cluster_handle_if_known(key))
+        for index in 0..self.clusters.len() {
+            if self.must_notify(&self.clusters[index].0, query) {
+                self.notify_daemon(index, &notification, scope, options)?;
             }
-            (Some(session), Some(key)) => match session.slot().cluster_handle(key) {
-                Ok(key) => (question, Some(key)),
-                // The function will say so.
-                Err(_) => (CallQuery::Facts, None),
-            },
-            _ => (question, None),
-        };
-
-        self.key = key;
-
-        let call =
-            AnnouncedCall { function: self.call.function().name().to_owned(), mechanism, key, question };
-        for (client, facts) in self.clusters.iter_mut().filter(|(client, _)| is_asked(client)) {
-            let announced = client.announce(&call, scope, options);
-            *facts = announced.facts;
-            if question.asks_for_verdict()
-                && let Some(session) = &self.session
-            {
-                session.had_fault.store(facts.fault.is_some(), Ordering::Relaxed);
-            }
-            self.has_restarted |= announced.has_restarted;
-            ANSWER.set(ANSWER.get().or(announced.answer));
-            announced.failure.map_or(Ok(()), Err)?;
         }
         Ok(())
     }
 
-    /// Reports the call.
+    /// Returns whether the daemon behind `client` needs to be sent `query` for this call.
+    fn must_notify(&self, client: &Client, query: CallQuery) -> bool {
+        if query != CallQuery::Facts {
+            return trace_file::is_on() || client.wants_records() || client.has_plan();
+        }
+
+        // A fault plan can add slots, so it also affects the `C_GetSlotList` that only counts them.
+        let may_add_slots = self.call.function() == Function::C_GetSlotList && client.has_plan();
+        // A daemon that this process hasn't reached yet has assigned it no process or session numbers.
+        (self.is_recorded || may_add_slots) && client.cluster().is_some()
+    }
+
+    /// Builds the notification for the call, with the cluster's handle for `key`.
+    fn build_notification(&self, key: Option<Handle>, mut query: CallQuery) -> AnnouncedCall {
+        let mut cluster_key = None;
+        if let Some(session) = &self.session
+            && let Some(key) = key
+        {
+            if query == CallQuery::Facts {
+                cluster_key = session.slot().cluster_handle_if_known(key);
+            } else if let Ok(key) = session.slot().cluster_handle(key) {
+                cluster_key = Some(key);
+            } else {
+                // The function's body will report the invalid handle, so no fault may hit the call.
+                query = CallQuery::Facts;
+            }
+        }
+
+        let function = self.call.function().name().to_owned();
+        AnnouncedCall { function, mechanism: self.mechanism, key: cluster_key, question: query }
+    }
+
+    /// Sends the notification to the daemon of `self.clusters[index]`, and stores its response.
+    fn notify_daemon(
+        &mut self,
+        index: usize,
+        notification: &AnnouncedCall,
+        scope: Scope,
+        options: SendOptions<'_>,
+    ) -> Result<()> {
+        let (client, facts) = &mut self.clusters[index];
+        let response = client.announce(notification, scope, options);
+
+        *facts = response.facts;
+        if notification.question.asks_for_verdict()
+            && let Some(session) = &self.session
+        {
+            session.had_fault.store(facts.fault.is_some(), Ordering::Relaxed);
+        }
+        self.has_restarted |= response.has_restarted;
+        DEMANDED_ANSWER.set(DEMANDED_ANSWER.get().or(response.answer));
+
+        response.failure.map_or(Ok(()), Err)
+    }
+
+    /// Reports the finished call to the trace file and to the daemons that record calls.
     pub(crate) fn end(self, result: ReturnCode) {
-        ANSWER.set(None);
+        DEMANDED_ANSWER.set(None);
         if let Some(session) = &self.session
             && !self.call.is_length_query()
         {
@@ -246,6 +286,16 @@ impl<'a> WatchedCall<'a> {
             return;
         }
 
+        let record = self.build_record(result);
+        if trace_file::is_on() {
+            trace_file::write(&record);
+        }
+        for (client, facts) in self.clusters.into_iter().filter(|(client, _)| client.wants_records()) {
+            client.record(CallRecord { facts, ..record.clone() });
+        }
+    }
+
+    fn build_record(&self, result: ReturnCode) -> CallRecord {
         let function = self.call.function();
         let mut arguments = self.call.recorded_arguments();
         let mut handles = Vec::new();
@@ -264,55 +314,52 @@ impl<'a> WatchedCall<'a> {
         let mut record = CallRecord {
             arguments,
             mechanism: self.mechanism,
-            facts: self.main_facts().cloned().unwrap_or_default(),
+            facts: self.most_relevant_response().cloned().unwrap_or_default(),
             ..self.start.record(function.name(), result)
         };
         if self.is_inherited {
             record.note_inherited();
         }
+
         let target = self.slot.as_deref().map(|slot| Target { slot, session: self.session.as_deref() });
-        let record = call_details::complete_record(record.with_handles(&handles), self.call, target);
-
-        if trace_file::is_on() {
-            trace_file::write(&record);
-        }
-        for (client, facts) in self.clusters.into_iter().filter(|(client, _)| client.wants_records()) {
-            client.record(CallRecord { facts, ..record.clone() });
-        }
+        call_details::complete_record(record.with_handles(&handles), self.call, target)
     }
 
-    /// Returns the facts for the application's own recording. Of several clusters, it prefers that whose fault happened, then one with
-    /// a plan, then the first that answered.
-    fn main_facts(&self) -> Option<&CallFacts> {
-        let all = self.clusters.iter().map(|(_, facts)| facts);
-        all.min_by_key(|facts| (facts.fault.is_none(), facts.plan.is_none(), facts.process.is_none()))
+    /// Chooses the daemon's response that goes into the trace file. Among several clusters, it prefers the
+    /// cluster whose fault hit the call, then a cluster with a fault plan, then the first that has responded.
+    fn most_relevant_response(&self) -> Option<&CallFacts> {
+        let responses = self.clusters.iter().map(|(_, facts)| facts);
+        responses.min_by_key(|facts| (facts.fault.is_none(), facts.plan.is_none(), facts.process.is_none()))
     }
 
-    /// Returns the mechanism and the key.
+    /// Returns the mechanism and the key of the operation that the call continues, or else those in the
+    /// call's arguments.
     fn mechanism_and_key(&self) -> (Option<MechanismType>, Option<Handle>) {
-        let named = self.call.object().map(|handle| match &self.session {
+        let key_argument = self.call.object().map(|handle| match &self.session {
             Some(session) => session.slot().resolve_handle(handle),
             None => Handle(widen(handle)),
         });
 
-        // Another thread may be in a call with the same session.
-        if let (Some(session), Some(init)) = (&self.session, self.call.function().continues().first())
+        // `try_lock` avoids waiting for another thread that is in a call on the same session.
+        if let Some(session) = &self.session
+            && let Some(init) = self.call.function().continues().first()
             && let Ok(operations) = session.operations.try_lock()
-            && let Some(running) = operations.started_by(*init)
+            && let Some(operation) = operations.started_by(*init)
         {
-            return (Some(running.mechanism), running.key.or(named));
+            return (Some(operation.mechanism), operation.key.or(key_argument));
         }
-        (self.call.mechanism().map(RawMechanism::kind), named)
+        (self.call.mechanism().map(RawMechanism::kind), key_argument)
     }
 }
 
-/// Reports whether a fault plan wants this answer for the present call.
+/// Returns whether a fault plan demands this unusual result from the thread's current call.
 pub(crate) fn plan_demands(answer: UnusualAnswer) -> bool {
-    ANSWER.get() == Some(answer)
+    DEMANDED_ANSWER.get() == Some(answer)
 }
 
-/// Lets a call begin without an announcement if possible, and returns true then.
-fn skip_announcement(session: &Session, function: Function) -> bool {
+/// Returns true if the call can run without a notification: no fault plan or recording concerns the function,
+/// and the node holds no unused fault from the session's previous call.
+fn try_skip_notification(session: &Session, function: Function) -> bool {
     !session.had_fault.load(Ordering::Relaxed)
         && session.slot().existing_client().is_some_and(|client| client.skip_announcement(function.name()))
 }

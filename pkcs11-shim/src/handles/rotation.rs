@@ -1,6 +1,7 @@
-//! Handles of token objects that differ in each process, as with AWS's library. An application that stores a
-//! handle, or takes a key reference for one, then fails here as it would there. A fault plan can change
-//! them, too.
+//! Offsets the handles of token objects, so that they differ in each process, as with AWS's library.
+//!
+//! An application that stores a handle, or uses a key reference as a handle, then fails here as it would on
+//! CloudHSM. A fault plan uses the same offset to invalidate all handles.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -8,72 +9,75 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use strongroom_model::Handle;
 
-/// The handles that are rotated among themselves: those of token objects that fit in 31 bits.
+/// The handles that the offset rotates among themselves: the token objects' handles that fit in 31 bits.
 const ROTATED: Range<u64> = 1..1 << 31;
-const COUNT: u64 = ROTATED.end - ROTATED.start;
-/// More objects than a cluster of the profile `cloudhsm` creates in its life. Offsets keep this distance from
-/// zero.
-const PLAUSIBLE: u64 = 1 << 24;
+const ROTATED_COUNT: u64 = ROTATED.end - ROTATED.start;
+/// An upper bound on the objects that a cluster with the `cloudhsm` profile ever creates. Offsets keep this
+/// distance from zero in both directions, so that an unrotated handle never resolves to an existing object.
+const MAX_PLAUSIBLE_HANDLE: u64 = 1 << 24;
 
-/// The offset of each slot since a fault plan last changed its handles, or zero. It outlasts `C_Finalize`.
-/// Slots beyond these share an entry.
-static AFTER_FAULT: [AtomicU64; 64] = [const { AtomicU64::new(0) }; 64];
+/// The offset that a fault plan last gave each slot, or zero. It's static so that it outlasts `C_Finalize`.
+/// With more than 64 slots, several slots share an entry.
+static FAULT_OFFSETS: [AtomicU64; 64] = [const { AtomicU64::new(0) }; 64];
 
-/// Translates the handles of a slot.
+/// The offset between the cluster's handles of a slot and the application's.
 pub(crate) struct HandleRotation {
-    /// Zero if the handles are those of the cluster.
+    /// The current offset, or zero if the application gets the cluster's handles.
     offset: AtomicU64,
-    after_fault: &'static AtomicU64,
+    /// The slot's entry in [`FAULT_OFFSETS`].
+    fault_offset: &'static AtomicU64,
 }
 
 impl HandleRotation {
-    /// Creates the rotation of the slot with this index.
+    /// Creates the rotation for the slot at `index`, with the offset that a fault plan last gave that slot.
     pub(crate) fn for_slot(index: usize) -> Self {
-        let after_fault = &AFTER_FAULT[index % AFTER_FAULT.len()];
-        Self { offset: AtomicU64::new(after_fault.load(Ordering::Relaxed)), after_fault }
+        let fault_offset = &FAULT_OFFSETS[index % FAULT_OFFSETS.len()];
+        Self { offset: AtomicU64::new(fault_offset.load(Ordering::Relaxed)), fault_offset }
     }
 
-    /// Says whether the handles differ in each process.
+    /// Sets whether handles differ in each process. An offset from a fault plan takes precedence.
     pub(crate) fn set_per_process(&self, is_per_process: bool) {
-        let offset = match self.after_fault.load(Ordering::Relaxed) {
-            0 if is_per_process => offset_of_process(),
+        let offset = match self.fault_offset.load(Ordering::Relaxed) {
+            0 if is_per_process => process_offset(),
             offset => offset,
         };
         self.offset.store(offset, Ordering::Relaxed);
     }
 
-    /// Changes all handles, because a fault plan has invalidated them.
+    /// Chooses a new random offset, because a fault plan has invalidated the application's handles.
     pub(crate) fn randomize(&self) {
         let offset = random_offset();
-        self.after_fault.store(offset, Ordering::Relaxed);
+        self.fault_offset.store(offset, Ordering::Relaxed);
         self.offset.store(offset, Ordering::Relaxed);
     }
 
-    /// Returns the same offset for a forked child, which inherits the handles.
+    /// Copies the offset for a forked child, so that the handles that the child inherits stay valid.
     pub(crate) fn for_forked_child(&self) -> Self {
-        Self { offset: AtomicU64::new(self.offset()), after_fault: self.after_fault }
+        Self { offset: AtomicU64::new(self.offset()), fault_offset: self.fault_offset }
     }
 
-    /// Returns the application's number for a handle of the cluster.
+    /// Adds the offset to a handle that goes to the application.
     pub(crate) fn to_application(&self, handle: u64) -> u64 {
         rotate(handle, self.offset())
     }
 
-    /// Returns the cluster's handle for a number of the application.
+    /// Removes the offset from a handle that comes from the application.
     #[inline]
     pub(crate) fn to_cluster(&self, number: u64) -> u64 {
-        rotate(number, COUNT - self.offset())
+        rotate(number, ROTATED_COUNT - self.offset())
     }
 
-    /// Reports whether this process can't have got the number for this handle from the module.
+    /// Returns whether handles differ in each process, and `handle` can't have been issued to this process.
+    /// `handle` is the result of [`Self::to_cluster`].
     pub(crate) fn is_foreign(&self, handle: Handle) -> bool {
-        let is_per_process = self.offset() != 0 && self.after_fault.load(Ordering::Relaxed) == 0;
+        let is_per_process = self.offset() != 0 && self.fault_offset.load(Ordering::Relaxed) == 0;
         is_per_process && is_implausible(handle)
     }
 
-    /// Reports whether a fault plan has changed the handles, and this handle is none of the new ones.
+    /// Returns whether a fault plan has changed the offset, and `handle` can't have been issued since then.
+    /// `handle` is the result of [`Self::to_cluster`].
     pub(crate) fn is_outdated(&self, handle: Handle) -> bool {
-        self.after_fault.load(Ordering::Relaxed) != 0 && is_implausible(handle)
+        self.fault_offset.load(Ordering::Relaxed) != 0 && is_implausible(handle)
     }
 
     fn offset(&self) -> u64 {
@@ -82,23 +86,32 @@ impl HandleRotation {
 }
 
 fn is_implausible(handle: Handle) -> bool {
-    (PLAUSIBLE..ROTATED.end).contains(&handle.0)
+    (MAX_PLAUSIBLE_HANDLE..ROTATED.end).contains(&handle.0)
 }
 
 fn rotate(number: u64, offset: u64) -> u64 {
-    if ROTATED.contains(&number) { (number - ROTATED.start + offset) % COUNT + ROTATED.start } else { number }
+    if ROTATED.contains(&number) {
+        (number - ROTATED.start + offset) % ROTATED_COUNT + ROTATED.start
+    } else {
+        number
+    }
 }
 
-/// Returns the offset, which outlasts `C_Finalize`. It's no `OnceLock`, since a fork could copy one that is
-/// locked.
-fn offset_of_process() -> u64 {
+/// Returns the random offset of this process, which outlasts `C_Finalize`.
+fn process_offset() -> u64 {
+    // This isn't a `OnceLock`, because a fork could copy the cell in the locked state and deadlock the child.
     static OFFSET: AtomicU64 = AtomicU64::new(0);
-    let drawn = random_offset();
-    OFFSET.compare_exchange(0, drawn, Ordering::Relaxed, Ordering::Relaxed).err().unwrap_or(drawn)
+
+    let candidate = random_offset();
+    match OFFSET.compare_exchange(0, candidate, Ordering::Relaxed, Ordering::Relaxed) {
+        Ok(_) => candidate,
+        Err(existing) => existing,
+    }
 }
 
 fn random_offset() -> u64 {
-    PLAUSIBLE + RandomState::new().hash_one(std::process::id()) % (COUNT - 2 * PLAUSIBLE)
+    MAX_PLAUSIBLE_HANDLE
+        + RandomState::new().hash_one(std::process::id()) % (ROTATED_COUNT - 2 * MAX_PLAUSIBLE_HANDLE)
 }
 
 #[cfg(test)]
@@ -110,7 +123,7 @@ mod tests {
         let rotation = HandleRotation::for_slot(0);
         assert_eq!([rotation.to_application(7), rotation.to_cluster(7)], [7, 7]);
         rotation.set_per_process(true);
-        for handle in [1, 7, PLAUSIBLE, ROTATED.end - 1] {
+        for handle in [1, 7, MAX_PLAUSIBLE_HANDLE, ROTATED.end - 1] {
             let number = rotation.to_application(handle);
             assert!(number != handle && ROTATED.contains(&number));
             assert_eq!(rotation.for_forked_child().to_cluster(number), handle);

@@ -1,9 +1,9 @@
-//! Handles of 32 bits. Those of different objects often differ only in their upper half, so they can't be
-//! truncated.
+//! Maps the cluster's 64-bit object handles to 32-bit numbers for the application. Truncation wouldn't work,
+//! because the handles of different objects often differ only in their upper half.
 //!
-//! A handle below 2^31, which is that of a token object without a mark, stays as it is. Each other one gets a
-//! number from 2^31 on, which the process never uses again. An entry ends with its object, its session or its
-//! login.
+//! A handle below 2^31, which belongs to a token object without a logout mark, is its own number. Every other
+//! handle gets a table entry with a number from 2^31 up, which the process never reuses. The entry is removed
+//! when the object is destroyed, or when the session or login that it depends on ends.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::BuildHasherDefault;
@@ -16,21 +16,22 @@ use crate::abi::IS_NARROW;
 use crate::state;
 use crate::sync::{HandleHasher, read, write};
 
-/// The first number from a table.
-const FIRST: u64 = 1 << 31;
-/// The first number that isn't used. Applications take it for -1 or for `CK_UNAVAILABLE_INFORMATION`.
-const END: u64 = u32::MAX as u64;
-/// The upper half of the handle for a number without an entry. It's in the range of built-in objects, where
-/// no node has one, so the application gets the same error as for any other deleted object.
-const UNKNOWN: u64 = Handle::MAX_TOKEN & !END;
-/// The number of deleted objects that a table remembers.
-const RECENTLY_DELETED: usize = 256;
+/// The first number that a table assigns.
+const FIRST_NUMBER: u64 = 1 << 31;
+/// The exclusive end of the assigned numbers. Applications would treat `u32::MAX` as -1 or as
+/// `CK_UNAVAILABLE_INFORMATION`.
+const END_NUMBER: u64 = u32::MAX as u64;
+/// The upper half of the handle that stands for a number without an entry. Such a handle is in the range of
+/// built-in objects but belongs to none, so the application gets the same error as for any deleted object.
+const UNKNOWN_PREFIX: u64 = Handle::MAX_TOKEN & !END_NUMBER;
+/// The maximum number of recently deleted objects that a table keeps track of.
+const MAX_DELETED: usize = 256;
 
-/// The next number. All slots share it, and it outlasts `C_Finalize`, so that no old handle becomes valid
-/// again.
-static NEXT: AtomicU64 = AtomicU64::new(FIRST);
+/// The next number to assign. All slots share this counter and it outlasts `C_Finalize`, so that no old
+/// handle ever becomes valid again.
+static NEXT_NUMBER: AtomicU64 = AtomicU64::new(FIRST_NUMBER);
 
-/// The numbers of a slot's objects.
+/// The mapping between a slot's 64-bit object handles and the 32-bit numbers that the application uses.
 pub(crate) struct HandleTable {
     entries: RwLock<Entries>,
     next: &'static AtomicU64,
@@ -40,141 +41,155 @@ pub(crate) struct HandleTable {
 struct Entries {
     by_handle: HashMap<u64, Entry, BuildHasherDefault<HandleHasher>>,
     by_number: HashMap<u64, Handle, BuildHasherDefault<HandleHasher>>,
-    /// A search in another thread may have found these before they were deleted. Nothing would remove their
-    /// entries again.
+    /// Recently deleted objects, which must not get a new entry. A search in another thread may have found an
+    /// object just before its deletion, and nothing would ever remove the entry that the search inserts.
     deleted: VecDeque<Handle>,
 }
 
 #[derive(Clone, Copy)]
 struct Entry {
     number: u64,
-    /// The session of this process that the object ends with.
+    /// The session of this process that owns the object, if it's a session object.
     session: Option<u64>,
+    /// Whether a logout removes the entry.
     ends_with_login: bool,
 }
 
 impl Default for HandleTable {
     fn default() -> Self {
-        Self::new(&NEXT)
+        Self::new(&NEXT_NUMBER)
     }
 }
 
 impl HandleTable {
     /// Creates a table if `CK_ULONG` has 32 bits, or in portable mode.
     pub(crate) fn if_needed() -> Option<Self> {
-        (IS_NARROW || strongroom_os::is_portable()).then(Self::default)
+        if IS_NARROW || strongroom_os::is_portable() { Some(Self::default()) } else { None }
     }
 
     fn new(next: &'static AtomicU64) -> Self {
         Self { entries: RwLock::default(), next }
     }
 
-    /// Returns the object with a number from the application.
+    /// Returns the handle for a number from the application. For a number without an entry, returns a handle
+    /// that no object has, which [`is_unknown`] recognizes.
     pub(crate) fn object(&self, number: u64) -> Handle {
-        if number < FIRST {
+        if number < FIRST_NUMBER {
             return Handle(number);
         }
-        read(&self.entries).by_number.get(&number).copied().unwrap_or(Handle(UNKNOWN | number & END))
+
+        let handle = read(&self.entries).by_number.get(&number).copied();
+        handle.unwrap_or(Handle(UNKNOWN_PREFIX | (number & END_NUMBER)))
     }
 
-    /// Returns the number of an object. If its entry has ended since a node named it, the number is an
-    /// invalid one.
+    /// Returns the application's number for an object. If the object's entry has been removed since a node
+    /// returned the object, the result is a new number that refers to no object.
     ///
     /// # Errors
     ///
-    /// `HOST_MEMORY` if the process has used all numbers.
+    /// `CKR_HOST_MEMORY` if the process has used up all numbers.
     pub(crate) fn number(&self, object: Handle) -> Result<u64> {
-        if object.0 < FIRST {
+        if object.0 < FIRST_NUMBER {
             return Ok(object.0);
         }
-        let known = read(&self.entries).by_handle.get(&object.0).map(|entry| entry.number);
-        known.or_else(|| self.new_number()).ok_or_else(|| {
+
+        let assigned = read(&self.entries).by_handle.get(&object.0).map(|entry| entry.number);
+        assigned.or_else(|| self.new_number()).ok_or_else(|| {
             let message = "this process has used all object handles of 32 bits: restart it";
             Error::new(ReturnCode::HOST_MEMORY, message)
         })
     }
 
-    /// Gives an object a number, unless it has one. `session` is the session that has just created a session
-    /// object.
-    pub(crate) fn insert(&self, object: Handle, session: Option<u64>, ends_with_login: bool) {
-        if object.0 < FIRST || (session.is_none() && read(&self.entries).by_handle.contains_key(&object.0)) {
+    /// Assigns a number to an object, unless it has one. `creator` is set if that session has just created
+    /// the object as a session object.
+    pub(crate) fn insert(&self, object: Handle, creator: Option<u64>, ends_with_login: bool) {
+        if object.0 < FIRST_NUMBER {
             return;
         }
-        self.change(|entries| {
+        if creator.is_none() && read(&self.entries).by_handle.contains_key(&object.0) {
+            return;
+        }
+
+        self.update(|entries| {
             if let Some(entry) = entries.by_handle.get_mut(&object.0) {
-                // A search in another thread may have found the object first.
-                entry.session = session.or(entry.session);
-            } else if (session.is_some() || !entries.deleted.contains(&object))
-                && let Some(number) = self.new_number()
-            {
-                entries.by_handle.insert(object.0, Entry { number, session, ends_with_login });
+                // A search in another thread may have inserted the object before its creator could.
+                entry.session = creator.or(entry.session);
+                return;
+            }
+
+            let was_deleted = creator.is_none() && entries.deleted.contains(&object);
+            if !was_deleted && let Some(number) = self.new_number() {
+                entries.by_handle.insert(object.0, Entry { number, session: creator, ends_with_login });
                 entries.by_number.insert(number, object);
             }
         });
     }
 
-    /// Removes a deleted object.
+    /// Removes the entry of a destroyed object.
     pub(crate) fn remove(&self, object: Handle) {
-        self.change(|entries| {
+        self.update(|entries| {
             if let Some(entry) = entries.by_handle.remove(&object.0) {
                 entries.by_number.remove(&entry.number);
-                entries.note_deleted(object);
+                entries.record_deleted(object);
             }
         });
     }
 
-    /// Removes the objects that a session has created.
+    /// Removes the entries of the session objects that a closed session has created.
     pub(crate) fn end_session(&self, session: u64) {
-        self.change(|entries| {
+        self.update(|entries| {
             for object in entries.extract(|entry| entry.session == Some(session)) {
-                entries.note_deleted(object);
+                entries.record_deleted(object);
             }
         });
     }
 
-    /// Removes private session objects, and the handles with a mark.
+    /// Removes the entries that a logout invalidates: private session objects, and handles with a logout
+    /// mark.
     pub(crate) fn end_login(&self) {
-        self.change(|entries| drop(entries.extract(|entry| entry.ends_with_login)));
+        self.update(|entries| drop(entries.extract(|entry| entry.ends_with_login)));
     }
 
-    /// Returns the table for a forked child. The parent's session objects stay when the child closes their
-    /// session or logs out.
+    /// Copies the table for a forked child. The parent's session objects keep their entries when the child
+    /// closes their session or logs out, because they still belong to the parent.
     pub(crate) fn for_forked_child(&self) -> Self {
         let mut entries = self.entries.try_read().map(|entries| entries.clone()).unwrap_or_default();
         for entry in entries.by_handle.values_mut().filter(|entry| entry.session.is_some()) {
-            (entry.session, entry.ends_with_login) = (None, false);
+            entry.session = None;
+            entry.ends_with_login = false;
         }
         Self { entries: RwLock::new(entries), next: self.next }
     }
 
-    fn change(&self, change: impl FnOnce(&mut Entries)) {
+    fn update(&self, edit: impl FnOnce(&mut Entries)) {
         let _fork_guard = state::block_forks();
-        change(&mut write(&self.entries));
+        edit(&mut write(&self.entries));
     }
 
     fn new_number(&self) -> Option<u64> {
-        Some(self.next.fetch_add(1, Ordering::Relaxed)).filter(|number| *number < END)
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        if number < END_NUMBER { Some(number) } else { None }
     }
 }
 
 impl Entries {
-    /// Removes the entries that `has_ended` selects, and returns their objects.
+    /// Removes the entries for which `has_ended` returns true, and returns the handles of their objects.
     fn extract(&mut self, has_ended: impl Fn(&Entry) -> bool) -> Vec<Handle> {
         let ended = self.by_handle.extract_if(|_, entry| has_ended(entry));
         ended.filter_map(|(_, entry)| self.by_number.remove(&entry.number)).collect()
     }
 
-    fn note_deleted(&mut self, object: Handle) {
-        if self.deleted.len() == RECENTLY_DELETED {
+    fn record_deleted(&mut self, object: Handle) {
+        if self.deleted.len() == MAX_DELETED {
             self.deleted.pop_front();
         }
         self.deleted.push_back(object);
     }
 }
 
-/// Reports whether a handle stands for a number without an entry.
+/// Returns whether [`HandleTable::object`] has made up this handle for a number without an entry.
 pub(crate) fn is_unknown(handle: Handle) -> bool {
-    handle.0 & !END == UNKNOWN
+    handle.0 & !END_NUMBER == UNKNOWN_PREFIX
 }
 
 #[cfg(test)]
@@ -205,23 +220,24 @@ mod tests {
 
     #[test]
     fn handles_with_the_same_lower_half_get_different_numbers() {
-        let table = table_from(FIRST);
+        let table = table_from(FIRST_NUMBER);
         let objects =
-            [Handle(1), session_object(1), MARKED, Handle(Handle::FIRST_BUILT_IN | 1), Handle(FIRST)];
+            [Handle(1), session_object(1), MARKED, Handle(Handle::FIRST_BUILT_IN | 1), Handle(FIRST_NUMBER)];
         for _ in 0..2 {
             let numbers = objects.map(|object| added(&table, object, None, false));
-            assert_eq!(numbers, [1, FIRST, FIRST + 1, FIRST + 2, FIRST + 3]);
+            assert_eq!(numbers, [1, FIRST_NUMBER, FIRST_NUMBER + 1, FIRST_NUMBER + 2, FIRST_NUMBER + 3]);
             assert_eq!(numbers.map(|number| table.object(number)), objects);
         }
         assert!(!objects.into_iter().any(is_unknown));
-        for number in [FIRST + 4, END, 1 << 32 | 1, 1 << 32 | FIRST, session_object(1).0] {
+        for number in [FIRST_NUMBER + 4, END_NUMBER, 1 << 32 | 1, 1 << 32 | FIRST_NUMBER, session_object(1).0]
+        {
             assert!(is_unknown(table.object(number)), "{number:#x}");
         }
     }
 
     #[test]
     fn entries_end_with_their_object_session_or_login() {
-        let table = table_from(FIRST);
+        let table = table_from(FIRST_NUMBER);
         let numbers = [
             added(&table, session_object(1), Some(7), false),
             added(&table, session_object(2), Some(8), false),
@@ -241,7 +257,7 @@ mod tests {
 
     #[test]
     fn deleted_objects_leave_no_entries_and_no_number_returns() {
-        let table = table_from(FIRST);
+        let table = table_from(FIRST_NUMBER);
         let mut last = 0;
         for serial in 0..10_000 {
             let object = session_object(serial);
@@ -258,12 +274,12 @@ mod tests {
             assert!(is_unknown(table.object(number)) && is_unknown(table.object(last)));
         }
         assert_eq!(sizes(&table), [0, 0]);
-        assert_eq!(read(&table.entries).deleted.len(), RECENTLY_DELETED);
+        assert_eq!(read(&table.entries).deleted.len(), MAX_DELETED);
     }
 
     #[test]
     fn a_child_keeps_the_objects_of_an_inherited_session() {
-        let parent = table_from(FIRST);
+        let parent = table_from(FIRST_NUMBER);
         let inherited = added(&parent, session_object(1), Some(7), true);
         let child = parent.for_forked_child();
         let own = added(&child, session_object(2), Some(7), false);
@@ -275,11 +291,11 @@ mod tests {
 
     #[test]
     fn used_up_numbers_are_an_error() {
-        let table = table_from(END - 1);
-        assert_eq!(added(&table, session_object(1), Some(7), false), END - 1);
+        let table = table_from(END_NUMBER - 1);
+        assert_eq!(added(&table, session_object(1), Some(7), false), END_NUMBER - 1);
         table.insert(session_object(2), Some(7), false);
         assert_eq!(table.number(session_object(2)).unwrap_err().code, ReturnCode::HOST_MEMORY);
-        assert_eq!(table.number(session_object(1)).unwrap(), END - 1);
+        assert_eq!(table.number(session_object(1)).unwrap(), END_NUMBER - 1);
         assert_eq!(table.number(Handle(5)).unwrap(), 5);
     }
 }

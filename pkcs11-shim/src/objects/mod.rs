@@ -1,4 +1,4 @@
-//! The functions behind the entry points for objects.
+//! The PKCS#11 functions that create, copy, change, read, find and destroy objects.
 
 mod points;
 mod read;
@@ -17,7 +17,7 @@ use crate::session::Session;
 pub(crate) use read::get_attributes;
 pub(crate) use search::{Search, find, find_final, find_init};
 
-/// `C_CreateObject`.
+/// Implements `C_CreateObject`.
 pub(crate) fn create(
     session: &Session,
     template: Template<'_>,
@@ -26,10 +26,11 @@ pub(crate) fn create(
     object.check_not_null()?;
     let template = template.attributes()?;
     session.check_can_create(&template)?;
+
     put_object(session, session.call(Route::Any, &Request::Create { template }), &object)
 }
 
-/// `C_CopyObject`.
+/// Implements `C_CopyObject`.
 pub(crate) fn copy(
     session: &Session,
     source: CK_OBJECT_HANDLE,
@@ -37,81 +38,89 @@ pub(crate) fn copy(
     object: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     object.check_not_null()?;
-    let handle = existing(session, source)?;
+    let handle = resolve_object(session, source)?;
     let mut template = template.attributes()?;
-    // Set explicitly, so that the client sends the request to the node with the session's other objects.
+
+    // The client routes by `CKA_TOKEN`: a new session object must go to the node that has the session's other
+    // objects. So the attribute is set explicitly if the copy inherits it.
     if !template.contains(AttributeType::TOKEN) {
         template.set(AttributeType::TOKEN, is_token_object(handle));
     }
     session.check_can_create(&template)?;
+
     put_object(session, session.call(Route::Of(handle), &Request::Copy { handle, template }), &object)
 }
 
-/// `C_DestroyObject`.
+/// Implements `C_DestroyObject`.
 pub(crate) fn destroy(session: &Session, object: CK_OBJECT_HANDLE) -> Result<()> {
-    let handle = existing(session, object)?;
+    let handle = resolve_object(session, object)?;
     session.check_can_change(is_token_object(handle))?;
-    ask(session, handle, &Request::Destroy { handle })?;
+
+    send_for_object(session, handle, &Request::Destroy { handle })?;
     session.slot().remove_destroyed_object(handle);
     Ok(())
 }
 
-/// `C_GetObjectSize`.
+/// Implements `C_GetObjectSize`.
 pub(crate) fn size(session: &Session, object: CK_OBJECT_HANDLE, size: OutPtr<CK_ULONG>) -> Result<()> {
     size.check_not_null()?;
-    let handle = existing(session, object)?;
-    let bytes = ask(session, handle, &Request::ObjectSize { handle })?.into_size()?;
+    let handle = resolve_object(session, object)?;
+
+    let bytes = send_for_object(session, handle, &Request::ObjectSize { handle })?.into_size()?;
     size.put(narrow(bytes)?)
 }
 
-/// `C_SetAttributeValue`.
+/// Implements `C_SetAttributeValue`.
 pub(crate) fn set_attributes(
     session: &Session,
     object: CK_OBJECT_HANDLE,
     template: Template<'_>,
 ) -> Result<()> {
-    let handle = existing(session, object)?;
+    let handle = resolve_object(session, object)?;
     let template = template.attributes()?;
     session.check_can_change(is_token_object(handle) || template.bool(AttributeType::TOKEN) == Some(true))?;
+
     session.slot().evict_object(handle);
-    ask(session, handle, &Request::SetAttributes { handle, template })?;
-    // Another thread may have cached the old values in the meantime.
+    send_for_object(session, handle, &Request::SetAttributes { handle, template })?;
+    // Another thread may have cached the old attributes again while the request was in flight.
     session.slot().evict_object(handle);
     Ok(())
 }
 
-/// Asks a node for an object's class.
+/// Requests an object's class from a node.
 pub(crate) fn class(session: &Session, object: CK_OBJECT_HANDLE) -> Result<ObjectClass> {
-    let handle = existing(session, object)?;
-    Ok(ask(session, handle, &Request::Object { handle })?.into_object()?.class)
+    let handle = resolve_object(session, object)?;
+    Ok(send_for_object(session, handle, &Request::Object { handle })?.into_object()?.class)
 }
 
-/// Reports whether a handle is that of a token object. One that the table doesn't have was probably a session object's.
+/// Returns whether a handle refers to a token object. A handle that is missing from the handle table probably
+/// belonged to a session object, and is treated as one.
 fn is_token_object(handle: Handle) -> bool {
     handle.location() == ObjectLocation::Cluster && !is_unknown(handle)
 }
 
-/// Writes the handle of a new object.
+/// Writes the handle of a newly created object to the application's pointer.
 fn put_object(session: &Session, result: Result<Response>, object: &OutPtr<CK_OBJECT_HANDLE>) -> Result<()> {
-    let info = result.map_err(object_error)?.into_object()?;
+    let info = result.map_err(to_object_error)?.into_object()?;
     object.put(session.slot().application_handle(info.handle)?)
 }
 
-/// Sends a request about an object.
-fn ask(session: &Session, handle: Handle, request: &Request) -> Result<Response> {
-    session.call(Route::Of(handle), request).map_err(object_error)
+/// Sends a request about an object to a node that has the object.
+fn send_for_object(session: &Session, handle: Handle, request: &Request) -> Result<Response> {
+    session.call(Route::Of(handle), request).map_err(to_object_error)
 }
 
-/// Converts an error for a missing key: functions for objects have another code for that.
-fn object_error(error: Error) -> Error {
+/// Replaces `CKR_KEY_HANDLE_INVALID` with `CKR_OBJECT_HANDLE_INVALID`, which the object functions must
+/// return.
+fn to_object_error(error: Error) -> Error {
     match error.code {
         ReturnCode::KEY_HANDLE_INVALID => Error { code: ReturnCode::OBJECT_HANDLE_INVALID, ..error },
         _ => error,
     }
 }
 
-/// Returns the object that the application means by a handle, which must not be 0.
-fn existing(session: &Session, handle: CK_OBJECT_HANDLE) -> Result<Handle> {
+/// Resolves an object handle from the application, and rejects `CK_INVALID_HANDLE`.
+fn resolve_object(session: &Session, handle: CK_OBJECT_HANDLE) -> Result<Handle> {
     if handle == 0 {
         return Err(Error::new(ReturnCode::OBJECT_HANDLE_INVALID, "0 isn't a valid object handle"));
     }

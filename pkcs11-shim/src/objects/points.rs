@@ -1,5 +1,6 @@
-//! `CKA_EC_POINT` of keys on Edwards and Montgomery curves, for clients that can read only one of its two forms. PKCS#11 3.2 has the
-//! key's bytes (section 6.3). SoftHSM has them in a DER OCTET STRING.
+//! Converts `CKA_EC_POINT` of Edwards and Montgomery keys, for clients that understand only one encoding.
+//!
+//! PKCS#11 3.2 (section 6.3) specifies the key's raw bytes, whereas SoftHSM wraps them in a DER OCTET STRING.
 
 use strongroom_client::EcPoint;
 use strongroom_model::{AttributeType, Handle, KeyType, Value};
@@ -8,18 +9,19 @@ use strongroom_wire::AttributeResult;
 
 use crate::slot::Slot;
 
-/// Converts the point among a key's attributes if `client.toml` asks for one form.
-pub(super) fn convert(slot: &Slot, handle: Handle, answers: &mut [(AttributeType, AttributeResult)]) {
+/// Re-encodes the `CKA_EC_POINT` among a key's attributes, if `client.toml` sets the option `ec_point`.
+pub(super) fn convert(slot: &Slot, handle: Handle, results: &mut [(AttributeType, AttributeResult)]) {
     let Some(form) = slot.existing_client().and_then(|client| client.config().ec_point) else { return };
-    let point = answers.iter_mut().find(|(kind, _)| *kind == AttributeType::EC_POINT);
+    let point = results.iter_mut().find(|(kind, _)| *kind == AttributeType::EC_POINT);
     let Some((_, AttributeResult::Value(Value::Bytes(point)))) = point else { return };
+
     let key_type = slot.key_info(handle).ok().and_then(|info| info.key_type);
     if matches!(key_type, Some(KeyType::EcEdwards | KeyType::EcMontgomery)) {
-        *point = converted(form, point).into();
+        *point = encode(form, point).into();
     }
 }
 
-fn converted(form: EcPoint, point: &[u8]) -> Vec<u8> {
+fn encode(form: EcPoint, point: &[u8]) -> Vec<u8> {
     let form = match form {
         EcPoint::Raw => Word::RawPoint,
         EcPoint::Der => Word::DerPoint,
@@ -41,8 +43,8 @@ mod tests {
             let raw = vec![OCTET_STRING; usize::from(len)];
             let der = [&[OCTET_STRING, len], &raw[..]].concat();
             for point in [&raw, &der] {
-                assert_eq!(converted(EcPoint::Raw, point), raw);
-                assert_eq!(converted(EcPoint::Der, point), der);
+                assert_eq!(encode(EcPoint::Raw, point), raw);
+                assert_eq!(encode(EcPoint::Der, point), der);
             }
         }
     }

@@ -1,25 +1,29 @@
-//! `C_GetAttributeValue`: one request for the whole template. Nothing is cached, because another process can
-//! change or destroy the object between two calls.
+//! `C_GetAttributeValue`, which reads all attributes of a template with one request.
+//!
+//! Attribute values aren't cached, because another process can change or destroy the object between two
+//! calls.
 
 use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::{AttributeType, Error, Handle, Result, ReturnCode};
 use strongroom_wire::{AttributeResult, Request, Response, UnexpectedResponse};
 
-use super::{ask, existing, points};
+use super::{points, resolve_object, send_for_object};
 use crate::abi::template::AttributeQuery;
 use crate::session::Session;
 
 /// The results for the attributes of one call, sorted by type.
 struct AttributeResults(Vec<(AttributeType, AttributeResult)>);
 
-/// `C_GetAttributeValue`.
+/// Implements `C_GetAttributeValue`.
 pub(crate) fn get_attributes(
     session: &Session,
     object: CK_OBJECT_HANDLE,
     query: AttributeQuery,
 ) -> Result<()> {
-    let handle = existing(session, object)?;
+    let handle = resolve_object(session, object)?;
+
     let mut types = query.types()?;
+    // `DIGESTED_VALUE` can reveal a sensitive key. Only `C_DigestKey` may read it, never the application.
     types.retain(|kind| *kind != AttributeType::DIGESTED_VALUE);
     types.sort_unstable();
     types.dedup();
@@ -29,10 +33,11 @@ pub(crate) fn get_attributes(
 }
 
 impl AttributeResults {
-    /// Reads attributes from a node. `types` must be sorted.
+    /// Requests the attributes from a node. `types` must be sorted, so that [`Self::get`] can search the
+    /// results.
     fn read(session: &Session, handle: Handle, types: Vec<AttributeType>) -> Result<Self> {
         let request = Request::GetAttributes { handle, types };
-        let response = ask(session, handle, &request)?;
+        let response = send_for_object(session, handle, &request)?;
 
         match (request, response) {
             (Request::GetAttributes { types, .. }, Response::Answers(results))
@@ -51,7 +56,8 @@ impl AttributeResults {
         Some(&self.0[at].1)
     }
 
-    /// Lets the device name the first attribute that has caused an error.
+    /// Replaces an error about a sensitive or invalid attribute with the device's error for the first such
+    /// attribute, which may name the attribute.
     fn explain(&self, session: &Session, error: Error) -> Error {
         let cause = match error.code {
             ReturnCode::ATTRIBUTE_SENSITIVE => AttributeResult::Sensitive,

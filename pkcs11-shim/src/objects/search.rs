@@ -1,10 +1,11 @@
-//! `C_FindObjects` and the functions around it.
+//! Object searches: `C_FindObjectsInit`, `C_FindObjects` and `C_FindObjectsFinal`.
 
 use std::collections::VecDeque;
 
 use cryptoki_sys::{CK_OBJECT_HANDLE, CK_ULONG};
-use strongroom_client::{Patience, SendOptions};
+use strongroom_client::{Patience, Route, SendOptions};
 use strongroom_model::{Error, Handle, Profile, Result, ReturnCode, Role, UnusualAnswer};
+use strongroom_wire::{Request, Response};
 
 use crate::abi::template::Template;
 use crate::abi::{OutPtr, narrow, to_usize};
@@ -13,114 +14,140 @@ use crate::session::Session;
 use crate::sync::lock;
 use crate::watched;
 
-/// The most objects of one answer that are cached. An application that finds many seldom uses them all.
-const REMEMBERED: usize = 64;
+/// The maximum number of objects that are cached from one response. An application that finds many objects
+/// rarely uses them all.
+const MAX_CACHED_OBJECTS: usize = 64;
 
-/// An active search.
+/// A search that `C_FindObjectsInit` has started.
 pub(crate) struct Search {
-    /// The found objects that the application hasn't got yet.
+    /// The objects that nodes have returned, and that the application hasn't received yet.
     found: VecDeque<Handle>,
-    /// The searches for the other objects.
-    rest: Vec<strongroom_client::Search>,
+    /// The searches on the nodes. A device may turn the application's template into several templates.
+    node_searches: Vec<strongroom_client::Search>,
 }
 
-/// `C_FindObjectsInit`: asks the first node.
+/// Implements `C_FindObjectsInit`, and fetches the first results.
 pub(crate) fn find_init(session: &Session, template: Template<'_>) -> Result<()> {
-    let mut current = lock(&session.search);
-    if current.is_some() {
+    let mut active_search = lock(&session.search);
+    if active_search.is_some() {
         let message = "another search is active; end it with C_FindObjectsFinal";
         return Err(Error::new(ReturnCode::OPERATION_ACTIVE, message));
     }
 
-    let templates =
-        template.search_criteria()?.map(|wanted| session.device().searches(wanted)).unwrap_or_default();
-    let rest =
+    let templates = match template.search_criteria()? {
+        Some(criteria) => session.device().searches(criteria),
+        None => Vec::new(),
+    };
+    let node_searches =
         templates.into_iter().map(|template| strongroom_client::Search::new(session.client(), template));
-    let mut search = Search { found: VecDeque::new(), rest: rest.collect() };
-    search.ask(session)?;
-    *current = Some(search);
+
+    let mut search = Search { found: VecDeque::new(), node_searches: node_searches.collect() };
+    search.fetch_more(session)?;
+    *active_search = Some(search);
     Ok(())
 }
 
-/// `C_FindObjects`. With some devices, a NULL array asks how many objects there are, and the search stays
-/// where it is.
+/// Implements `C_FindObjects`. With some devices, a NULL array only requests the number of objects, and
+/// doesn't advance the search.
 pub(crate) fn find(
     session: &Session,
     objects: OutPtr<CK_OBJECT_HANDLE>,
-    room: CK_ULONG,
+    capacity: CK_ULONG,
     count: OutPtr<CK_ULONG>,
 ) -> Result<()> {
     count.check_not_null()?;
-    let counts = objects.is_null() && session.device().counts_found_objects();
-    if room > 0 && !counts {
+    let is_count_query = objects.is_null() && session.device().counts_found_objects();
+    if capacity > 0 && !is_count_query {
         objects.check_not_null()?;
     }
-    let mut search = lock(&session.search);
-    let search = search.as_mut().ok_or_else(no_search)?;
-    let room = to_usize(room);
-    if counts {
-        while search.found.len() < room && search.has_more() {
-            search.ask(session)?;
-        }
-        return count.put(narrow(search.found.len().min(room))?);
+
+    let mut active_search = lock(&session.search);
+    let search = active_search.as_mut().ok_or_else(no_active_search)?;
+    let capacity = to_usize(capacity);
+    if is_count_query {
+        return count.put(narrow(search.count_up_to(session, capacity)?)?);
     }
 
-    let room = if watched::plan_demands(UnusualAnswer::ShortPage) { room.min(1) } else { room };
-    let mut batch: Vec<CK_OBJECT_HANDLE> = Vec::new();
-    while batch.len() < room && (!search.found.is_empty() || search.has_more()) {
-        if search.found.is_empty() {
-            search.ask(session)?;
-        }
-        let taken = search.found.len().min(room - batch.len());
-        for object in search.found.drain(..taken) {
-            batch.push(session.slot().application_handle(object)?);
-        }
+    let limit = if watched::plan_demands(UnusualAnswer::ShortPage) { capacity.min(1) } else { capacity };
+    let handles = search.take_up_to(session, limit)?;
+    if !handles.is_empty() {
+        objects.put_all(&handles)?;
     }
-    if !batch.is_empty() {
-        objects.put_all(&batch)?;
-    }
-    count.put(narrow(batch.len())?)
+    count.put(narrow(handles.len())?)
 }
 
-/// `C_FindObjectsFinal`.
+/// Implements `C_FindObjectsFinal`.
 pub(crate) fn find_final(session: &Session) -> Result<()> {
-    lock(&session.search).take().map(drop).ok_or_else(no_search)
+    lock(&session.search).take().map(drop).ok_or_else(no_active_search)
 }
 
 impl Search {
-    fn has_more(&self) -> bool {
-        self.rest.iter().any(strongroom_client::Search::has_more)
+    /// Returns the number of remaining objects, but at most `limit`, without consuming them.
+    fn count_up_to(&mut self, session: &Session, limit: usize) -> Result<usize> {
+        while self.found.len() < limit && self.can_fetch_more() {
+            self.fetch_more(session)?;
+        }
+        Ok(self.found.len().min(limit))
     }
 
-    /// Asks the next node, if there is one.
-    fn ask(&mut self, session: &Session) -> Result<()> {
-        let Some(rest) = self.rest.iter_mut().find(|rest| rest.has_more()) else { return Ok(()) };
-        let mut objects = rest.ask(|request, route, patience| {
-            if patience == Patience::Reconnect {
-                return session.call(route, request);
+    /// Consumes up to `limit` objects, and returns the application's handles for them.
+    fn take_up_to(&mut self, session: &Session, limit: usize) -> Result<Vec<CK_OBJECT_HANDLE>> {
+        let mut handles = Vec::new();
+        while handles.len() < limit && (!self.found.is_empty() || self.can_fetch_more()) {
+            if self.found.is_empty() {
+                self.fetch_more(session)?;
             }
-            let options =
-                SendOptions { route, session: session.handle(), patience, ..SendOptions::default() };
-            let answer = session.client().send(request, options)?;
-            call_details::record_request(session, request, &[], Some(&answer));
-            Ok(answer.response)
-        })?;
-        // An SO has access to public objects only (PKCS#11 usage guide, "Read/write session states"). Nodes
-        // show officers more, for `strongroom key`.
-        if session.slot().role() == Some(Role::Admin)
-            && session.slot().profile_settings().profile == Profile::Standard
-        {
+
+            let count = self.found.len().min(limit - handles.len());
+            for object in self.found.drain(..count) {
+                handles.push(session.slot().application_handle(object)?);
+            }
+        }
+        Ok(handles)
+    }
+
+    fn can_fetch_more(&self) -> bool {
+        self.node_searches.iter().any(strongroom_client::Search::has_more)
+    }
+
+    /// Requests the next results from a node, if any are left, and appends them to `found`.
+    fn fetch_more(&mut self, session: &Session) -> Result<()> {
+        let Some(search) = self.node_searches.iter_mut().find(|search| search.has_more()) else {
+            return Ok(());
+        };
+        let mut objects = search.ask(|request, route, retry| send_search(session, request, route, retry))?;
+
+        // A security officer may see only public objects (PKCS#11 usage guide, "Read/write session states").
+        // Nodes also show private objects to officers, because `strongroom key` needs them.
+        let slot = session.slot();
+        if slot.role() == Some(Role::Admin) && slot.profile_settings().profile == Profile::Standard {
             objects.retain(|object| !object.private);
         }
-        objects.iter_mut().for_each(|object| session.slot().register_object(object, None));
+
+        for object in &mut objects {
+            slot.register_object(object, None);
+        }
         self.found.extend(objects.iter().map(|object| object.handle));
-        for object in objects.into_iter().take(REMEMBERED) {
-            session.slot().cache_object(object);
+        for object in objects.into_iter().take(MAX_CACHED_OBJECTS) {
+            slot.cache_object(object);
         }
         Ok(())
     }
 }
 
-fn no_search() -> Error {
+/// Sends one request of a search. [`Session::call`] always waits for a reconnect, so a request that must not
+/// wait goes directly to the client.
+fn send_search(session: &Session, request: &Request, route: Route, retry: Patience) -> Result<Response> {
+    if retry == Patience::Reconnect {
+        return session.call(route, request);
+    }
+
+    let options = SendOptions { route, session: session.handle(), patience: retry, ..SendOptions::default() };
+    let reply = session.client().send(request, options)?;
+    call_details::record_request(session, request, &[], Some(&reply));
+    Ok(reply.response)
+}
+
+fn no_active_search() -> Error {
     Error::new(ReturnCode::OPERATION_NOT_INITIALIZED, "no search is active; begin one with C_FindObjectsInit")
 }

@@ -1,4 +1,4 @@
-//! `C_WaitForSlotEvent`. A slot has an event if its cluster stops, comes back, or is replaced by another one.
+//! `C_WaitForSlotEvent`. A slot has an event when its cluster stops, comes back, or is replaced by another.
 
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -14,81 +14,94 @@ use crate::slot::Slot;
 use crate::sync::lock;
 use crate::{state, token_directory};
 
-/// The time between two requests to the clusters.
-const INTERVAL: Duration = Duration::from_millis(250);
-/// The time between two checks whether the application has finalised the module.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// The time between two polls of the clusters.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The time between two checks whether another thread has called `C_Finalize`.
+const FINALIZE_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The presence of a slot's cluster that the application knows.
+/// The presence of a slot's token as the application last saw it, or `None` before the first look.
 #[derive(Default)]
-pub(crate) struct ReportedPresence(Mutex<Option<Presence>>);
+pub(super) struct ReportedPresence(Mutex<Option<Presence>>);
 
-/// The serial number of the slot's cluster; `None` if no node can be reached.
+/// The serial number of the slot's cluster, or `None` if no node can be reached.
 type Presence = Option<Arc<str>>;
 
-/// `C_WaitForSlotEvent` (PKCS#11 3.2, section 5.5). If it blocks, it returns at the next event or after
-/// `C_Finalize`. The module has no threads, so the calling thread polls the clusters.
+/// Implements `C_WaitForSlotEvent` (PKCS#11 3.2, section 5.5).
+///
+/// A blocking call returns at the next event or after `C_Finalize`. The module has no threads of its own, so
+/// the calling thread polls the clusters.
 pub(crate) fn wait(
     module: &Module,
     call: &Call<'_>,
     output: OutPtr<CK_SLOT_ID>,
-    reserved: bool,
+    has_reserved: bool,
 ) -> Result<()> {
-    token_directory::check_blocking_wait(call.flags() & CKF_DONT_BLOCK == 0)?;
-    if reserved {
+    let is_blocking = call.flags() & CKF_DONT_BLOCK == 0;
+    token_directory::check_blocking_wait(is_blocking)?;
+    if has_reserved {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pReserved must be NULL"));
     }
-    // SoftHSM has no events, and ignores the pointer.
-    if !(leniency::is_enabled() && call.flags() & CKF_DONT_BLOCK != 0) {
+    // In SoftHSM mode, a non-blocking call may pass NULL, because SoftHSM has no events and ignores `pSlot`.
+    if is_blocking || !leniency::is_enabled() {
         output.check_not_null()?;
     }
+
     loop {
-        if let Some(slot) =
-            module.slots().iter().find(|slot| !slot.is_always_present() && slot.reported.update(slot))
-        {
+        if let Some(slot) = find_event(module) {
             return output.put(narrow(slot.id())?);
         }
-        // A device may lack the function. A slot without a cluster may still get one of another profile.
-        let lacking = |slot: &Arc<Slot>| slot.device().check(call, Target { slot, session: None }).err();
-        if let Some(error) = all_err(module.slots(), lacking) {
+        if let Some(error) = error_of_all_devices(module, call) {
             return Err(error);
         }
-        if call.flags() & CKF_DONT_BLOCK != 0 {
+        if !is_blocking {
             return Err(ReturnCode::NO_EVENT.into());
         }
-        let asked = Instant::now();
-        while asked.elapsed() < INTERVAL {
-            if !state::module().is_ok_and(|current| std::ptr::eq::<Module>(&**current, module)) {
-                return Err(ReturnCode::CRYPTOKI_NOT_INITIALIZED.into());
-            }
-            thread::sleep(CHECK_INTERVAL);
-        }
+        sleep_until_next_poll(module)?;
     }
 }
 
-/// Returns an error if each slot has one.
-fn all_err(slots: &[Arc<Slot>], error: impl Fn(&Arc<Slot>) -> Option<Error>) -> Option<Error> {
-    slots.iter().map(error).reduce(Option::and).flatten()
+/// Polls the clusters, and returns the first slot whose token has changed since the application last saw it.
+fn find_event(module: &Module) -> Option<&Arc<Slot>> {
+    module.slots().iter().find(|slot| !slot.is_always_present() && slot.reported_presence.update(slot))
+}
+
+/// Returns an error if the devices of all slots reject the call, because they don't have the function.
+///
+/// The result can change between polls: a slot without a cluster may get a cluster with another profile.
+fn error_of_all_devices(module: &Module, call: &Call<'_>) -> Option<Error> {
+    let errors =
+        module.slots().iter().map(|slot| slot.device().check(call, Target { slot, session: None }).err());
+    errors.reduce(Option::and).flatten()
+}
+
+/// Sleeps for [`POLL_INTERVAL`], or fails as soon as another thread has finalized `module`.
+fn sleep_until_next_poll(module: &Module) -> Result<()> {
+    let start = Instant::now();
+    while start.elapsed() < POLL_INTERVAL {
+        let is_current = state::module().is_ok_and(|current| std::ptr::eq::<Module>(&**current, module));
+        if !is_current {
+            return Err(ReturnCode::CRYPTOKI_NOT_INITIALIZED.into());
+        }
+        thread::sleep(FINALIZE_CHECK_INTERVAL);
+    }
+    Ok(())
 }
 
 impl ReportedPresence {
-    /// Records the first known presence, which is no event.
-    pub(crate) fn record_first(&self, present: Presence) {
-        lock(&self.0).get_or_insert(present);
+    /// Records the presence unless one is recorded already. The first observation isn't an event.
+    pub(super) fn record_first(&self, presence: Presence) {
+        lock(&self.0).get_or_insert(presence);
     }
 
-    /// Records the current presence. Returns whether it has changed.
+    /// Probes the slot's cluster and records its presence. Returns whether the presence has changed.
     fn update(&self, slot: &Slot) -> bool {
-        let present = slot.probe_serial();
-        let mut reported = lock(&self.0);
-        match reported.replace(present.clone()) {
-            Some(before) => before != present,
-            None => false,
-        }
+        let presence = slot.probe_serial();
+        let previous = lock(&self.0).replace(presence.clone());
+        previous.is_some_and(|previous| previous != presence)
     }
 
-    /// Returns the state for a forked child.
-    pub(crate) fn for_forked_child(&self) -> Self {
+    /// Copies the recorded presence for a forked child, unless it was locked during the fork.
+    pub(super) fn for_forked_child(&self) -> Self {
         Self(Mutex::new(self.0.try_lock().ok().and_then(|reported| reported.clone())))
     }
 }

@@ -1,4 +1,4 @@
-//! The functions behind the entry points for slots, tokens and mechanisms.
+//! The PKCS#11 functions that list and describe slots, tokens and mechanisms.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ const VERSION: CK_VERSION = CK_VERSION {
     minor: decimal(env!("CARGO_PKG_VERSION_MINOR")),
 };
 
-/// Returns Strongroom's own result of `C_GetInfo`.
+/// Returns the result of `C_GetInfo` for a module that imitates no other library.
 pub(crate) fn library_info(cryptoki: CK_VERSION) -> CK_INFO {
     CK_INFO {
         cryptokiVersion: cryptoki,
@@ -38,45 +38,49 @@ pub(crate) fn library_info(cryptoki: CK_VERSION) -> CK_INFO {
     }
 }
 
-/// `C_GetSlotList`.
-pub(crate) fn slot_list(module: &Module, present: bool, list: OutList<CK_SLOT_ID>) -> Result<()> {
+/// Implements `C_GetSlotList`.
+pub(crate) fn slot_list(module: &Module, only_with_token: bool, list: OutList<CK_SLOT_ID>) -> Result<()> {
     list.check_not_null()?;
     if list.is_count_query() {
         module.add_spare_slot();
     }
 
-    let mut ids =
-        if watched::plan_demands(UnusualAnswer::OtherSlot) { other_slots::list(present) } else { Vec::new() };
-    for slot in module.slots().iter().filter(|slot| !present || slot.is_present()) {
-        ids.push(narrow(slot.id())?);
+    let mut ids = Vec::new();
+    if watched::plan_demands(UnusualAnswer::OtherSlot) {
+        ids = other_slots::list(only_with_token);
+    }
+    for slot in module.slots() {
+        if !only_with_token || slot.is_present() {
+            ids.push(narrow(slot.id())?);
+        }
     }
     list.fill(&ids)
 }
 
-/// `C_GetSlotInfo`.
+/// Implements `C_GetSlotInfo`.
 pub(crate) fn slot_info(module: &Module, slot: CK_SLOT_ID, info: OutPtr<CK_SLOT_INFO>) -> Result<()> {
     info.check_not_null()?;
-    if let Some(other) = OtherSlot::from_id(slot) {
-        return info.put(other.info());
+    if let Some(other_slot) = OtherSlot::from_id(slot) {
+        return info.put(other_slot.info());
     }
     let slot = module.slot(slot)?;
 
-    // By the standard, a slot without CKF_REMOVABLE_DEVICE always has its token. Some applications poll slots with
-    // that flag, so it's set only while the token is absent.
+    // The standard says that a slot without `CKF_REMOVABLE_DEVICE` always has a token. Some applications poll
+    // the slots that have this flag, so it's set only while the token is absent.
     let presence = if slot.is_present() { CKF_TOKEN_PRESENT } else { CKF_REMOVABLE_DEVICE };
-    // Software isn't a hardware slot. The other profiles claim to be one.
+    // Only the `standard` profile reports a software slot. The other profiles claim to be hardware.
     let hardware = if slot.profile_settings().profile == Profile::Standard { 0 } else { CKF_HW_SLOT };
-    let mut described = CK_SLOT_INFO {
+    let mut description = CK_SLOT_INFO {
         slotDescription: padded(&slot.description()),
         flags: hardware | presence,
         ..base_slot_info()
     };
 
-    slot.device().describe_slot(module, slot, &mut described);
-    info.put(described)
+    slot.device().describe_slot(module, slot, &mut description);
+    info.put(description)
 }
 
-/// Returns what all slots have in common.
+/// Returns a `CK_SLOT_INFO` with the fields that are the same for all slots.
 pub(crate) fn base_slot_info() -> CK_SLOT_INFO {
     CK_SLOT_INFO {
         manufacturerID: padded(MANUFACTURER),
@@ -86,20 +90,21 @@ pub(crate) fn base_slot_info() -> CK_SLOT_INFO {
     }
 }
 
-/// `C_GetTokenInfo`.
+/// Implements `C_GetTokenInfo`.
 pub(crate) fn token_info(module: &Module, slot: CK_SLOT_ID, info: OutPtr<CK_TOKEN_INFO>) -> Result<()> {
     info.check_not_null()?;
-    if let Some(other) = OtherSlot::from_id(slot).and_then(OtherSlot::token_info) {
-        return info.put(other);
+    if let Some(other_token) = OtherSlot::from_id(slot).and_then(OtherSlot::token_info) {
+        return info.put(other_token);
     }
     let slot = module.slot(slot)?;
 
-    let mut described = if slot.directory.is_some() { token::info(slot)? } else { cluster_token(slot)? };
-    slot.device().describe_token(module, slot, &mut described);
-    info.put(described)
+    let mut description =
+        if slot.directory.is_some() { token::info(slot)? } else { cluster_token_info(slot)? };
+    slot.device().describe_token(module, slot, &mut description);
+    info.put(description)
 }
 
-fn cluster_token(slot: &Slot) -> Result<CK_TOKEN_INFO> {
+fn cluster_token_info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
     let cluster = slot.cluster_info()?;
     let (read_only, read_write) = slot.login_state.sessions();
     let limits = Limits::of(cluster.profile);
@@ -118,7 +123,7 @@ fn cluster_token(slot: &Slot) -> Result<CK_TOKEN_INFO> {
     })
 }
 
-/// Returns what all tokens have in common.
+/// Returns a `CK_TOKEN_INFO` with the defaults for all tokens.
 pub(crate) fn base_token_info() -> CK_TOKEN_INFO {
     CK_TOKEN_INFO {
         manufacturerID: padded(MANUFACTURER),
@@ -133,13 +138,13 @@ pub(crate) fn base_token_info() -> CK_TOKEN_INFO {
         ulFreePrivateMemory: CK_UNAVAILABLE_INFORMATION,
         hardwareVersion: VERSION,
         firmwareVersion: VERSION,
-        // There is no CKF_CLOCK_ON_TOKEN.
+        // The time is blank because the token doesn't set `CKF_CLOCK_ON_TOKEN`.
         utcTime: padded(""),
         ..CK_TOKEN_INFO::default()
     }
 }
 
-/// `C_GetMechanismList`.
+/// Implements `C_GetMechanismList`.
 pub(crate) fn mechanism_list(
     module: &Module,
     slot: CK_SLOT_ID,
@@ -154,7 +159,7 @@ pub(crate) fn mechanism_list(
     list.fill(&kinds)
 }
 
-/// `C_GetMechanismInfo`.
+/// Implements `C_GetMechanismInfo`.
 pub(crate) fn mechanism_info(
     module: &Module,
     slot: CK_SLOT_ID,
@@ -173,7 +178,8 @@ pub(crate) fn mechanism_info(
     })
 }
 
-/// Returns the slot whose mechanisms a slot has. A token of the same module has the same ones.
+/// Returns the slot to query for the mechanisms of slot `id`. The uninitialized token that a fault plan adds
+/// has no cluster, so it reports the mechanisms of the first slot.
 fn slot_for_mechanisms(module: &Module, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
     match (OtherSlot::from_id(id), module.slots().first()) {
         (Some(OtherSlot { has_token: true }), Some(first)) => Ok(first),
@@ -181,10 +187,10 @@ fn slot_for_mechanisms(module: &Module, id: CK_SLOT_ID) -> Result<&Arc<Slot>> {
     }
 }
 
-/// Returns the token's flags. Some applications decide by them which functions to call.
+/// Returns the token's flags, by which some applications decide which functions to call.
 fn token_flags(cluster: &ClusterInfo) -> CK_FLAGS {
     let flags = [
-        // Only the state of a digest can be saved, and restoring it needs no key.
+        // `CKF_RESTORE_KEY_NOT_NEEDED` holds because only the state of a digest can be saved.
         (true, CKF_RNG | CKF_LOGIN_REQUIRED | CKF_DUAL_CRYPTO_OPERATIONS | CKF_RESTORE_KEY_NOT_NEEDED),
         (cluster.initialized, CKF_TOKEN_INITIALIZED),
         (cluster.initialized && cluster.default_user.is_some(), CKF_USER_PIN_INITIALIZED),
@@ -192,21 +198,22 @@ fn token_flags(cluster: &ClusterInfo) -> CK_FLAGS {
         (cluster.default_user_final_try, CKF_USER_PIN_FINAL_TRY),
         (cluster.default_user_locked, CKF_USER_PIN_LOCKED),
     ];
-    flags.into_iter().filter(|(holds, _)| *holds).fold(0, |all, (_, flag)| all | flag)
+    flags.into_iter().filter(|(applies, _)| *applies).fold(0, |all, (_, flag)| all | flag)
 }
 
-/// Pads a text with spaces. A text that is too long is cut between two characters.
+/// Pads `text` with spaces to a fixed-size field. Longer text is truncated at a character boundary.
 pub(crate) fn padded<const N: usize>(text: &str) -> [u8; N] {
+    let len = text.floor_char_boundary(N);
     let mut field = [b' '; N];
-    let ends = text.char_indices().map(|(start, character)| start + character.len_utf8());
-    let len = ends.take_while(|end| *end <= N).last().unwrap_or(0);
     field[..len].copy_from_slice(&text.as_bytes()[..len]);
     field
 }
 
+/// Parses a decimal number at compile time.
 const fn decimal(digits: &str) -> u8 {
     let digits = digits.as_bytes();
-    let (mut number, mut at) = (0, 0);
+    let mut number = 0;
+    let mut at = 0;
     while at < digits.len() {
         number = number * 10 + (digits[at] - b'0');
         at += 1;

@@ -1,10 +1,14 @@
-//! The module's slots. Only in a token directory their number grows.
+//! The module's list of slots. The list grows only in SoftHSM mode, when `C_InitToken` uses up the spare
+//! slot.
 
 use std::sync::{Arc, OnceLock};
 
-use crate::slot::Slot;
+use super::Slot;
+use crate::state;
 
-/// A list that calls read without a lock. It grows by getting a longer successor, so references stay valid.
+/// An append-only list that readers access without a lock.
+///
+/// Appending links a longer copy of the list as its successor, so slices of the shorter list stay valid.
 pub(crate) struct SlotList {
     slots: Vec<Arc<Slot>>,
     successor: OnceLock<Box<Self>>,
@@ -15,19 +19,20 @@ impl SlotList {
         Self { slots, successor: OnceLock::new() }
     }
 
-    /// Returns the slots.
+    /// Returns all slots that have been added so far.
     pub(crate) fn get(&self) -> &[Arc<Slot>] {
         &self.newest().slots
     }
 
-    /// Appends the slot that `next` returns for the present ones, unless another thread is faster.
-    pub(crate) fn push_with(&self, next: impl FnOnce(&[Arc<Slot>]) -> Option<Slot>) {
+    /// Calls `next_slot` with the current slots, and appends the slot that it returns. If another thread
+    /// appends a slot in the meantime, the slot from `next_slot` is dropped.
+    pub(crate) fn push_with(&self, next_slot: impl FnOnce(&[Arc<Slot>]) -> Option<Slot>) {
         let newest = self.newest();
-        if let Some(slot) = next(&newest.slots) {
-            let slots = [&newest.slots[..], &[Arc::new(slot)]].concat();
-            let _fork_guard = crate::state::block_forks();
-            let _ = newest.successor.set(Box::new(Self::new(slots)));
-        }
+        let Some(slot) = next_slot(&newest.slots) else { return };
+        let slots = [&newest.slots[..], &[Arc::new(slot)]].concat();
+
+        let _fork_guard = state::block_forks();
+        let _ = newest.successor.set(Box::new(Self::new(slots)));
     }
 
     fn newest(&self) -> &Self {

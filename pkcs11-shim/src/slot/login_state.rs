@@ -1,4 +1,5 @@
-//! The sessions and the login of a slot.
+//! Counts a slot's sessions and records its login. They share a lock, because PKCS#11 forbids read-only
+//! sessions while the officer is logged in.
 
 use std::sync::Mutex;
 
@@ -7,10 +8,10 @@ use strongroom_model::{Error, Result, ReturnCode, Role, UserName};
 use crate::state;
 use crate::sync::lock;
 
-/// The user who is logged in. Without a name, it's the default user of the role.
+/// The role and name of a logged-in user. Without a name, the user is the role's default user.
 pub(crate) type User = (Role, Option<UserName>);
 
-/// The number of a slot's sessions, and its login.
+/// The number of a slot's open sessions, and the user who is logged in.
 #[derive(Default)]
 pub(crate) struct LoginState(Mutex<Counts>);
 
@@ -19,26 +20,32 @@ struct Counts {
     read_only: usize,
     read_write: usize,
     user: Option<User>,
-    /// True if the officer is logging in.
+    /// Whether the officer's login request is in flight.
     officer_login_pending: bool,
 }
 
 impl LoginState {
-    /// Counts a new session. `officer`: whether the officer is logged in. Hold [`state::block_forks`] meanwhile.
+    /// Adds a new session to the count. The caller must hold [`state::block_forks`].
     ///
     /// # Errors
     ///
-    /// `SESSION_COUNT` if there are `limit` sessions already; `SESSION_READ_WRITE_SO_EXISTS` for a read-only session
-    /// while the officer is logged in.
-    pub(crate) fn add_session(&self, read_write: bool, officer: bool, limit: usize) -> Result<()> {
+    /// `CKR_SESSION_COUNT` if `limit` sessions are open already. `CKR_SESSION_READ_WRITE_SO_EXISTS` for a
+    /// read-only session while the officer is logged in or is logging in.
+    pub(crate) fn add_session(
+        &self,
+        read_write: bool,
+        is_officer_logged_in: bool,
+        limit: usize,
+    ) -> Result<()> {
         let mut counts = lock(&self.0);
         if counts.read_only + counts.read_write >= limit {
             let message = format!("{limit} sessions are open, which is the maximum; close some");
             return Err(Error::new(ReturnCode::SESSION_COUNT, message));
         }
+
         if read_write {
             counts.read_write += 1;
-        } else if officer || counts.officer_login_pending {
+        } else if is_officer_logged_in || counts.officer_login_pending {
             let message = "while the officer is logged in, only read-write sessions can be opened";
             return Err(Error::new(ReturnCode::SESSION_READ_WRITE_SO_EXISTS, message));
         } else {
@@ -47,31 +54,32 @@ impl LoginState {
         Ok(())
     }
 
-    /// Removes a session from the count. Returns whether it was the last one and a user is logged in. Hold
-    /// [`state::block_forks`] meanwhile.
+    /// Removes a session from the count. Returns true if it was the last session and a user is still logged
+    /// in. The caller must hold [`state::block_forks`].
     pub(crate) fn remove_session(&self, read_write: bool) -> bool {
         let mut counts = lock(&self.0);
         let count = if read_write { &mut counts.read_write } else { &mut counts.read_only };
         *count = count.saturating_sub(1);
+
         counts.read_only + counts.read_write == 0 && counts.user.is_some()
     }
 
-    /// Returns the numbers of read-only and of read-write sessions.
+    /// Returns the number of read-only sessions and the number of read-write sessions.
     pub(crate) fn sessions(&self) -> (usize, usize) {
         let counts = lock(&self.0);
         (counts.read_only, counts.read_write)
     }
 
-    /// Returns the user who logged in and hasn't logged out.
+    /// Returns the user who has logged in and hasn't logged out.
     pub(crate) fn user(&self) -> Option<User> {
         lock(&self.0).user.clone()
     }
 
-    /// Prevents new read-only sessions while the officer logs in.
+    /// Rejects new read-only sessions until [`Self::set_user`] records the outcome of the officer's login.
     ///
     /// # Errors
     ///
-    /// `SESSION_READ_ONLY_EXISTS`.
+    /// `CKR_SESSION_READ_ONLY_EXISTS` if a read-only session is open.
     pub(crate) fn start_officer_login(&self) -> Result<()> {
         let _fork_guard = state::block_forks();
         let mut counts = lock(&self.0);
@@ -79,11 +87,12 @@ impl LoginState {
             let message = "the officer can't log in while read-only sessions are open";
             return Err(Error::new(ReturnCode::SESSION_READ_ONLY_EXISTS, message));
         }
+
         counts.officer_login_pending = true;
         Ok(())
     }
 
-    /// Records the user who is logged in.
+    /// Records a login, or a logout or failed login if `user` is `None`.
     pub(crate) fn set_user(&self, user: Option<User>) {
         let _fork_guard = state::block_forks();
         let mut counts = lock(&self.0);
@@ -91,7 +100,8 @@ impl LoginState {
         counts.officer_login_pending = false;
     }
 
-    /// Returns the state for a forked child. The child counts its sessions itself.
+    /// Copies the login for a forked child. The counts start at zero, and the child adds the sessions that it
+    /// inherits.
     pub(crate) fn for_forked_child(&self) -> Self {
         let user = self.0.try_lock().ok().and_then(|counts| counts.user.clone());
         Self(Mutex::new(Counts { user, ..Counts::default() }))

@@ -1,4 +1,7 @@
-//! A slot: a cluster, its login and its cached objects.
+//! Slots. A [`Slot`] represents one cluster, with its client, its login and its cached objects.
+//!
+//! `info` and `events` implement the PKCS#11 functions that describe slots. `objects` translates object
+//! handles, and `other_slots` has the unusable slots that a fault plan can add.
 
 pub(crate) mod events;
 pub(crate) mod info;
@@ -16,105 +19,115 @@ use strongroom_client::{Client, ClusterConfig, SendOptions};
 use strongroom_model::{Error, Limits, Profile, ProfileSettings, Result, ReturnCode, Role};
 use strongroom_wire::{ClusterInfo, MechanismEntry, Request};
 
-use crate::configuration;
+use self::events::ReportedPresence;
+use self::login_state::{LoginState, User};
+use self::object_cache::ObjectCache;
 use crate::device::{DeviceChoice, Startup};
 use crate::handles::{HandleRotation, HandleTable, LogoutCounter};
-use crate::library_name;
 use crate::log::{self, Level};
 use crate::lost_sessions::LostSessions;
-use crate::slot::events::ReportedPresence;
-use crate::slot::login_state::{LoginState, User};
-use crate::slot::object_cache::ObjectCache;
-use crate::state;
 use crate::sync::{read, write};
 use crate::token_directory::{self, DirectorySlot};
+use crate::{configuration, library_name, state};
 
-/// A slot.
+/// A PKCS#11 slot, whose token is a cluster.
 pub(crate) struct Slot {
     /// The cluster's position in the configuration.
     index: usize,
-    /// The profile as `C_Initialize` knew it.
+    /// The cluster's profile as far as it was known during `C_Initialize`.
     initial_profile: ProfileSettings,
-    /// The file that the application has named.
-    config: Option<Arc<Path>>,
-    /// Present if the slots come from a token directory.
+    /// The configuration file, if the application has named one.
+    config_path: Option<Arc<Path>>,
+    /// The slot's data from SoftHSM's token directory. Only present in SoftHSM mode.
     pub(crate) directory: Option<DirectorySlot>,
-    /// Empty as long as there is no configuration, and in a spare slot.
+    /// The cluster's client. It's unset until a configuration is found, and in a spare slot.
     client: OnceLock<Arc<Client>>,
     pub(crate) device_choice: DeviceChoice,
     object_cache: ObjectCache,
     logouts: LogoutCounter,
-    /// Present if the application gets handles of 32 bits.
+    /// The mapping to 32-bit object handles, if the application can't hold the cluster's 64-bit handles.
     handles: Option<HandleTable>,
-    /// The offset of the application's handles.
+    /// The offset between the cluster's object handles and the application's.
     pub(crate) rotation: HandleRotation,
-    /// The sessions and the login.
+    /// The number of open sessions, and the user who is logged in.
     pub(crate) login_state: LoginState,
-    /// The sessions that a fault plan has ended.
+    /// The sessions that a fault plan has closed.
     pub(crate) lost_sessions: LostSessions,
-    /// Held while a thread logs in or out, also during the request. A forked child gets a new one.
+    /// Held while a thread logs in or out, including during the request. A forked child gets a new lock.
     pub(crate) login_lock: Mutex<()>,
-    /// The presence of the cluster that the application knows.
-    pub(crate) reported: ReportedPresence,
-    mechanisms: RwLock<Option<Mechanisms>>,
+    /// Whether the token was present when the application last learned about it.
+    reported_presence: ReportedPresence,
+    mechanisms: RwLock<Option<CachedMechanisms>>,
 }
 
-/// The mechanisms of a cluster.
-struct Mechanisms {
+/// The mechanism list of the cluster with this serial number.
+struct CachedMechanisms {
     serial: String,
     entries: Arc<[MechanismEntry]>,
 }
 
 impl Slot {
-    /// Returns the slots of a configuration: the file that the application has named, or else the one that a search finds. Without
-    /// one, returns a slot that has no token yet.
-    pub(crate) fn from_config(named: Option<Arc<Path>>) -> Result<Vec<Self>> {
-        match configuration::load(named.as_deref()) {
-            // AWS's library has no slot without a cluster, and its users don't know of STRONGROOM_LOG.
-            config if library_name::has_aws_name() => config
+    /// Creates a slot for each cluster in the configuration file at `config_path`, or else in the file that
+    /// a search finds. Without a configuration, returns one slot that has no token yet.
+    pub(crate) fn from_config(config_path: Option<Arc<Path>>) -> Result<Vec<Self>> {
+        let config = configuration::load(config_path.as_deref());
+
+        // Under AWS's file name, the module fails as AWS's library does without a cluster. It prints the
+        // cause, because users of that library don't know about `STRONGROOM_LOG`.
+        if library_name::has_aws_name() {
+            let slots = config
                 .map_err(Error::from)
-                .and_then(|config| Self::of_clusters(config.clusters, named.as_ref()))
-                .inspect_err(|error| tell_user(format_args!("C_Initialize: {}", error.message))),
-            Ok(config) => Self::of_clusters(config.clusters, named.as_ref()),
+                .and_then(|config| Self::from_clusters(config.clusters, config_path.as_ref()));
+            if let Err(error) = &slots {
+                tell_user(format_args!("C_Initialize: {}", error.message));
+            }
+            return slots;
+        }
+
+        match config {
+            Ok(config) => Self::from_clusters(config.clusters, config_path.as_ref()),
             Err(error) => {
                 log::write(Level::Error, format_args!("no configuration: {error}"));
                 token_directory::warn_if_copied();
-                Ok(vec![Self::new(0, named, OnceLock::new())])
+                Ok(vec![Self::new(0, config_path, OnceLock::new())])
             }
         }
     }
 
-    fn of_clusters(clusters: Vec<ClusterConfig>, named: Option<&Arc<Path>>) -> Result<Vec<Self>> {
+    fn from_clusters(clusters: Vec<ClusterConfig>, config_path: Option<&Arc<Path>>) -> Result<Vec<Self>> {
         let mut slots = Vec::new();
         let mut startups = Vec::new();
         for (index, cluster) in clusters.into_iter().enumerate() {
             let device_choice = DeviceChoice::default();
             device_choice.configure(&cluster)?;
-            let client = client_for(cluster);
+            let client = new_client(cluster);
             let startup = Startup::probe(&client);
-            let slot = Self::new(index, named.cloned(), OnceLock::from(client));
+
+            let slot = Self::new(index, config_path.cloned(), OnceLock::from(client));
             slots.push(Self { device_choice, initial_profile: startup.profile_settings, ..slot });
             startups.push(startup);
         }
-        Startup::check_any_reachable(&startups).map(|()| slots)
+
+        Startup::check_any_reachable(&startups)?;
+        Ok(slots)
     }
 
-    /// Creates a slot of a token directory. It's a spare one until [`Self::connect`].
+    /// Creates a slot in SoftHSM mode. The slot is a spare slot until [`Self::connect`] gives it a client.
     pub(crate) fn from_directory(index: usize, directory: DirectorySlot) -> Self {
-        // SoftHSM's handles are small, so programs get away with storing them in 32 bits.
         Self {
             directory: Some(directory),
+            // SoftHSM's handles are small, so programs that use it may store handles in 32 bits.
             handles: Some(HandleTable::default()),
             ..Self::new(index, None, OnceLock::new())
         }
     }
 
-    fn new(index: usize, config: Option<Arc<Path>>, client: OnceLock<Arc<Client>>) -> Self {
+    fn new(index: usize, config_path: Option<Arc<Path>>, client: OnceLock<Arc<Client>>) -> Self {
         Self {
             index,
             initial_profile: ProfileSettings::default(),
             rotation: HandleRotation::for_slot(index),
-            config,
+            config_path,
             directory: None,
             client,
             device_choice: DeviceChoice::default(),
@@ -124,16 +137,17 @@ impl Slot {
             login_state: LoginState::default(),
             lost_sessions: LostSessions::default(),
             login_lock: Mutex::default(),
-            reported: ReportedPresence::default(),
+            reported_presence: ReportedPresence::default(),
             mechanisms: RwLock::default(),
         }
     }
 
-    /// Returns the slot's id.
+    /// Returns the `CK_SLOT_ID` by which the application refers to this slot.
     pub(crate) fn id(&self) -> u64 {
-        self.directory
-            .as_ref()
-            .map_or_else(|| self.initial_profile.slot_id(self.index), |directory| directory.id)
+        match &self.directory {
+            Some(directory) => directory.id,
+            None => self.initial_profile.slot_id(self.index),
+        }
     }
 
     /// Returns the cluster's position in the configuration.
@@ -141,13 +155,14 @@ impl Slot {
         self.index
     }
 
-    /// Returns the cluster's client. If there was no configuration when the module was initialised, it searches again.
+    /// Returns the cluster's client. If `C_Initialize` found no configuration, searches for one again.
     ///
     /// # Errors
     ///
-    /// `TOKEN_NOT_PRESENT` if there still is none.
+    /// `CKR_TOKEN_NOT_PRESENT` if there still is no configuration, and `CKR_TOKEN_NOT_RECOGNIZED` in a spare
+    /// slot.
     pub(crate) fn client(&self) -> Result<&Arc<Client>> {
-        if let Some(client) = self.client.get() {
+        if let Some(client) = self.existing_client() {
             return Ok(client);
         }
         if self.is_spare() {
@@ -156,7 +171,8 @@ impl Slot {
                 "the token isn't initialized: call C_InitToken",
             ));
         }
-        let mut config = configuration::load(self.config.as_deref())
+
+        let mut config = configuration::load(self.config_path.as_deref())
             .map_err(|error| Error::new(ReturnCode::TOKEN_NOT_PRESENT, error.to_string()))?;
         if self.index >= config.clusters.len() {
             return Err(ReturnCode::TOKEN_NOT_PRESENT.into());
@@ -164,85 +180,91 @@ impl Slot {
         self.connect(config.clusters.swap_remove(self.index))
     }
 
-    /// Reports whether this is a token directory's slot for the next token.
-    pub(crate) fn is_spare(&self) -> bool {
-        self.directory.is_some() && self.existing_client().is_none()
-    }
-
-    /// Reports whether the token counts as present without a request. In a token directory only a fault
-    /// plan can remove it, and a request would start a daemon.
-    pub(crate) fn is_always_present(&self) -> bool {
-        self.directory.is_some() && !self.existing_client().is_some_and(|client| client.has_plan())
-    }
-
-    /// Gives the slot a client for this cluster, unless it has one.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`DeviceChoice::configure`].
-    pub(crate) fn connect(&self, cluster: ClusterConfig) -> Result<&Arc<Client>> {
-        self.device_choice.configure(&cluster)?;
-        let client = client_for(cluster);
-        let _fork_guard = state::block_forks();
-        Ok(self.client.get_or_init(|| client))
-    }
-
-    /// Returns the slot's description. Without a configuration it has the cause, since most applications show no
-    /// other message.
-    pub(crate) fn description(&self) -> String {
-        if let Some(client) = self.existing_client() {
-            return format!("Strongroom cluster {}", client.config().name);
-        }
-        let error = configuration::load(self.config.as_deref()).err();
-        format!(
-            "Strongroom: {}",
-            error.map_or_else(|| "no configuration".to_owned(), |error| error.summary())
-        )
-    }
-
-    /// Returns the cluster's client if there is one already.
+    /// Returns the cluster's client if the slot already has one, without searching for a configuration.
     pub(crate) fn existing_client(&self) -> Option<&Arc<Client>> {
         self.client.get()
     }
 
-    /// Asks a node about the cluster. Waits for a cluster that restarts.
+    /// Returns whether this is the spare slot of SoftHSM mode, in which `C_InitToken` creates the next token.
+    pub(crate) fn is_spare(&self) -> bool {
+        self.directory.is_some() && self.existing_client().is_none()
+    }
+
+    /// Returns whether the token counts as present without a request to a node.
+    ///
+    /// In SoftHSM mode, only a fault plan can remove a token, and a request would start the token's daemon.
+    pub(crate) fn is_always_present(&self) -> bool {
+        self.directory.is_some() && !self.existing_client().is_some_and(|client| client.has_plan())
+    }
+
+    /// Creates the slot's client for `cluster`, unless the slot already has a client.
     ///
     /// # Errors
     ///
-    /// `TOKEN_NOT_PRESENT` if no node can be reached.
+    /// Fails if the cluster's twin can't be loaded; see [`DeviceChoice::configure`].
+    pub(crate) fn connect(&self, cluster: ClusterConfig) -> Result<&Arc<Client>> {
+        self.device_choice.configure(&cluster)?;
+        let client = new_client(cluster);
+
+        let _fork_guard = state::block_forks();
+        Ok(self.client.get_or_init(|| client))
+    }
+
+    /// Returns the text for `slotDescription`. If the configuration can't be loaded, the text states why,
+    /// because most applications show the user no other message from the module.
+    pub(crate) fn description(&self) -> String {
+        if let Some(client) = self.existing_client() {
+            return format!("Strongroom cluster {}", client.config().name);
+        }
+
+        let cause = match configuration::load(self.config_path.as_deref()) {
+            Ok(_) => "no configuration".to_owned(),
+            Err(error) => error.summary(),
+        };
+        format!("Strongroom: {cause}")
+    }
+
+    /// Requests the cluster's description from a node. If the cluster is restarting, waits for it.
+    ///
+    /// # Errors
+    ///
+    /// `CKR_TOKEN_NOT_PRESENT` if no node can be reached.
     pub(crate) fn cluster_info(&self) -> Result<Arc<ClusterInfo>> {
         self.client()?.probe_patiently()
     }
 
-    /// Reports whether a node of the cluster can be reached. A slot without a token is no error for the application,
-    /// so the reason goes to the log.
+    /// Returns whether a node of the cluster can be reached. If not, logs the cause, because an empty slot
+    /// isn't an error that the application could report.
     pub(crate) fn is_present(&self) -> bool {
         if self.is_always_present() {
             return true;
         }
-        let present = match self.cluster_info() {
+
+        let serial = match self.cluster_info() {
             Ok(cluster) => Some(Arc::from(&*cluster.serial)),
             Err(error) => {
                 log::write(Level::Warn, format_args!("slot {} has no token: {error}", self.id()));
                 None
             }
         };
-        let is_present = present.is_some();
-        self.reported.record_first(present);
+
+        let is_present = serial.is_some();
+        self.reported_presence.record_first(serial);
         is_present
     }
 
-    /// Returns the serial number of the cluster if a node can be reached now.
-    pub(crate) fn probe_serial(&self) -> Option<Arc<str>> {
-        let cluster = self.client().and_then(|client| client.probe());
-        cluster.ok().map(|cluster| Arc::from(&*cluster.serial))
+    /// Returns the cluster's serial number, or `None` if no node can be reached without waiting.
+    fn probe_serial(&self) -> Option<Arc<str>> {
+        let cluster = self.client().and_then(|client| client.probe()).ok()?;
+        Some(Arc::from(&*cluster.serial))
     }
 
-    /// Returns the cluster's mechanisms. Asks a node only the first time.
+    /// Returns the cluster's mechanisms. The list is cached until another cluster replaces the slot's
+    /// cluster.
     ///
     /// # Errors
     ///
-    /// Those of the client, such as `TOKEN_NOT_PRESENT`.
+    /// The client's errors, such as `CKR_TOKEN_NOT_PRESENT`.
     pub(crate) fn mechanisms(&self) -> Result<Arc<[MechanismEntry]>> {
         if self.is_spare() {
             return Ok(token_directory::spare_mechanisms());
@@ -253,91 +275,85 @@ impl Slot {
             Some(cluster) => cluster.serial.clone(),
             None => client.probe()?.serial.clone(),
         };
-        if let Some(known) = &*read(&self.mechanisms)
-            && known.serial == serial
+        if let Some(cached) = &*read(&self.mechanisms)
+            && cached.serial == serial
         {
-            return Ok(known.entries.clone());
+            return Ok(cached.entries.clone());
         }
-        let answer = client.send(&Request::Mechanisms, SendOptions::default())?;
-        let entries: Arc<[MechanismEntry]> = answer.response.into_mechanisms()?.into();
-        *write(&self.mechanisms) = Some(Mechanisms { serial, entries: entries.clone() });
+
+        let reply = client.send(&Request::Mechanisms, SendOptions::default())?;
+        let entries: Arc<[MechanismEntry]> = reply.response.into_mechanisms()?.into();
+        *write(&self.mechanisms) = Some(CachedMechanisms { serial, entries: entries.clone() });
         Ok(entries)
     }
 
-    /// Counts a new session. Hold [`state::block_forks`] meanwhile.
+    /// Adds a new session to the slot's session count. The caller must hold [`state::block_forks`].
     ///
     /// # Errors
     ///
-    /// Those of [`LoginState::add_session`].
+    /// Fails if the slot can't have another such session; see [`LoginState::add_session`].
     pub(crate) fn register_session(&self, read_write: bool) -> Result<()> {
-        self.login_state.add_session(read_write, self.role() == Some(Role::Admin), self.limits().sessions)
+        let is_officer_logged_in = self.role() == Some(Role::Admin);
+        self.login_state.add_session(read_write, is_officer_logged_in, self.limits().sessions)
     }
 
-    /// Returns whether the application has a session with this slot.
+    /// Returns whether the application has an open session with this slot.
     pub(crate) fn has_sessions(&self) -> bool {
         self.login_state.sessions() != (0, 0)
     }
 
-    /// Returns the cluster's profile with its options; those that `C_Initialize` knew before the client has
-    /// reached the cluster.
+    /// Returns the cluster's profile and its options. Until the client has reached the cluster, returns the
+    /// settings that `C_Initialize` expected.
     pub(crate) fn profile_settings(&self) -> ProfileSettings {
-        let cluster = self.client.get().and_then(|client| client.cluster());
+        let cluster = self.existing_client().and_then(|client| client.cluster());
         cluster.map_or(self.initial_profile, |cluster| cluster.profile_settings())
     }
 
-    /// Returns the limits of the cluster's profile; those of `standard` before the client has reached the cluster.
+    /// Returns the limits of the cluster's profile. Until the client has reached the cluster, returns the
+    /// limits of the `standard` profile.
     fn limits(&self) -> Limits {
-        let cluster = self.client.get().and_then(|client| client.cluster());
+        let cluster = self.existing_client().and_then(|client| client.cluster());
         Limits::of(cluster.map_or_else(Profile::default, |cluster| cluster.profile))
     }
 
-    /// Returns the role of the user who is logged in. Returns `None` when the cluster has rejected the login.
+    /// Returns the role of the user who is logged in. A login that the cluster has since rejected doesn't
+    /// count.
     pub(crate) fn role(&self) -> Option<Role> {
-        self.client.get().and_then(|client| client.identity())
+        self.existing_client()?.identity()
     }
 
-    /// Returns the user who is logged in.
+    /// Returns the user who is logged in. A login that the cluster has since rejected doesn't count.
     pub(crate) fn user(&self) -> Option<User> {
-        self.role().and_then(|_| self.login_state.user())
+        self.role()?;
+        self.login_state.user()
     }
 
-    /// Records the user who is logged in. The visible objects depend on that, so this empties the cache.
+    /// Records a login, or a logout if `user` is `None`. Clears the object cache, because the user determines
+    /// which objects are visible.
     pub(crate) fn set_user(&self, user: Option<User>) {
-        let ends = user.is_none() && self.login_state.user().is_some();
-        if ends && self.profile_settings().profile == Profile::Standard {
-            self.logouts.count();
+        let is_logout = user.is_none() && self.login_state.user().is_some();
+        if is_logout && self.profile_settings().profile == Profile::Standard {
+            self.logouts.increment();
         }
-        if ends && let Some(handles) = &self.handles {
+        if is_logout && let Some(handles) = &self.handles {
             handles.end_login();
         }
+
         self.login_state.set_user(user);
         self.clear_cache();
     }
 
-    /// Keeps other threads from changing the client's state. The thread that forks calls this before the fork.
-    pub(crate) fn before_fork(&self) {
-        if let Some(client) = self.client.get() {
-            client.before_fork();
-        }
-    }
-
-    /// Lets other threads continue. The parent calls this after the fork.
-    pub(crate) fn after_fork(&self) {
-        if let Some(client) = self.client.get() {
-            client.after_fork_parent();
-        }
-    }
-
-    /// Returns the slot for a forked child. The child counts its sessions itself.
+    /// Copies the slot for a forked child, with a new client. The session count starts at zero, and the child
+    /// registers each session that it inherits.
     pub(crate) fn for_forked_child(&self) -> Self {
-        let client = match self.client.get() {
+        let client = match self.existing_client() {
             Some(client) => OnceLock::from(Arc::new(client.fork_child())),
             None => OnceLock::new(),
         };
-        let (login_state, reported) = (self.login_state.for_forked_child(), self.reported.for_forked_child());
+
         Self {
-            login_state,
-            reported,
+            login_state: self.login_state.for_forked_child(),
+            reported_presence: self.reported_presence.for_forked_child(),
             lost_sessions: self.lost_sessions.for_forked_child(),
             logouts: self.logouts.for_forked_child(),
             handles: self.handles.as_ref().map(HandleTable::for_forked_child),
@@ -345,11 +361,11 @@ impl Slot {
             initial_profile: self.initial_profile,
             directory: self.directory.clone(),
             rotation: self.rotation.for_forked_child(),
-            ..Self::new(self.index, self.config.clone(), client)
+            ..Self::new(self.index, self.config_path.clone(), client)
         }
     }
 }
 
-fn client_for(cluster: ClusterConfig) -> Arc<Client> {
+fn new_client(cluster: ClusterConfig) -> Arc<Client> {
     Arc::new(Client::new(cluster).log_to(log::of_client))
 }

@@ -1,4 +1,4 @@
-//! A cache of information about objects, so that an `Init` function needs no request.
+//! A cache of object information, so that functions such as `C_SignInit` can check a key without a request.
 
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
@@ -8,44 +8,48 @@ use strongroom_model::{Handle, ObjectInfo};
 
 use crate::sync::{HandleHasher, read, write};
 
-const SHARDS: usize = 16;
-/// The most objects in a shard. A full shard is emptied.
-const PER_SHARD: usize = 1024;
+const SHARD_COUNT: usize = 16;
+/// The maximum number of objects in a shard. Inserting into a full shard clears the shard first.
+const MAX_SHARD_LEN: usize = 1024;
 
-/// Information about objects, each with the revision of the cluster's state that it's from. Nodes check everything again.
+/// Object information, each entry tagged with the revision of the cluster's state at which it was read.
+///
+/// A stale entry can't grant access, because the node checks every request again.
 #[derive(Default)]
 pub(crate) struct ObjectCache {
-    shards: [RwLock<Shard>; SHARDS],
+    shards: [RwLock<Shard>; SHARD_COUNT],
 }
 
+/// A map from an object's handle to the revision and the information.
 type Shard = HashMap<u64, (u64, Arc<ObjectInfo>), BuildHasherDefault<HandleHasher>>;
 
 impl ObjectCache {
-    /// Returns an object's information if it's from `revision`.
+    /// Returns an object's information, if it was cached at exactly this revision.
     pub(crate) fn get(&self, handle: Handle, revision: u64) -> Option<Arc<ObjectInfo>> {
         match read(self.shard(handle)).get(&handle.0) {
-            Some((known, info)) if *known == revision => Some(info.clone()),
+            Some((cached_revision, info)) if *cached_revision == revision => Some(info.clone()),
             _ => None,
         }
     }
 
-    /// Stores information from a node.
+    /// Caches an object's information at `revision`, and returns the shared entry.
     pub(crate) fn insert(&self, info: ObjectInfo, revision: u64) -> Arc<ObjectInfo> {
         let info = Arc::new(info);
         let mut shard = write(self.shard(info.handle));
-        if shard.len() >= PER_SHARD {
+        if shard.len() >= MAX_SHARD_LEN {
             shard.clear();
         }
+
         shard.insert(info.handle.0, (revision, info.clone()));
         info
     }
 
-    /// Removes an object.
+    /// Evicts an object, if it's cached.
     pub(crate) fn remove(&self, handle: Handle) {
         write(self.shard(handle)).remove(&handle.0);
     }
 
-    /// Removes the objects for which `keep` returns false.
+    /// Evicts the objects for which `keep` returns false.
     pub(crate) fn retain(&self, keep: impl Fn(Handle) -> bool) {
         for shard in &self.shards {
             write(shard).retain(|handle, _| keep(Handle(*handle)));
@@ -53,7 +57,7 @@ impl ObjectCache {
     }
 
     fn shard(&self, handle: Handle) -> &RwLock<Shard> {
-        &self.shards[(handle.0 % SHARDS as u64) as usize]
+        &self.shards[(handle.0 % SHARD_COUNT as u64) as usize]
     }
 }
 
@@ -95,7 +99,7 @@ mod tests {
             known.insert(object(handle), 0);
         }
         let kept: usize = known.shards.iter().map(|shard| read(shard).len()).sum();
-        assert!(kept <= SHARDS * PER_SHARD);
+        assert!(kept <= SHARD_COUNT * MAX_SHARD_LEN);
         known.retain(|handle| handle.0 < 99_999);
         assert!(known.get(Handle(99_999), 0).is_none());
         assert!(known.get(Handle(99_998), 0).is_some());

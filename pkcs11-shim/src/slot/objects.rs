@@ -1,4 +1,4 @@
-//! A slot's objects: translates handles between application and cluster, and keeps the cache up to date.
+//! Translates object handles between the application and the cluster, and maintains the slot's object cache.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -13,118 +13,128 @@ use crate::abi::{narrow, widen};
 use crate::handles::MarkedHandle;
 
 impl Slot {
-    /// Returns a key's information, from a node or from the cache, which is at most a second behind.
+    /// Returns a key's information from the cache, which is at most a second out of date, or else from a
+    /// node.
     ///
     /// # Errors
     ///
-    /// `KEY_HANDLE_INVALID` if the object doesn't exist or isn't a key, and those of the client.
+    /// `CKR_KEY_HANDLE_INVALID` if the object doesn't exist or isn't a key, and the client's errors.
     pub(crate) fn key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         match self.object_cache.get(handle, self.client()?.recent_revision()) {
-            Some(info) => as_key(info),
+            Some(info) => require_key(info),
             None => self.fetch_key_info(handle),
         }
     }
 
-    /// Asks a node for a key's information.
+    /// Requests a key's information from a node, and updates the cache.
     ///
     /// # Errors
     ///
-    /// As [`Self::key_info`].
+    /// `CKR_KEY_HANDLE_INVALID` if the object doesn't exist or isn't a key, and the client's errors.
     pub(crate) fn fetch_key_info(&self, handle: Handle) -> Result<Arc<ObjectInfo>> {
         if handle == Handle(0) {
-            return Err(no_key("0 is never a key's handle".to_owned()));
+            return Err(invalid_key("0 is never a key's handle".to_owned()));
         }
+
+        // The key may change during the request, so the cache entry gets the revision from before the
+        // request.
         let revision = self.client()?.revision();
-        let mut info = self.ask_for(self.cluster_handle(handle)?)?;
+        let mut info = self.fetch_object(self.cluster_handle(handle)?)?;
         self.logouts.mark(&mut info);
-        // Stored under the revision from before the request, since the key may have changed in the meantime.
-        as_key(self.object_cache.insert(info, revision))
+        require_key(self.object_cache.insert(info, revision))
     }
 
-    /// Asks a node for an object by the cluster's handle.
-    fn ask_for(&self, handle: Handle) -> Result<ObjectInfo> {
+    /// Requests an object's information from a node. `handle` is the cluster's handle, without a logout mark.
+    fn fetch_object(&self, handle: Handle) -> Result<ObjectInfo> {
         let options = SendOptions { route: Route::Of(handle), ..SendOptions::default() };
-        match self.client()?.send(&Request::Object { handle }, options).map(|answer| answer.response) {
+        match self.client()?.send(&Request::Object { handle }, options).map(|reply| reply.response) {
             Ok(Response::Object(info)) => Ok(info),
             Ok(_) => Err(UnexpectedResponse.into()),
-            Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => Err(no_key(error.message)),
+            Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => Err(invalid_key(error.message)),
             Err(error) => Err(error),
         }
     }
 
-    /// Returns a request with the cluster's handles in place of those that the application has.
+    /// Returns the request with the logout marks removed from its handles, so that a node can use them.
     ///
     /// # Errors
     ///
-    /// `KEY_HANDLE_INVALID` for a private object's handle from before a logout. Wrapping and unwrapping keys have
-    /// their own codes.
+    /// `CKR_KEY_HANDLE_INVALID` for a private object's handle from before a logout. For a wrapping or
+    /// unwrapping key, the code is `CKR_WRAPPING_KEY_HANDLE_INVALID` or `CKR_UNWRAPPING_KEY_HANDLE_INVALID`.
     pub(crate) fn to_cluster_request<'a>(&self, request: &'a Request) -> Result<Cow<'a, Request>> {
-        if self.logouts.is_none() {
+        if self.logouts.is_zero() {
             return Ok(Cow::Borrowed(request));
         }
-        let code_for = |handle: Handle| match request {
-            Request::Wrap { wrapping, .. } if handle == *wrapping => ReturnCode::WRAPPING_KEY_HANDLE_INVALID,
-            Request::Unwrap { .. } => ReturnCode::UNWRAPPING_KEY_HANDLE_INVALID,
-            _ => ReturnCode::KEY_HANDLE_INVALID,
-        };
-        let mut request = request.clone();
-        for handle in request.handles_mut() {
+
+        let mut translated = request.clone();
+        for handle in translated.handles_mut() {
             *handle = self.cluster_handle(*handle).map_err(|error| match error.code {
-                ReturnCode::KEY_HANDLE_INVALID => Error { code: code_for(*handle), ..error },
+                ReturnCode::KEY_HANDLE_INVALID => Error { code: invalid_key_code(request, *handle), ..error },
                 _ => error,
             })?;
         }
-        Ok(Cow::Owned(request))
+        Ok(Cow::Owned(translated))
     }
 
-    /// Returns the cluster's handle for one that the application has, if that needs no request.
+    /// Removes the logout mark from a handle. Returns `None` if the handle is invalid, or if only a request
+    /// to a node could show that it's valid.
     pub(crate) fn cluster_handle_if_known(&self, handle: Handle) -> Option<Handle> {
-        match self.logouts.read(handle) {
+        match self.logouts.unmark(handle) {
             MarkedHandle::Valid(handle) => Some(handle),
             MarkedHandle::IfPublic(_) | MarkedHandle::Outdated => None,
         }
     }
 
-    /// Returns the cluster's handle for one that the application has.
+    /// Removes the logout mark from a handle, so that a node can use the handle.
     ///
     /// # Errors
     ///
-    /// As [`Self::to_cluster_request`].
+    /// `CKR_KEY_HANDLE_INVALID` for a private object's handle from before a logout.
     pub(crate) fn cluster_handle(&self, handle: Handle) -> Result<Handle> {
-        match self.logouts.read(handle) {
+        match self.logouts.unmark(handle) {
             MarkedHandle::Valid(handle) => Ok(handle),
             MarkedHandle::IfPublic(handle) if self.is_public(handle)? => Ok(handle),
-            MarkedHandle::IfPublic(_) | MarkedHandle::Outdated => {
-                Err(no_key("the handle became invalid at a logout: search for the object again".to_owned()))
-            }
+            MarkedHandle::IfPublic(_) | MarkedHandle::Outdated => Err(invalid_key(
+                "the handle became invalid at a logout: search for the object again".to_owned(),
+            )),
         }
     }
 
-    /// Marks the handle from a node, and prepares it for [`Self::application_handle`]. `creator` is the session that has just
-    /// created the object.
+    /// Prepares an object from a node's response for [`Self::application_handle`]: adds the logout mark to
+    /// its handle, and enters it in the handle table. `creator` is the session that has just created the
+    /// object.
     pub(crate) fn register_object(&self, info: &mut ObjectInfo, creator: Option<u64>) {
         let unmarked = info.handle;
         self.logouts.mark(info);
+
         if let Some(handles) = &self.handles {
+            let owning_session = if info.token { None } else { creator };
             let ends_with_login = info.private && (!info.token || info.handle != unmarked);
-            handles.insert(info.handle, creator.filter(|_| !info.token), ends_with_login);
+            handles.insert(info.handle, owning_session, ends_with_login);
         }
     }
 
-    /// Returns the object that the application means by a handle.
+    /// Converts the application's `CK_OBJECT_HANDLE` to a 64-bit handle, which keeps its logout mark.
     #[inline]
     pub(crate) fn resolve_handle(&self, handle: CK_OBJECT_HANDLE) -> Handle {
-        let handle = self.rotation.to_cluster(widen(handle));
-        self.handles.as_ref().map_or(Handle(handle), |handles| handles.object(handle))
+        let number = self.rotation.to_cluster(widen(handle));
+        match &self.handles {
+            Some(handles) => handles.object(number),
+            None => Handle(number),
+        }
     }
 
-    /// Returns the handle that the application gets for an object.
+    /// Converts a 64-bit handle to the application's `CK_OBJECT_HANDLE`. This reverses
+    /// [`Self::resolve_handle`].
     ///
     /// # Errors
     ///
-    /// Those of [`HandleTable::number`].
+    /// `CKR_HOST_MEMORY` if the process has used up all 32-bit handles.
     pub(crate) fn application_handle(&self, object: Handle) -> Result<CK_OBJECT_HANDLE> {
-        let number = self.handles.as_ref().map_or(Ok(object.0), |handles| handles.number(object))?;
+        let number = match &self.handles {
+            Some(handles) => handles.number(object)?,
+            None => object.0,
+        };
         narrow(self.rotation.to_application(number))
     }
 
@@ -133,7 +143,8 @@ impl Slot {
         if let Some(info) = self.object_cache.get(handle, revision) {
             return Ok(!info.private);
         }
-        let info = self.ask_for(handle)?;
+
+        let info = self.fetch_object(handle)?;
         if info.private {
             return Ok(false);
         }
@@ -141,19 +152,19 @@ impl Slot {
         Ok(true)
     }
 
-    /// Stores information from a node in the cache.
+    /// Caches an object's information from a node's response.
     pub(crate) fn cache_object(&self, info: ObjectInfo) {
-        if let Some(client) = self.client.get() {
+        if let Some(client) = self.existing_client() {
             self.object_cache.insert(info, client.revision());
         }
     }
 
-    /// Removes an object that was changed or deleted from the cache.
+    /// Evicts a changed or destroyed object from the cache.
     pub(crate) fn evict_object(&self, handle: Handle) {
         self.object_cache.remove(handle);
     }
 
-    /// Removes a deleted object from the cache and from the table of handles.
+    /// Removes a destroyed object from the cache and from the handle table.
     pub(crate) fn remove_destroyed_object(&self, handle: Handle) {
         self.evict_object(handle);
         if let Some(handles) = &self.handles {
@@ -161,7 +172,8 @@ impl Slot {
         }
     }
 
-    /// Removes the session objects from the cache, since some ended with this session, and these from the table of handles.
+    /// Removes a closed session's objects from the handle table. Evicts the session objects of all sessions
+    /// from the cache, which doesn't record the session that an object belongs to.
     pub(crate) fn remove_session_objects(&self, session: u64) {
         if let Some(handles) = &self.handles {
             handles.end_session(session);
@@ -169,16 +181,28 @@ impl Slot {
         self.object_cache.retain(|handle| handle.location() == ObjectLocation::Cluster);
     }
 
-    /// Empties the cache.
+    /// Evicts all objects from the cache.
     pub(crate) fn clear_cache(&self) {
         self.object_cache.retain(|_| false);
     }
 }
 
-fn as_key(info: Arc<ObjectInfo>) -> Result<Arc<ObjectInfo>> {
-    if info.class.is_key() { Ok(info) } else { Err(no_key(format!("object {} is not a key", info.handle))) }
+fn require_key(info: Arc<ObjectInfo>) -> Result<Arc<ObjectInfo>> {
+    if !info.class.is_key() {
+        return Err(invalid_key(format!("object {} is not a key", info.handle)));
+    }
+    Ok(info)
 }
 
-fn no_key(message: String) -> Error {
+/// Returns the code for an invalid key handle, which depends on the key's role in the request.
+fn invalid_key_code(request: &Request, handle: Handle) -> ReturnCode {
+    match request {
+        Request::Wrap { wrapping, .. } if handle == *wrapping => ReturnCode::WRAPPING_KEY_HANDLE_INVALID,
+        Request::Unwrap { .. } => ReturnCode::UNWRAPPING_KEY_HANDLE_INVALID,
+        _ => ReturnCode::KEY_HANDLE_INVALID,
+    }
+}
+
+fn invalid_key(message: String) -> Error {
     Error::new(ReturnCode::KEY_HANDLE_INVALID, message)
 }

@@ -1,5 +1,5 @@
-//! The module in SoftHSM's place, after `strongroom softhsm on`: its slots come from SoftHSM's token
-//! directory. `docs/internals/softhsm-mode.md` explains the whole mode.
+//! SoftHSM mode: after `strongroom softhsm on`, the module replaces SoftHSM's library, and its slots come
+//! from SoftHSM's token directory. `docs/internals/softhsm-mode.md` explains the whole mode.
 
 pub(crate) mod token;
 
@@ -20,34 +20,42 @@ use crate::log::{self, Level};
 use crate::slot::Slot;
 use crate::state;
 
-/// What a slot has in SoftHSM's place.
+/// The additional data of a slot in SoftHSM mode.
 #[derive(Clone)]
 pub(crate) struct DirectorySlot {
     pub(crate) id: u64,
     settings: Arc<Settings>,
-    /// The token's first header, for the time after its directory was moved or deleted.
+    /// The token's header as first read. It's the fallback once the token's directory is moved or deleted.
     header: OnceLock<Header>,
 }
 
-/// What `C_Initialize` has read.
+/// The settings that `C_Initialize` has read, which all slots share.
 struct Settings {
     config: Config,
-    /// The absolute path of the tokens, since the application may change its working directory.
+    /// The directory of the tokens. The path is absolute, since the application may change its working
+    /// directory.
     tokens: PathBuf,
     mode: &'static Mode,
 }
 
-/// What `strongroom softhsm on` has put beside this library.
+/// The settings of SoftHSM mode, from the files that `strongroom softhsm on` has written beside this library.
 pub(crate) struct Mode {
-    /// The command that serves tokens.
+    /// The path of the `strongroom` command, which runs the daemon of each token.
     command: PathBuf,
     defaults: BuildDefaults,
-    /// The twin of SoftHSM itself, after `--strict`.
+    /// The twin file that describes SoftHSM itself. Only `strongroom softhsm on --strict` writes it.
     twin: Option<PathBuf>,
 }
 
 impl Mode {
-    /// Returns the configuration for a token's client. The twin of a run comes first.
+    /// Reads the files beside this library. Returns `None` if SoftHSM mode is off.
+    fn detect() -> Option<Self> {
+        let switch = Switch { library: library_path()? };
+        Some(Self { command: switch.command()?, defaults: switch.defaults(), twin: switch.twin() })
+    }
+
+    /// Returns the configuration for a token's client. A twin that `strongroom run` has chosen takes
+    /// precedence over SoftHSM's own twin.
     fn client_config(&self, daemon: &Arc<TokenDaemon>) -> Result<ClusterConfig> {
         let config = daemon.client_config()?;
         if config.twin.is_some() || self.twin.is_none() {
@@ -58,19 +66,19 @@ impl Mode {
 }
 
 impl DirectorySlot {
-    /// Returns the content of `softhsm2.conf`.
+    /// Returns the parsed `softhsm2.conf`.
     pub(crate) fn config(&self) -> &Config {
         &self.settings.config
     }
 }
 
-/// Returns the mode, if `strongroom softhsm on` has put this library into its place.
+/// Returns the settings of SoftHSM mode, or `None` if the mode is off. The first call reads them from disk.
 pub(crate) fn mode() -> Option<&'static Mode> {
     static MODE: OnceLock<Option<Mode>> = OnceLock::new();
+
+    // `get_or_init` isn't used, because forks must be blocked while the cell is set, but not during I/O.
     if MODE.get().is_none() {
-        let found = library_path().map(|library| Switch { library }).and_then(|switch| {
-            Some(Mode { command: switch.command()?, defaults: switch.defaults(), twin: switch.twin() })
-        });
+        let found = Mode::detect();
         if found.is_some() {
             leniency::enable();
         }
@@ -81,9 +89,10 @@ pub(crate) fn mode() -> Option<&'static Mode> {
     MODE.get()?.as_ref()
 }
 
-/// Refuses to wait for a slot's event after `on --strict`. That call has no slot, and so no device.
-pub(crate) fn check_blocking_wait(blocks: bool) -> Result<()> {
-    if blocks && is_strict() {
+/// Rejects a blocking `C_WaitForSlotEvent` in strict SoftHSM mode. The SoftHSM device can't do this check,
+/// because the call has no slot, and therefore no device.
+pub(crate) fn check_blocking_wait(is_blocking: bool) -> Result<()> {
+    if is_blocking && is_strict() {
         return Err(Error::new(
             ReturnCode::FUNCTION_NOT_SUPPORTED,
             "`softhsm on --strict` needs CKF_DONT_BLOCK",
@@ -92,16 +101,17 @@ pub(crate) fn check_blocking_wait(blocks: bool) -> Result<()> {
     Ok(())
 }
 
-/// Reports whether a slot imitates SoftHSM, and not the twin of another device.
+/// Returns whether a slot in SoftHSM mode imitates SoftHSM, rather than another device through a twin.
 pub(crate) fn imitates_softhsm(slot: &Slot) -> bool {
     let twin = slot.existing_client().and_then(|client| client.config().twin.as_ref());
     twin.is_none() || twin == mode().and_then(|mode| mode.twin.as_ref())
 }
 
-/// Tells the user why there are no tokens, if this library only has SoftHSM's name.
+/// Prints why there are no tokens if this library is a copy named `libsofthsm2.so`, for which SoftHSM mode is
+/// off.
 pub(crate) fn warn_if_copied() {
     if let Some(path) = library_path().filter(|path| path.ends_with("libsofthsm2.so")) {
-        tell_once(&format!(
+        print_once(&format!(
             "{} is a copy of Strongroom's module, which doesn't read softhsm2.conf: link to the switched library \
              instead, or name the copy in `strongroom softhsm on --path`",
             path.display()
@@ -109,60 +119,72 @@ pub(crate) fn warn_if_copied() {
     }
 }
 
-/// Reports whether the module is in SoftHSM's place.
+/// Returns whether the module is in SoftHSM mode.
 pub(crate) fn is_enabled() -> bool {
     mode().is_some()
 }
 
-/// Reports whether the module was put there with `--strict`.
+/// Returns whether SoftHSM mode was turned on with `--strict`.
 pub(crate) fn is_strict() -> bool {
     mode().is_some_and(|mode| mode.twin.is_some())
 }
 
-/// Reports whether `library.reset_on_fork` is set for these slots.
+/// Returns whether the slots are in SoftHSM mode, and `softhsm2.conf` sets `library.reset_on_fork`.
 pub(crate) fn resets_on_fork(slots: &[Arc<Slot>]) -> bool {
     slots.first().and_then(|slot| slot.directory.as_ref()).is_some_and(|slot| slot.config().resets_on_fork)
 }
 
-/// Returns a slot for each token, and a spare one.
+/// Creates a slot for each token in SoftHSM's token directory, followed by a spare slot.
 ///
 /// # Errors
 ///
-/// `GENERAL_ERROR` if the configuration or the directory of the tokens can't be read.
+/// `CKR_GENERAL_ERROR` if `softhsm2.conf` or the token directory can't be read.
 pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
-    let file = mode.defaults.config_path();
-    let config = Config::read(&file).map_err(|error| unreadable_config(&error))?;
+    let config_path = mode.defaults.config_path();
+    let config = Config::read(&config_path).map_err(|error| unreadable_config(&error))?;
     let settings = Arc::new(Settings { tokens: mode.defaults.tokens(&config), config, mode });
-    let tokens = TokenDirectory::list(&settings.tokens, skip).map_err(|error| {
-        failure(format!("{error}; create it, or change directories.tokendir in {}", file.display()))
+    let tokens = TokenDirectory::list(&settings.tokens, report_skipped_token).map_err(|error| {
+        printed_error(format!(
+            "{error}; create it, or change directories.tokendir in {}",
+            config_path.display()
+        ))
     })?;
 
     let mut slots = Vec::new();
-    let mut lowest_free = 0;
+    let mut lowest_free_id = 0;
     for (directory, header) in tokens {
-        // Somebody has just deleted it.
+        // Another program may have deleted the token since the directory was listed.
         let Ok(daemon) = TokenDaemon::new(directory, header.slot(), &mode.command) else { continue };
-        // A copy of a token has the same serial number.
-        let id = header.slot().max(lowest_free);
-        lowest_free = id + 1;
-        let slot = Slot::from_directory(
-            slots.len(),
-            DirectorySlot { id, settings: settings.clone(), header: header.into() },
-        );
+
+        // The slot ID derives from the serial number, which a copied token shares with the original. The
+        // tokens are sorted by that ID, so a duplicate gets the next free ID.
+        let id = header.slot().max(lowest_free_id);
+        lowest_free_id = id + 1;
+
+        let directory_slot = DirectorySlot { id, settings: settings.clone(), header: header.into() };
+        let slot = Slot::from_directory(slots.len(), directory_slot);
         slot.connect(mode.client_config(&daemon)?)?;
         slots.push(slot);
     }
-    slots.push(spare(&slots.iter().map(Slot::id).collect::<Vec<_>>(), settings));
+
+    let used_ids: Vec<_> = slots.iter().map(Slot::id).collect();
+    slots.push(spare_slot(&used_ids, settings));
     Ok(slots)
 }
 
-/// Returns a new spare slot if the last one has got a token.
+/// Returns a new spare slot if the module is in SoftHSM mode, and the last spare slot has received a token.
 pub(crate) fn next_spare(slots: &[Arc<Slot>]) -> Option<Slot> {
-    let last = slots.last().filter(|slot| !slot.is_spare())?.directory.as_ref()?;
-    Some(spare(&slots.iter().map(|slot| slot.id()).collect::<Vec<_>>(), last.settings.clone()))
+    let last = slots.last()?;
+    if last.is_spare() {
+        return None;
+    }
+
+    let settings = last.directory.as_ref()?.settings.clone();
+    let used_ids: Vec<_> = slots.iter().map(|slot| slot.id()).collect();
+    Some(spare_slot(&used_ids, settings))
 }
 
-/// Returns the mechanisms of a spare slot, which has no node to ask.
+/// Returns the mechanisms of a spare slot from the built-in table, since the slot has no node to query.
 pub(crate) fn spare_mechanisms() -> Arc<[MechanismEntry]> {
     let entries = MECHANISMS.iter().map(|spec| MechanismEntry {
         kind: spec.kind.0,
@@ -173,43 +195,49 @@ pub(crate) fn spare_mechanisms() -> Arc<[MechanismEntry]> {
     entries.collect()
 }
 
-/// Returns the slot after those with these IDs. Its ID is their number.
-fn spare(taken: &[u64], settings: Arc<Settings>) -> Slot {
-    let mut id = taken.len() as u64;
-    while taken.contains(&id) {
+/// Creates the spare slot that follows the slots with `used_ids`. Its ID is the number of those slots, or the
+/// next higher ID that is free.
+fn spare_slot(used_ids: &[u64], settings: Arc<Settings>) -> Slot {
+    let mut id = used_ids.len() as u64;
+    while used_ids.contains(&id) {
         id += 1;
     }
-    Slot::from_directory(taken.len(), DirectorySlot { id, settings, header: OnceLock::new() })
+    Slot::from_directory(used_ids.len(), DirectorySlot { id, settings, header: OnceLock::new() })
 }
 
-fn skip(error: TokenError) {
+fn report_skipped_token(error: TokenError) {
     match &error {
-        // Users share the system's directory, and each sees only their own tokens.
+        // All users share the system's token directory, and each can read only their own tokens. A denied
+        // permission is therefore normal, and is only logged.
         TokenError::Io { error: cause, .. } if cause.kind() == ErrorKind::PermissionDenied => {
             log::write(Level::Warn, format_args!("a token is skipped: {error}"));
         }
-        _ => tell_once(&format!("a token is skipped: {error}")),
+        _ => print_once(&format!("a token is skipped: {error}")),
     }
 }
 
 fn unreadable_config(error: &ConfigError) -> Error {
-    // p11-kit loads this library into the programs of all users, including those who may not use SoftHSM.
+    // p11-kit loads this library into the programs of all users, including users who may not read the
+    // system's `softhsm2.conf`. Those programs get the error, but nothing is printed.
     if error.is_permission_denied() && std::env::var_os("SOFTHSM2_CONF").is_none() {
         return Error::new(ReturnCode::GENERAL_ERROR, error.to_string());
     }
-    failure(error.to_string())
+    printed_error(error.to_string())
 }
 
-fn failure(message: String) -> Error {
-    tell_once(&message);
+/// Prints a message for the user, and returns it as a `CKR_GENERAL_ERROR`.
+fn printed_error(message: String) -> Error {
+    print_once(&message);
     Error::new(ReturnCode::GENERAL_ERROR, message)
 }
 
-/// Prints a line unless this process has. Many programs call `C_Initialize` several times.
-fn tell_once(message: &str) {
-    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    // After a fork the lock may stay taken.
-    if TOLD.try_lock().map_or(true, |mut told| told.insert(message.to_owned())) {
+/// Prints a message unless this process has already printed it. Many programs call `C_Initialize` repeatedly.
+fn print_once(message: &str) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+    // A forked child may have copied the mutex in the locked state, so waiting for it could block forever.
+    let is_new = PRINTED.try_lock().map_or(true, |mut printed| printed.insert(message.to_owned()));
+    if is_new {
         process_log::tell_user(format_args!("{message}"));
     }
 }

@@ -1,5 +1,6 @@
-//! Creates tokens, and keeps their headers up to date.
+//! Creates tokens in SoftHSM mode, and maintains each token's header: its label, serial number and flags.
 
+use std::path::Path;
 use std::{fs, io};
 
 use cryptoki_sys::CK_TOKEN_INFO;
@@ -13,27 +14,29 @@ use strongroom_os::files;
 use strongroom_softhsm_files::{Header, TokenDirectory};
 use strongroom_wire::Request;
 
-use super::{DirectorySlot, tell_once};
+use super::{DirectorySlot, Settings, print_once};
 use crate::abi::narrow;
 use crate::slot::Slot;
 use crate::{slot, state};
 
 const COMMON_FLAGS: u64 = CKF_RNG | CKF_LOGIN_REQUIRED | CKF_RESTORE_KEY_NOT_NEEDED;
-/// What SoftHSM reports for the spare slot.
-const BLANK: Header = Header {
+/// The header that SoftHSM reports for its spare slot.
+const SPARE_HEADER: Header = Header {
     label: [b' '; 32],
     serial: [b' '; 16],
     flags: COMMON_FLAGS | CKF_SO_PIN_LOCKED | CKF_SO_PIN_TO_BE_CHANGED,
 };
 
-/// Returns the result of `C_GetTokenInfo`. Programs stop searching for their token at the first error, so
-/// this also works for a token whose daemon can't start.
+/// Returns the result of `C_GetTokenInfo` from the token's header.
+///
+/// This works even if the token's daemon can't start, because programs stop searching for their token at the
+/// first error.
 pub(crate) fn info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
     if !slot.is_always_present() {
         slot.cluster_info()?;
     }
 
-    let header = header(slot);
+    let header = current_header(slot);
     Ok(CK_TOKEN_INFO {
         label: header.label,
         serialNumber: header.serial,
@@ -44,34 +47,50 @@ pub(crate) fn info(slot: &Slot) -> Result<CK_TOKEN_INFO> {
     })
 }
 
-/// Returns the present header of a slot's token.
-fn header(slot: &Slot) -> Header {
-    let read = daemon(slot).and_then(|daemon| daemon.directory().header().ok()?);
-    read.or_else(|| slot.directory.as_ref()?.header.get().copied()).unwrap_or(BLANK)
+/// Reads the header of a slot's token. If that fails, returns the header that the slot started with.
+fn current_header(slot: &Slot) -> Header {
+    if let Some(daemon) = token_daemon(slot)
+        && let Ok(Some(header)) = daemon.directory().header()
+    {
+        return header;
+    }
+
+    let initial_header = slot.directory.as_ref().and_then(|directory| directory.header.get());
+    initial_header.copied().unwrap_or(SPARE_HEADER)
 }
 
-/// `C_InitToken`. The caller holds the slot's `login_lock`.
-pub(crate) fn initialize(slot: &Slot, softhsm: &DirectorySlot, pin: &Blob, label: &[u8]) -> Result<()> {
+/// Implements `C_InitToken`: creates a token in the spare slot, or resets an existing token. The caller must
+/// hold the slot's `login_lock`.
+pub(crate) fn initialize(
+    slot: &Slot,
+    directory_slot: &DirectorySlot,
+    pin: &Blob,
+    label: &[u8],
+) -> Result<()> {
     if !(limits::MIN_PASSWORD..=limits::MAX_PASSWORD).contains(&pin.len()) {
         let message =
             format!("the SO PIN must have {} to {} bytes", limits::MIN_PASSWORD, limits::MAX_PASSWORD);
         return Err(Error::new(ReturnCode::PIN_INCORRECT, message));
     }
-    let header = Header { flags: COMMON_FLAGS | CKF_TOKEN_INITIALIZED, ..header(slot) }.with_label(label);
+
+    let header =
+        Header { flags: COMMON_FLAGS | CKF_TOKEN_INITIALIZED, ..current_header(slot) }.with_label(label);
     let request = Request::InitToken { password: pin.clone(), label: header.name() };
-    let Some(daemon) = daemon(slot) else { return create(slot, softhsm, header, &request) };
+    let Some(daemon) = token_daemon(slot) else { return create(slot, directory_slot, header, &request) };
+
     track_pin_check(slot, Role::Admin, || slot.client()?.send(&request, SendOptions::default()).map(drop))?;
     slot.clear_cache();
-    daemon.directory().write_header(&header).map_err(|error| unwritable(daemon.directory().path(), &error))
+    daemon.directory().write_header(&header).map_err(|error| write_error(daemon.directory().path(), &error))
 }
 
-/// Makes a call that checks a PIN. In SoftHSM's place, this also sets the flag for a wrong PIN.
+/// Runs `call`, which checks the PIN of `role`. In SoftHSM mode, a wrong PIN then sets the token's
+/// `CKF_*_PIN_COUNT_LOW` flag, and a correct PIN clears it.
 pub(crate) fn track_pin_check(slot: &Slot, role: Role, call: impl FnOnce() -> Result<()>) -> Result<()> {
-    let Some(daemon) = daemon(slot) else { return call() };
+    let Some(daemon) = token_daemon(slot) else { return call() };
     let result = call();
 
     let count_low = if role == Role::Admin { CKF_SO_PIN_COUNT_LOW } else { CKF_USER_PIN_COUNT_LOW };
-    // A read-only token does without the flag.
+    // Write errors are ignored, so that a read-only token works without the flag.
     let _ = match &result {
         Ok(()) => change_flags(daemon, 0, count_low),
         Err(error) if error.code == ReturnCode::PIN_INCORRECT => change_flags(daemon, count_low, 0),
@@ -80,85 +99,111 @@ pub(crate) fn track_pin_check(slot: &Slot, role: Role, call: impl FnOnce() -> Re
     result
 }
 
-/// Makes a call, and tells the user once if the call has changed a token that SoftHSM wrote.
+/// Runs `call`. If it changes a token that SoftHSM wrote, warns the user once that SoftHSM won't see the
+/// change.
 pub(crate) fn with_change_notice(
     slot: &Slot,
     function: Function,
     call: impl FnOnce() -> Result<()>,
 ) -> Result<()> {
-    let Some(daemon) = daemon(slot).filter(|daemon| function.changes() && daemon.is_of_softhsm()) else {
+    let Some(daemon) = token_daemon(slot) else { return call() };
+    if !function.changes() || !daemon.is_of_softhsm() {
         return call();
-    };
+    }
 
     let overlay = daemon.directory().overlay();
     let before = files::stamp(&overlay).ok();
     call()?;
 
-    // The file disappears when its last change is undone.
+    // The overlay file is deleted when its last change is undone, and then there is nothing to warn about.
     if files::stamp(&overlay).is_ok_and(|after| Some(after) != before) {
-        tell_once(&format!(
+        print_once(&format!(
             "the token {}: SoftHSM won't see this program's changes, which are in strongroom.changes there and apply \
              only until `strongroom softhsm off`",
             daemon.directory().path().display()
         ));
     }
+
     if function.takes_pin() {
-        // The handshake prints a warning if the old PIN couldn't be erased. The next call reports an error.
+        // The handshake with the daemon prints a warning if the old PIN couldn't be erased. If the handshake
+        // fails, the application's next call reports the error.
         let _ = daemon.reach();
     }
     Ok(())
 }
 
-/// Records the PIN of a login, or its end, if the module is in SoftHSM's place.
+/// Passes the role and PIN of a login, or `None` for a logout, to the token's [`TokenDaemon`]. Does nothing
+/// outside SoftHSM mode.
 pub(crate) fn record_login(slot: &Slot, login: Option<(Role, &[u8])>) {
-    if let Some(daemon) = daemon(slot) {
+    if let Some(daemon) = token_daemon(slot) {
         daemon.set_login(login);
     }
 }
 
-/// Records that `C_InitPIN` has succeeded, if the module is in SoftHSM's place.
+/// Updates the token's flags after `C_InitPIN` has succeeded. Does nothing outside SoftHSM mode.
 pub(crate) fn record_user_pin(slot: &Slot) -> Result<()> {
-    let Some(daemon) = daemon(slot) else { return Ok(()) };
+    let Some(daemon) = token_daemon(slot) else { return Ok(()) };
     change_flags(daemon, CKF_USER_PIN_INITIALIZED, CKF_USER_PIN_COUNT_LOW)
-        .map_err(|error| unwritable(daemon.directory().path(), &error))
+        .map_err(|error| write_error(daemon.directory().path(), &error))
 }
 
-/// Creates the token of a spare slot. Other processes see it only when it's complete.
-fn create(slot: &Slot, softhsm: &DirectorySlot, header: Header, request: &Request) -> Result<()> {
-    let settings = &softhsm.settings;
-    let failed = |error| unwritable(&settings.tokens, &error);
-    let (directory, serial) =
-        TokenDirectory::create(&settings.tokens, settings.config.umask).map_err(failed)?;
+/// Creates a token in the spare slot. Other processes see the token only once it's complete.
+fn create(slot: &Slot, directory_slot: &DirectorySlot, header: Header, request: &Request) -> Result<()> {
+    let settings = &directory_slot.settings;
+    let (directory, serial) = TokenDirectory::create(&settings.tokens, settings.config.umask)
+        .map_err(|error| write_error(&settings.tokens, &error))?;
     let header = Header { serial, ..header };
-    let fill = || {
-        let daemon =
-            TokenDaemon::new(directory.clone(), header.slot(), &settings.mode.command).map_err(failed)?;
-        let config = settings.mode.client_config(&daemon)?;
-        // The slot must stay a spare one if this fails. The connection keeps the daemon until there is a
-        // header.
-        let client = Client::new(config.clone());
-        client.send(request, SendOptions::default())?;
-        directory.write_header(&header).map_err(failed)?;
-        slot.connect(config)
-    };
-    fill().inspect_err(|_| _ = fs::remove_dir_all(directory.path()))?;
+
+    if let Err(error) = populate(slot, settings, &directory, &header, request) {
+        let _ = fs::remove_dir_all(directory.path());
+        return Err(error);
+    }
+
     let _fork_guard = state::block_forks();
-    let _ = softhsm.header.set(header);
+    let _ = directory_slot.header.set(header);
     Ok(())
 }
 
-fn change_flags(daemon: &TokenDaemon, set: u64, cleared: u64) -> io::Result<()> {
-    let header = daemon.directory().header().map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
-    let flags = (header.flags | set) & !cleared;
-    if flags == header.flags { Ok(()) } else { daemon.directory().write_header(&Header { flags, ..header }) }
+/// Initializes the token in a new, empty directory, and connects the slot to it.
+fn populate(
+    slot: &Slot,
+    settings: &Settings,
+    directory: &TokenDirectory,
+    header: &Header,
+    request: &Request,
+) -> Result<()> {
+    let daemon = TokenDaemon::new(directory.clone(), header.slot(), &settings.mode.command)
+        .map_err(|error| write_error(&settings.tokens, &error))?;
+    let config = settings.mode.client_config(&daemon)?;
+
+    // The request goes through a temporary client, so that the slot stays a spare slot if the request fails.
+    // The client's connection also keeps the daemon running until the header is written.
+    let client = Client::new(config.clone());
+    client.send(request, SendOptions::default())?;
+    directory.write_header(header).map_err(|error| write_error(&settings.tokens, &error))?;
+
+    slot.connect(config)?;
+    Ok(())
 }
 
-fn daemon(slot: &Slot) -> Option<&TokenDaemon> {
+/// Sets and clears flags in the token's header. Writes the header only if the flags change.
+fn change_flags(daemon: &TokenDaemon, set: u64, clear: u64) -> io::Result<()> {
+    let header = daemon.directory().header().map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
+    let flags = (header.flags | set) & !clear;
+    if flags == header.flags {
+        return Ok(());
+    }
+    daemon.directory().write_header(&Header { flags, ..header })
+}
+
+/// Returns the daemon of the slot's token, or `None` for a spare slot and outside SoftHSM mode.
+fn token_daemon(slot: &Slot) -> Option<&TokenDaemon> {
     slot.existing_client()?.config().token.as_deref()
 }
 
-fn unwritable(directory: &std::path::Path, error: &io::Error) -> Error {
+/// Prints that a token can't be written, and returns that message as a `CKR_DEVICE_ERROR`.
+fn write_error(directory: &Path, error: &io::Error) -> Error {
     let message = format!("a token can't be written in {}: {error}", directory.display());
-    tell_once(&message);
+    print_once(&message);
     Error::new(ReturnCode::DEVICE_ERROR, message)
 }

@@ -1,4 +1,4 @@
-//! Reports a failed call to the daemon, for `strongroom trace errors`.
+//! Reports failed calls to the daemon, so that `strongroom trace errors` can list them.
 
 use std::sync::Arc;
 
@@ -10,24 +10,26 @@ use crate::abi::widen;
 use crate::state;
 
 impl WatchedCall<'_> {
-    /// Reports the call to the clusters that it concerns.
+    /// Reports the call's error to the clusters that the call concerns, unless applications expect that
+    /// error.
     #[cold]
     pub(crate) fn report_failure(&mut self, error: &Error) {
         let function = self.call.function();
-        let request = Failure::take().unwrap_or(Failure::new(function.name(), error.code));
+        let request_failure = Failure::take().unwrap_or(Failure::new(function.name(), error.code));
         let fault = self.clusters.iter().find_map(|(_, facts)| facts.fault);
 
-        // Applications try the interfaces from the newest on, so a missing one is no failure.
-        let is_expected = error.code.is_expected(!error.message.is_empty()) && request.fault.is_none();
+        // Applications try `C_GetInterface` from the newest version down, so its errors are expected too.
+        let is_expected =
+            error.code.is_expected(!error.message.is_empty()) && request_failure.fault.is_none();
         if is_expected || function == Function::C_GetInterface {
             return;
         }
 
         let clients = self.concerned_clients();
 
-        // A call without a valid session has failed before its pointers were checked, so they aren't read.
+        // A call without a valid session fails before it uses its pointers, so they must not be read here.
         let (mechanism, key) = if self.session.is_some() { self.mechanism_and_key() } else { (None, None) };
-        // The handle of a lost session's key may mean another key now.
+        // The key is reported only for a valid session: a lost session's handle may now refer to another key.
         let key = self
             .session
             .as_ref()
@@ -35,10 +37,10 @@ impl WatchedCall<'_> {
             .and_then(|(session, key)| session.slot().cluster_handle_if_known(key));
         let failure = Failure {
             function: function.name(),
-            mechanism: self.mechanism.or(mechanism).or(request.mechanism),
-            key: request.key.or(self.key).or(key),
+            mechanism: self.mechanism.or(mechanism).or(request_failure.mechanism),
+            key: request_failure.key.or(self.key).or(key),
             fault,
-            ..request
+            ..request_failure
         };
 
         let explained = self.explain_outdated_handle(error);
@@ -47,8 +49,8 @@ impl WatchedCall<'_> {
         }
     }
 
-    /// Returns the cause of an invalid handle that a fault plan has changed. A node knows only that no object
-    /// has the handle.
+    /// Returns a more precise error if a handle is invalid because a fault plan has changed the handles. The
+    /// node only knows that no object has the handle.
     fn explain_outdated_handle(&self, error: &Error) -> Option<Error> {
         if !matches!(error.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID) {
             return None;
@@ -74,8 +76,8 @@ impl WatchedCall<'_> {
             self.find_session_and_slot(&module);
         }
 
-        let lost = self.call.session().and_then(|handle| module.lost_session(widen(handle)));
-        let slots = match self.slot.as_ref().or(lost.map(|(slot, _)| slot)) {
+        let lost_session = self.call.session().and_then(|handle| module.lost_session(widen(handle)));
+        let slots = match self.slot.as_ref().or(lost_session.map(|(slot, _)| slot)) {
             Some(slot) => std::slice::from_ref(slot),
             None => module.slots(),
         };

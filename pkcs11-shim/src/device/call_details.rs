@@ -1,4 +1,5 @@
-//! What a recorded call learns while it runs: its node, a twin's refusals, and the forecast for CloudHSM.
+//! Collects details while a recorded call runs: the node that served it, the rejections of the slot's twin,
+//! and the forecast of how CloudHSM would respond.
 
 use std::cell::RefCell;
 use std::mem::ManuallyDrop;
@@ -12,66 +13,79 @@ use crate::abi::Call;
 use crate::session::Session;
 
 thread_local! {
-    /// Present during a recorded call. It has no destructor, since a thread may outlive the module.
-    static NOTES: ManuallyDrop<RefCell<Option<Notes>>> = const { ManuallyDrop::new(RefCell::new(None)) };
+    /// The details of this thread's current call, or `None` if the call isn't recorded. `ManuallyDrop` keeps
+    /// the value from having a destructor, because a thread may outlive the loaded module.
+    static DETAILS: ManuallyDrop<RefCell<Option<CallDetails>>> =
+        const { ManuallyDrop::new(RefCell::new(None)) };
 }
 
 #[derive(Default)]
-struct Notes {
+struct CallDetails {
+    /// The node that responded to the call's last request.
     node: Option<NodeId>,
-    twin_refusals: Vec<String>,
+    twin_rejections: Vec<String>,
+    /// CloudHSM's objections to the call's requests.
     objections: Vec<Objection>,
 }
 
-/// Begins to take notes about this thread's call.
+/// Starts collecting details about this thread's current call.
 pub(crate) fn start() {
-    NOTES.with(|notes| notes.replace(Some(Notes::default())));
+    DETAILS.with(|details| details.replace(Some(CallDetails::default())));
 }
 
-/// Notes a request that has succeeded, as it was before the slot's device adapted it.
+/// Records a successful request, and forecasts CloudHSM's response to it. Pass the request as it was before
+/// the slot's device adapted it.
 pub(crate) fn record_request(
     session: &Session,
     request: &Request,
     long_data: &[u8],
-    answer: Option<&NodeResponse>,
+    reply: Option<&NodeResponse>,
 ) {
-    let is_recorded = change(|notes| notes.node = answer.map(|answer| answer.node));
+    let is_recorded = update(|details| details.node = reply.map(|reply| reply.node));
 
     if is_recorded && session.client().has_forecasts() {
-        let forecast = session.slot().device_choice.forecaster.request(session, request, long_data, answer);
-        change(|notes| notes.objections.extend(forecast.err()));
+        let forecaster = &session.slot().device_choice.forecaster;
+        if let Err(objection) = forecaster.check_request(session, request, long_data, reply) {
+            update(|details| details.objections.push(objection));
+        }
     }
 }
 
-pub(super) fn record_twin_rejection(text: &str) {
-    change(|notes| notes.twin_refusals.push(text.to_owned()));
+/// Records that the slot's twin has rejected the current call, or would reject it.
+pub(super) fn record_twin_rejection(message: &str) {
+    update(|details| details.twin_rejections.push(message.to_owned()));
 }
 
-/// Adds the notes to the record of a call that has ended.
+/// Adds the collected details to the record of a finished call, and stops collecting.
 pub(crate) fn complete_record(record: CallRecord, call: &Call<'_>, target: Option<Target<'_>>) -> CallRecord {
-    let notes = NOTES.with(|notes| notes.take()).unwrap_or_default();
+    let details = DETAILS.with(|details| details.take()).unwrap_or_default();
 
     let mut objections = Vec::new();
     if let Some(target) = target
         && target.slot.existing_client().is_some_and(|client| client.has_forecasts())
     {
         if record.result == ReturnCode::OK {
-            // AWS's library checks a call before it sends any request.
-            objections.extend(target.slot.device_choice.forecaster.call(call, target).err());
-            objections.extend(notes.objections);
+            // The objection to the call comes first, because AWS's library checks a call before any request.
+            objections.extend(target.slot.device_choice.forecaster.check_call(call, target).err());
+            objections.extend(details.objections);
         } else {
             objections.push(Objection::Unknown(NoForecast::Failed));
         }
     }
 
-    let first_refusal_or_doubt =
-        objections.into_iter().min_by_key(|objection| matches!(objection, Objection::Unknown(_)));
-    CallRecord { node: notes.node, ..record }
-        .with_forecast(first_refusal_or_doubt)
-        .with_twin_refusals(&notes.twin_refusals)
+    // The forecast is the first definite rejection, or else the first reason why the outcome is unknown.
+    let forecast = objections.into_iter().min_by_key(|objection| matches!(objection, Objection::Unknown(_)));
+    CallRecord { node: details.node, ..record }
+        .with_forecast(forecast)
+        .with_twin_refusals(&details.twin_rejections)
 }
 
-/// Changes the notes. Returns whether there are any.
-fn change(edit: impl FnOnce(&mut Notes)) -> bool {
-    NOTES.with(|notes| notes.borrow_mut().as_mut().map(edit).is_some())
+/// Applies `edit` to the details of the current call. Returns false if the call isn't recorded.
+fn update(edit: impl FnOnce(&mut CallDetails)) -> bool {
+    DETAILS.with(|details| {
+        let mut details = details.borrow_mut();
+        let Some(details) = details.as_mut() else { return false };
+        edit(details);
+        true
+    })
 }

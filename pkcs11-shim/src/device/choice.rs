@@ -1,4 +1,4 @@
-//! Chooses the device of a slot, and the one that speaks for the whole module.
+//! Chooses each slot's device, and the identity that the module as a whole reports in `C_GetInfo`.
 
 use std::sync::{Arc, OnceLock, RwLock};
 
@@ -16,21 +16,25 @@ use crate::slot::Slot;
 use crate::sync::{read, write};
 use crate::{slot, state, token_directory};
 
-/// A slot's device. It changes only with the profile: when the client first reaches a remote cluster, or
-/// another cluster replaces that. A session keeps the device that opened it.
+/// The device of a slot, and the twin that the device may be built from.
+///
+/// The device changes only with the cluster's profile: when the client first reaches a remote cluster, or
+/// when another cluster replaces the slot's cluster. An open session keeps the device that it started with.
 #[derive(Default)]
 pub(crate) struct DeviceChoice {
     twin: OnceLock<Arc<TwinDevice>>,
+    /// The cached device, with the profile for which it was chosen.
     chosen: RwLock<Option<(ProfileSettings, Arc<dyn Device>)>>,
     pub(super) forecaster: Forecaster,
 }
 
 impl DeviceChoice {
-    /// Loads what a cluster's configuration names. Call this before the slot gets its client.
+    /// Loads the twin that a cluster's configuration names, if any. Call this before the slot gets its
+    /// client.
     ///
     /// # Errors
     ///
-    /// Those of [`TwinDevice::load`].
+    /// `CKR_GENERAL_ERROR` if the twin can't be loaded.
     pub(crate) fn configure(&self, cluster: &ClusterConfig) -> Result<()> {
         if let Some(twin) = TwinDevice::load(cluster)? {
             let _fork_guard = state::block_forks();
@@ -40,7 +44,7 @@ impl DeviceChoice {
         Ok(())
     }
 
-    /// Returns the choice for a forked child.
+    /// Copies the twin for a forked child. The child chooses its device again.
     pub(crate) fn for_forked_child(&self) -> Self {
         let twin = self.twin.get().map(|twin| OnceLock::from(Arc::new(twin.for_forked_child())));
         Self { twin: twin.unwrap_or_default(), ..Self::default() }
@@ -62,16 +66,23 @@ impl Slot {
         }
 
         let mut chosen = write(&self.device_choice.chosen);
-        let device: Arc<dyn Device> = match (&self.directory, self.device_choice.twin().cloned()) {
-            (Some(directory), twin) => Arc::new(SoftHsm { directory: directory.clone(), twin }),
-            (None, Some(twin)) => twin,
-            (None, None) if settings.profile == Profile::CloudHsm => Arc::new(CloudHsm(settings)),
-            (None, None) => Arc::new(Plain),
-        };
-
+        let device = self.create_device(settings);
         self.rotation.set_per_process(settings.has(Quirk::PerProcessHandles));
         *chosen = Some((settings, device.clone()));
         device
+    }
+
+    fn create_device(&self, settings: ProfileSettings) -> Arc<dyn Device> {
+        let twin = self.device_choice.twin().cloned();
+        if let Some(directory) = &self.directory {
+            return Arc::new(SoftHsm { directory: directory.clone(), twin });
+        }
+
+        match twin {
+            Some(twin) => twin,
+            None if settings.profile == Profile::CloudHsm => Arc::new(CloudHsm { settings }),
+            None => Arc::new(Plain),
+        }
     }
 }
 
@@ -80,7 +91,7 @@ pub(crate) fn library_info() -> CK_INFO {
     let (major, minor) = cryptoki_version();
     let cryptoki = CK_VERSION { major, minor };
 
-    if cloudhsm::identity::is_for_module() {
+    if cloudhsm::identity::applies_to_module() {
         cloudhsm::identity::library_info()
     } else if token_directory::is_enabled() {
         softhsm::identity::library_info(cryptoki)
@@ -89,24 +100,24 @@ pub(crate) fn library_info() -> CK_INFO {
     }
 }
 
-/// Returns the version of PKCS#11 that the module claims.
+/// Returns the major and minor version of PKCS#11 that the module claims to implement.
 pub(crate) fn cryptoki_version() -> (u8, u8) {
-    if cloudhsm::identity::is_for_module() {
+    if cloudhsm::identity::applies_to_module() {
         return cloudhsm::identity::CRYPTOKI;
     }
     twin::cryptoki_version().unwrap_or((3, 2))
 }
 
-/// Returns whether a function must work on a device with PKCS#11 2.x, although that version lacks it.
+/// Returns whether a function must work even on a device that imitates PKCS#11 2.x, which doesn't have it.
 ///
-/// A client chooses its interface before `C_Initialize`, when the module may not know its devices yet.
-/// SunPKCS11 takes an interface of version 3 as the promise of `C_SessionCancel`, and has no fallback. With
-/// the real device, SunPKCS11 would get version 2.40 and cancel in another way.
+/// A client chooses its interface before `C_Initialize`, when the module may not know its devices yet. If it
+/// gets a version 3 interface, SunPKCS11 relies on `C_SessionCancel`. With the real device, SunPKCS11 would
+/// get version 2.40, and would cancel operations in another way.
 pub(crate) fn is_required_by_version_3(function: Function) -> bool {
     function == Function::C_SessionCancel
 }
 
-/// Returns the error for a slot that doesn't exist, which says how the others are numbered.
+/// Returns the error for a slot ID that doesn't exist, with a hint on how the slots are numbered.
 pub(crate) fn unknown_slot(module: &Module, id: CK_SLOT_ID) -> Error {
     let code = ReturnCode::SLOT_ID_INVALID;
     if token_directory::is_enabled() {
@@ -114,8 +125,8 @@ pub(crate) fn unknown_slot(module: &Module, id: CK_SLOT_ID) -> Error {
     }
 
     if let Some(slot) = module.slots().iter().find(|slot| slot.id() != slot.index() as u64) {
-        let why = format!("there is no slot {id}: CloudHSM's IDs have 64 bits, such as {:#x}", slot.id());
-        return Quirk::VendorSlotIds.refusal(code, why);
+        let message = format!("there is no slot {id}: CloudHSM's IDs have 64 bits, such as {:#x}", slot.id());
+        return Quirk::VendorSlotIds.refusal(code, message);
     }
 
     Error::new(

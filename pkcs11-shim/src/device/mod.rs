@@ -1,7 +1,8 @@
-//! The device that a slot imitates: none, AWS CloudHSM, SoftHSM or a twin.
+//! The device that a slot imitates: AWS CloudHSM, SoftHSM, a twin of another HSM, or none.
 //!
-//! A device has what its PKCS#11 library does by itself. Policy stays in the node, which enforces it for all
-//! libraries. A fault plan comes before the device, so its errors reach the application unchanged.
+//! A [`Device`] reproduces only what the real device's PKCS#11 library does on its own. Access policy stays
+//! in the node, which enforces it for all libraries. Fault plans apply before the device, so injected errors
+//! reach the application unchanged.
 
 pub(crate) mod call_details;
 mod choice;
@@ -12,7 +13,9 @@ mod twin;
 use cryptoki_sys::{CK_SLOT_INFO, CK_TOKEN_INFO};
 use strongroom_client::{NodeResponse, SendOptions};
 use strongroom_model::function::Operation;
-use strongroom_model::{AttributeType, Attributes, Error, MechanismType, Result, ReturnCode};
+use strongroom_model::{
+    AttributeType, Attributes, Error, KeyType, Mechanism, MechanismType, ObjectClass, Result, ReturnCode,
+};
 use strongroom_wire::{MechanismEntry, Request};
 
 pub(crate) use self::choice::{
@@ -25,42 +28,49 @@ use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
 
-/// How a device differs from Strongroom's own behavior, which each default is.
+/// The ways in which an imitated device differs from Strongroom. Each default is Strongroom's own behavior.
 pub(crate) trait Device: Send + Sync {
-    /// Changes the result of `C_GetSlotInfo`.
+    /// Adjusts the result of `C_GetSlotInfo`.
     fn describe_slot(&self, _module: &Module, _slot: &Slot, _info: &mut CK_SLOT_INFO) {}
 
-    /// Changes the result of `C_GetTokenInfo`.
+    /// Adjusts the result of `C_GetTokenInfo`.
     fn describe_token(&self, _module: &Module, _slot: &Slot, _info: &mut CK_TOKEN_INFO) {}
 
-    /// Returns the mechanisms that it lists, given those of the nodes.
+    /// Returns the mechanisms for `C_GetMechanismList`, given the mechanisms that the nodes support.
     fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
         node_mechanisms.to_vec()
     }
 
-    /// Returns the result of `C_GetMechanismInfo`.
+    /// Returns the result of `C_GetMechanismInfo`, given the mechanisms that the nodes support.
     fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
-        node_mechanisms.iter().copied().find(|entry| entry.kind == kind.0).ok_or_else(|| unlisted(kind))
+        node_mechanisms
+            .iter()
+            .copied()
+            .find(|entry| entry.kind == kind.0)
+            .ok_or_else(|| unlisted_mechanism(kind))
     }
 
-    /// Refuses a call for its function or its arguments. It changes nothing, and sends no request.
+    /// Rejects a call because of its function or its arguments. A check changes no state and sends no
+    /// request.
     fn check(&self, call: &Call<'_>, _target: Target<'_>) -> Result<()> {
-        match call.mechanism().map(|mechanism| mechanism.kind()) {
-            Some(kind) if kind.is_cloudhsm_alias() => Err(Error::new(
+        if let Some(kind) = call.mechanism().map(|mechanism| mechanism.kind())
+            && kind.is_cloudhsm_alias()
+        {
+            return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
                 format!("only the profile cloudhsm has {kind}"),
-            )),
-            _ => Ok(()),
+            ));
         }
+        Ok(())
     }
 
-    /// Runs a function's body, unless it refuses the call.
+    /// Runs a function's body, unless the device rejects the call.
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
         self.check(call, target)?;
         body()
     }
 
-    /// Adapts a request of the body, sends it, and presents the response.
+    /// Sends a request from a function's body. A device can adapt both the request and the response.
     fn send(&self, session: &Session, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
         session.send_unchanged(request, options)
     }
@@ -70,32 +80,35 @@ pub(crate) trait Device: Send + Sync {
         code.into()
     }
 
-    /// Returns the templates that together find what an application's template means.
+    /// Translates the application's search template into the templates to search for on the nodes.
     fn searches(&self, template: Attributes) -> Vec<Attributes> {
         vec![template]
     }
 
-    /// Reports whether `C_FindObjects` without an array returns the number of objects.
+    /// Returns whether `C_FindObjects` with a NULL array returns the number of objects instead of failing.
     fn counts_found_objects(&self) -> bool {
         false
     }
 
-    /// Reports whether an operation goes on after an error that ends it by the standard.
+    /// Returns whether an operation stays active after an error with this code, although the standard says
+    /// that the error terminates the operation. `has_key` is false for a digest.
     fn keeps_operation(&self, _code: ReturnCode, _has_key: bool) -> bool {
         false
     }
 
-    /// Reports whether a login without a PIN asks a PIN pad for it.
+    /// Returns whether a login with a NULL PIN reads the PIN from a PIN pad.
     fn has_pin_pad(&self) -> bool {
         false
     }
 
-    /// Reports whether it overwrites the application's IV for `CKM_AES_GCM`.
+    /// Returns whether the device generates the IV of `CKM_AES_GCM`, and overwrites the application's IV with
+    /// it.
     fn generates_iv(&self, _operation: Operation) -> bool {
         false
     }
 
-    /// Reports whether an `Init` function refuses a mechanism, given those of the nodes.
+    /// Returns whether an `Init` function rejects a mechanism for `purpose`, which is a flag such as
+    /// `CKF_SIGN`.
     fn rejects_mechanism(
         &self,
         node_mechanisms: &[MechanismEntry],
@@ -106,10 +119,10 @@ pub(crate) trait Device: Send + Sync {
     }
 }
 
-/// The body of an entry point.
+/// The body of an entry point, which implements the function as Strongroom itself does.
 type Body<'a> = &'a mut dyn FnMut() -> Result<()>;
 
-/// What a call is for.
+/// The slot that a call addresses, and the call's session if it has one.
 #[derive(Clone, Copy)]
 pub(crate) struct Target<'a> {
     pub(crate) slot: &'a Slot,
@@ -122,12 +135,27 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Strongroom itself.
+/// The device of a slot that imitates nothing.
 struct Plain;
 
 impl Device for Plain {}
 
-fn unlisted(kind: MechanismType) -> Error {
+/// Returns the type of the keys that a mechanism generates.
+fn generated_key_type(mechanism: &Mechanism) -> Option<KeyType> {
+    mechanism.kind.spec()?.key_type
+}
+
+/// Returns the `CKA_KEY_TYPE` in a template.
+fn template_key_type(template: &Attributes) -> Option<KeyType> {
+    KeyType::from_ck(template.ulong(AttributeType::KEY_TYPE)?)
+}
+
+/// Returns the `CKA_CLASS` in a template.
+fn template_class(template: &Attributes) -> Option<ObjectClass> {
+    ObjectClass::from_ck(template.ulong(AttributeType::CLASS)?)
+}
+
+fn unlisted_mechanism(kind: MechanismType) -> Error {
     let message = format!("the cluster's profile doesn't have mechanism {:#x}", kind.0);
     Error::new(ReturnCode::MECHANISM_INVALID, message)
 }

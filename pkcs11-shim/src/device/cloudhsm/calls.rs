@@ -1,4 +1,4 @@
-//! The calls that AWS's library refuses before it asks an HSM.
+//! The checks with which AWS's library rejects a call before it contacts an HSM.
 
 use cryptoki_sys::{CKF_RW_SESSION, CKU_SO};
 use strongroom_model::function::Stage;
@@ -12,7 +12,7 @@ use crate::device::{Target, is_required_by_version_3};
 use crate::operations::OperationInfo;
 use crate::sync::lock;
 
-/// Refuses a function that the library doesn't have.
+/// Rejects a function that AWS's library doesn't implement.
 pub(super) fn check_function(settings: ProfileSettings, function: Function) -> Result<()> {
     if settings.has(Quirk::MissingFunctions) && !is_supported(function) && !is_required_by_version_3(function)
     {
@@ -21,12 +21,12 @@ pub(super) fn check_function(settings: ProfileSettings, function: Function) -> R
     Ok(())
 }
 
-/// Refuses `C_SetAttributeValue` for anything but a certificate.
-pub(super) fn check_change(class: ObjectClass) -> Result<()> {
+/// Rejects `C_SetAttributeValue` for any object except a certificate.
+pub(super) fn check_modifiable(class: ObjectClass) -> Result<()> {
     if class == ObjectClass::Certificate { Ok(()) } else { Err(unsupported("C_SetAttributeValue for keys")) }
 }
 
-/// Checks a call of a function that the library has.
+/// Checks the arguments of a call to a function that AWS's library implements.
 pub(super) fn check_arguments(settings: ProfileSettings, call: &Call<'_>, target: Target<'_>) -> Result<()> {
     let function = call.function();
     if let Some(mechanism) = call.mechanism() {
@@ -34,56 +34,60 @@ pub(super) fn check_arguments(settings: ProfileSettings, call: &Call<'_>, target
     }
 
     if function == Function::C_OpenSession {
-        return check_session(settings, call);
+        return check_open_session(settings, call);
     }
 
-    // The body reports that another user is logged in.
+    // If a crypto user is logged in, the body's `CKR_USER_ANOTHER_ALREADY_LOGGED_IN` takes precedence.
     if call.user_type() == Some(CKU_SO) && target.slot.role() != Some(Role::CryptoUser) {
         let message = "the profile cloudhsm has no CKU_SO: log in with `strongroom login --role admin`";
         return Err(Error::new(ReturnCode::USER_TYPE_INVALID, message));
     }
 
-    if let (Stage::Update, Some(session)) = (function.stage(), target.session) {
+    if function.stage() == Stage::Update
+        && let Some(session) = target.session
+    {
         let operations = lock(&session.operations);
-        for running in function.continues().iter().filter_map(|init| operations.started_by(*init)) {
-            check_part(settings, function, running)?;
+        for operation in function.continues().iter().filter_map(|init| operations.started_by(*init)) {
+            check_multi_part(settings, function, operation)?;
         }
     }
     Ok(())
 }
 
-fn check_session(settings: ProfileSettings, call: &Call<'_>) -> Result<()> {
+fn check_open_session(settings: ProfileSettings, call: &Call<'_>) -> Result<()> {
     if (call.has_callback() || call.has_callback_argument()) && !settings.has(Quirk::SessionCallbacks) {
-        let why = "CloudHSM has no callbacks: pApplication and Notify must be NULL";
-        return Err(Quirk::SessionCallbacks.refusal(ReturnCode::ARGUMENTS_BAD, why));
+        let message = "CloudHSM has no callbacks: pApplication and Notify must be NULL";
+        return Err(Quirk::SessionCallbacks.refusal(ReturnCode::ARGUMENTS_BAD, message));
     }
 
     if call.flags() & CKF_RW_SESSION == 0 && settings.has(Quirk::NoReadOnlySessions) {
-        let why = "this cluster has read-write sessions only: set CKF_RW_SESSION";
-        return Err(Quirk::NoReadOnlySessions.refusal(ReturnCode::FUNCTION_FAILED, why));
+        let message = "this cluster has read-write sessions only: set CKF_RW_SESSION";
+        return Err(Quirk::NoReadOnlySessions.refusal(ReturnCode::FUNCTION_FAILED, message));
     }
     Ok(())
 }
 
-/// Refuses data in parts for a single-part mechanism. AWS's rule doesn't include `CKM_RSA_X_509`.
-fn check_part(settings: ProfileSettings, function: Function, running: OperationInfo) -> Result<()> {
-    let quirk = match running.mechanism {
+/// Rejects multi-part input for a mechanism that CloudHSM supports only in a single part. AWS's rule doesn't
+/// include `CKM_RSA_X_509`.
+fn check_multi_part(settings: ProfileSettings, function: Function, operation: OperationInfo) -> Result<()> {
+    let quirk = match operation.mechanism {
         M::AES_GCM if !function.is_for_messages() => Quirk::DrawnIv,
-        M::ECDSA | M::RSA_PKCS | M::RSA_PKCS_PSS | M::CLOUDHSM_EDDSA if running.signs_unhashed => {
+        M::ECDSA | M::RSA_PKCS | M::RSA_PKCS_PSS | M::CLOUDHSM_EDDSA if operation.signs_unhashed => {
             Quirk::OnePart
         }
         _ => return Ok(()),
     };
 
     if settings.has(quirk) {
-        let why = format!("{} takes its data in one part", running.mechanism);
-        return Err(quirk.refusal(ReturnCode::MECHANISM_INVALID, why));
+        let message = format!("{} takes its data in one part", operation.mechanism);
+        return Err(quirk.refusal(ReturnCode::MECHANISM_INVALID, message));
     }
     Ok(())
 }
 
-/// AWS CloudHSM User Guide, "Supported PKCS #11 API operations":
-/// <https://github.com/awsdocs/aws-cloudhsm-user-guide>.
+/// Returns whether AWS's library implements a function, according to "Supported PKCS #11 API operations" in
+/// the
+/// AWS CloudHSM User Guide (<https://github.com/awsdocs/aws-cloudhsm-user-guide>).
 #[rustfmt::skip]
 const fn is_supported(function: Function) -> bool {
     use Function::*;
@@ -101,7 +105,7 @@ const fn is_supported(function: Function) -> bool {
     )
 }
 
-fn unsupported(what: &str) -> Error {
-    let why = format!("the profile cloudhsm doesn't support {what}");
-    Quirk::MissingFunctions.refusal(ReturnCode::FUNCTION_NOT_SUPPORTED, why)
+fn unsupported(feature: &str) -> Error {
+    let message = format!("the profile cloudhsm doesn't support {feature}");
+    Quirk::MissingFunctions.refusal(ReturnCode::FUNCTION_NOT_SUPPORTED, message)
 }

@@ -1,24 +1,27 @@
-//! Ed25519 keys as AWS's library presents them: of the type `CKK_EC`, with their `SubjectPublicKeyInfo` as
-//! point. The nodes store them as the standard says.
+//! Translates Ed25519 keys between AWS's representation and the standard's, in which the nodes store them.
+//!
+//! AWS's library gives such keys the type `CKK_EC`, and returns a whole `SubjectPublicKeyInfo` as their
+//! point.
 
 use strongroom_model::{AttributeType as A, Attributes, KeyType, Quirk, Result, ReturnCode, Value};
 use strongroom_twin::{Word, point};
 use strongroom_wire::AttributeResult;
 
-/// The curve's OID in DER (RFC 8410, section 3).
-const ED25519: &[u8] = &[0x06, 0x03, 0x2b, 0x65, 0x70];
-/// What precedes the point in a `SubjectPublicKeyInfo` (RFC 8410, section 4).
+/// The DER encoding of the Ed25519 OID (RFC 8410, section 3).
+const ED25519_OID: &[u8] = &[0x06, 0x03, 0x2b, 0x65, 0x70];
+/// The bytes that precede the point in an Ed25519 `SubjectPublicKeyInfo` (RFC 8410, section 4).
 const SPKI_PREFIX: &[u8] = &[0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
-/// The length of a point in bytes.
-const POINT: usize = 32;
+/// The length of an Ed25519 point in bytes.
+const POINT_LEN: usize = 32;
 
-/// Converts the attributes of a key. `is_edwards` is only asked if they have a point.
+/// Converts a key's attributes to AWS's representation. `is_edwards` may send a request, so it's called only
+/// if the attributes include `CKA_EC_POINT`.
 pub(crate) fn present<'a>(
-    answers: impl Iterator<Item = (A, &'a mut AttributeResult)>,
+    results: impl Iterator<Item = (A, &'a mut AttributeResult)>,
     is_edwards: impl Fn() -> bool,
 ) {
-    for (attribute, answer) in answers {
-        match (attribute, answer) {
+    for (attribute, result) in results {
+        match (attribute, result) {
             (A::KEY_TYPE, AttributeResult::Value(Value::Ulong(key_type)))
                 if *key_type == KeyType::EcEdwards.to_ck() =>
             {
@@ -26,7 +29,7 @@ pub(crate) fn present<'a>(
             }
             (A::EC_POINT, AttributeResult::Value(Value::Bytes(stored))) if is_edwards() => {
                 let raw = point::convert(stored, Word::RawPoint);
-                if raw.len() == POINT {
+                if raw.len() == POINT_LEN {
                     *stored = [SPKI_PREFIX, &raw].concat().into();
                 }
             }
@@ -35,19 +38,20 @@ pub(crate) fn present<'a>(
     }
 }
 
-/// Converts the templates of a new key pair.
+/// Converts the templates of a new Ed25519 key pair from AWS's key type to the standard's.
 ///
 /// # Errors
 ///
 /// `CKR_ATTRIBUTE_VALUE_INVALID` for `CKK_EC_EDWARDS`, which AWS's library doesn't know.
 pub(crate) fn convert_pair(public: &mut Attributes, private: &mut Attributes) -> Result<()> {
-    if public.bytes(A::EC_PARAMS) != Some(ED25519) {
+    if public.bytes(A::EC_PARAMS) != Some(ED25519_OID) {
         return Ok(());
     }
+
     for template in [public, private] {
         if has_type(template, KeyType::EcEdwards) {
-            let why = "on CloudHSM, Ed25519 keys have the type CKK_EC";
-            return Err(Quirk::VendorEddsa.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, why));
+            let message = "on CloudHSM, Ed25519 keys have the type CKK_EC";
+            return Err(Quirk::VendorEddsa.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, message));
         }
         if has_type(template, KeyType::Ec) {
             template.set(A::KEY_TYPE, KeyType::EcEdwards.to_ck());
@@ -56,11 +60,15 @@ pub(crate) fn convert_pair(public: &mut Attributes, private: &mut Attributes) ->
     Ok(())
 }
 
-/// Returns the templates that together find what an application's template means.
+/// Translates a search template from AWS's representation into the templates to search for on the nodes.
+///
+/// `CKK_EC` also finds Edwards keys, and `CKK_EC_EDWARDS` finds nothing, because AWS's library doesn't know
+/// it.
 pub(crate) fn searches(mut template: Attributes) -> Vec<Attributes> {
     if let Some(raw) = template.bytes(A::EC_POINT).and_then(|point| point.strip_prefix(SPKI_PREFIX)) {
         template.set(A::EC_POINT, raw.to_vec());
     }
+
     if has_type(&template, KeyType::EcEdwards) {
         return Vec::new();
     }
@@ -80,15 +88,15 @@ mod tests {
 
     #[test]
     fn search_by_presented_attributes_finds_the_stored_key() {
-        let stored_point = [&[4, 32][..], &[7; POINT]].concat();
-        let mut answers = [
+        let stored_point = [&[4, 32][..], &[7; POINT_LEN]].concat();
+        let mut results = [
             (A::KEY_TYPE, AttributeResult::Value(KeyType::EcEdwards.to_ck().into())),
             (A::EC_POINT, AttributeResult::Value(stored_point.into())),
         ];
-        present(answers.iter_mut().map(|(attribute, answer)| (*attribute, answer)), || true);
-        let presented: Attributes = answers
+        present(results.iter_mut().map(|(attribute, result)| (*attribute, result)), || true);
+        let presented: Attributes = results
             .into_iter()
-            .filter_map(|(attribute, answer)| match answer {
+            .filter_map(|(attribute, result)| match result {
                 AttributeResult::Value(value) => Some((attribute, value)),
                 _ => None,
             })
@@ -97,7 +105,7 @@ mod tests {
         assert_eq!(presented.bytes(A::EC_POINT).unwrap().len(), 44);
         let stored = Attributes::new()
             .with(A::KEY_TYPE, KeyType::EcEdwards.to_ck())
-            .with(A::EC_POINT, &[7; POINT][..]);
+            .with(A::EC_POINT, &[7; POINT_LEN][..]);
         assert!(searches(presented).contains(&stored));
         assert_eq!(searches(stored), []);
     }

@@ -1,7 +1,8 @@
-//! What CloudHSM would answer to a call that has succeeded under another profile.
+//! Forecasts how CloudHSM would respond to a call that has succeeded with another profile.
 //!
-//! There are no rules here. The device of the profile `cloudhsm` checks the call and adapts its requests, and
-//! a node rehearses those. `tests/cloudhsm/test_forecast.py` compares the results with the profile's.
+//! This file has no rules of its own. The [`CloudHsm`] device checks the call and adapts its requests, and a
+//! node checks those requests in a dry run. `tests/cloudhsm/test_forecast.py` compares the forecasts with the
+//! results of the `cloudhsm` profile.
 
 use std::sync::OnceLock;
 
@@ -16,101 +17,126 @@ use crate::device::{Device, Target};
 use crate::operations::{Purpose, check_key_usage, take_iv_if_generated};
 use crate::session::Session;
 
-const DEVICE: CloudHsm = CloudHsm(ProfileSettings::of(Profile::CloudHsm));
-const UNANSWERED: Objection = Objection::Unknown(NoForecast::Unanswered);
+const DEVICE: CloudHsm = CloudHsm { settings: ProfileSettings::of(Profile::CloudHsm) };
+const NO_RESPONSE: Objection = Objection::Unknown(NoForecast::Unanswered);
 
-/// Makes the forecasts of a slot.
+/// Forecasts CloudHSM's responses to the calls of one slot.
 #[derive(Default)]
 pub(crate) struct Forecaster {
-    /// CloudHSM's mechanisms; `None` if the nodes are too old to tell.
+    /// The mechanisms of the `cloudhsm` profile, or `None` if the nodes are too old to report them.
     mechanisms: OnceLock<Option<Vec<MechanismEntry>>>,
 }
 
 impl Forecaster {
-    /// Judges a call, apart from its requests.
-    pub(crate) fn call(&self, call: &Call<'_>, target: Target<'_>) -> Result<(), Objection> {
+    /// Forecasts whether AWS's library would accept a call. [`Self::check_request`] covers the call's
+    /// requests.
+    pub(crate) fn check_call(&self, call: &Call<'_>, target: Target<'_>) -> Result<(), Objection> {
         DEVICE.check(call, target)?;
         if let Some(kind) = call.mechanism_type() {
             DEVICE.mechanism(self.mechanisms(target.slot.client()?)?, kind)?;
         }
 
-        // An `Init` function sends no request, and decides by what the nodes have said before.
-        let function = call.function();
-        let (Stage::Init, Some(operation), Some(mechanism), Some(session)) =
-            (function.stage(), function.operation(), call.mechanism(), target.session)
-        else {
-            return Ok(());
-        };
+        if call.function().stage() == Stage::Init
+            && let Some(session) = target.session
+        {
+            self.check_init(call, session)?;
+        }
+        Ok(())
+    }
+
+    /// Repeats the checks of an `Init` function with CloudHSM's mechanisms and key attributes. Such a
+    /// function decides from cached information, so it sends no request that could be checked instead.
+    fn check_init(&self, call: &Call<'_>, session: &Session) -> Result<(), Objection> {
+        let Some(operation) = call.function().operation() else { return Ok(()) };
+        let Some(mechanism) = call.mechanism() else { return Ok(()) };
         if DEVICE.rejects_mechanism(self.mechanisms(session.client())?, mechanism.kind(), operation.flag()) {
             return Err(Objection::Refused(ReturnCode::MECHANISM_INVALID));
         }
 
-        if let (Some(purpose), Some(spec), Some(key)) =
-            (Purpose::started_by(function), mechanism.kind().spec(), call.object())
+        if let Some(purpose) = Purpose::started_by(call.function())
+            && let Some(spec) = mechanism.kind().spec()
+            && let Some(key) = call.object()
         {
-            check_key_usage(purpose, spec, &key_info(session, target.slot.resolve_handle(key))?)?;
+            let key = forecast_key_info(session, session.slot().resolve_handle(key))?;
+            check_key_usage(purpose, spec, &key)?;
         }
         Ok(DEVICE.validate_key(call, session)?)
     }
 
-    /// Judges a request.
-    pub(crate) fn request(
+    /// Forecasts whether CloudHSM would accept a request. `reply` is the request's actual response.
+    pub(crate) fn check_request(
         &self,
         session: &Session,
         request: &Request,
         long_data: &[u8],
-        answer: Option<&NodeResponse>,
+        reply: Option<&NodeResponse>,
     ) -> Result<(), Objection> {
         let (adapted, extras) = DEVICE.adapt(session, request)?;
         let mut adapted = session.slot().to_cluster_request(&adapted)?.into_owned();
-        match &mut adapted {
-            Request::Encrypt(operation) => {
-                take_iv_if_generated(&DEVICE, Operation::Encrypt, &mut operation.mechanism)
-            }
-            Request::Wrap { mechanism, .. } => take_iv_if_generated(&DEVICE, Operation::Wrap, mechanism),
-            _ => None,
-        };
+        remove_generated_iv(&mut adapted);
 
         let options = SendOptions {
-            route: answer.map_or(Route::Any, |answer| Route::Node(answer.node)),
+            route: reply.map_or(Route::Any, |reply| Route::Node(reply.node)),
             session: session.handle(),
             extras: extras.as_ref(),
             long_data,
             ..SendOptions::default()
         };
-        let rehearsed = session.client().forecast(&adapted, options);
-        if let Err(refusal @ Objection::Refused(_)) = rehearsed {
-            return Err(refusal);
+        let dry_run = session.client().forecast(&adapted, options);
+        if let Err(rejection @ Objection::Refused(_)) = dry_run {
+            return Err(rejection);
         }
 
-        match (request, answer.map(|answer| &answer.response)) {
-            (Request::SetAttributes { .. }, Some(Response::Object(object))) => {
-                calls::check_change(object.class)?
-            }
-            // A rehearsal uses no key, so it hasn't seen the new one.
-            (Request::Unwrap { .. } | Request::Derive { .. }, Some(Response::Object(key))) => {
-                _ = key_info(session, key.handle)?
-            }
-            _ => {}
+        if let Some(NodeResponse { response: Response::Object(object), .. }) = reply {
+            check_resulting_object(session, request, object)?;
         }
 
-        // An old node accepts what it doesn't rehearse.
+        // An old node accepts every request that it can't check, so its acceptance proves nothing. Requesting
+        // the mechanisms fails on such a node.
         self.mechanisms(session.client())?;
-        rehearsed.map(drop)
+        dry_run.map(drop)
     }
 
+    /// Returns the mechanisms of the `cloudhsm` profile, which the first call requests from a node.
     fn mechanisms(&self, client: &Client) -> Result<&[MechanismEntry], Objection> {
         if self.mechanisms.get().is_none() {
             let response =
-                client.forecast(&Request::Mechanisms, SendOptions::default()).map_err(|_| UNANSWERED)?;
+                client.forecast(&Request::Mechanisms, SendOptions::default()).map_err(|_| NO_RESPONSE)?;
             let _ = self.mechanisms.set(response.into_mechanisms().ok());
         }
-        self.mechanisms.get().and_then(Option::as_deref).ok_or(UNANSWERED)
+        self.mechanisms.get().and_then(Option::as_deref).ok_or(NO_RESPONSE)
     }
 }
 
-/// Returns a key as it would be on CloudHSM.
-fn key_info(session: &Session, key: Handle) -> Result<ObjectInfo, Objection> {
+/// Removes the application's AES-GCM IV from a request, as AWS's library does because the HSM generates the
+/// IV.
+fn remove_generated_iv(request: &mut Request) {
+    let (operation, mechanism) = match request {
+        Request::Encrypt(encryption) => (Operation::Encrypt, &mut encryption.mechanism),
+        Request::Wrap { mechanism, .. } => (Operation::Wrap, mechanism),
+        _ => return,
+    };
+    take_iv_if_generated(&DEVICE, operation, mechanism);
+}
+
+/// Checks the object that a request has changed or created, as far as the dry run couldn't.
+fn check_resulting_object(
+    session: &Session,
+    request: &Request,
+    object: &ObjectInfo,
+) -> Result<(), Objection> {
+    match request {
+        Request::SetAttributes { .. } => Ok(calls::check_modifiable(object.class)?),
+        // A dry run doesn't unwrap or derive anything, so it hasn't seen the new key.
+        Request::Unwrap { .. } | Request::Derive { .. } => {
+            forecast_key_info(session, object.handle).map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns a key's information as it would be on CloudHSM.
+fn forecast_key_info(session: &Session, key: Handle) -> Result<ObjectInfo, Objection> {
     let handle = session.slot().cluster_handle(key)?;
     let options = SendOptions { route: Route::Of(handle), ..SendOptions::default() };
 
@@ -118,6 +144,6 @@ fn key_info(session: &Session, key: Handle) -> Result<ObjectInfo, Objection> {
         Err(Objection::Refused(ReturnCode::OBJECT_HANDLE_INVALID)) => {
             Err(Objection::Refused(ReturnCode::KEY_HANDLE_INVALID))
         }
-        result => result?.into_object().map_err(|_| UNANSWERED),
+        result => result?.into_object().map_err(|_| NO_RESPONSE),
     }
 }

@@ -1,4 +1,4 @@
-//! The names, versions and flags of Client SDK 5.18 with an `hsm2m.medium`.
+//! The names, versions and flags that AWS's Client SDK 5.18 reports for an `hsm2m.medium` HSM.
 
 use cryptoki_sys::{
     CK_FLAGS, CK_INFO, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_DUAL_CRYPTO_OPERATIONS,
@@ -10,22 +10,25 @@ use strongroom_wire::ClusterInfo;
 use crate::module::Module;
 use crate::slot::Slot;
 use crate::slot::info::padded;
-use crate::state;
+use crate::{configuration, state, token_directory};
 
-/// The version of PKCS#11 that the library claims.
+/// The major and minor version of PKCS#11 that AWS's library claims.
 pub(crate) const CRYPTOKI: (u8, u8) = (2, 40);
 const MANUFACTURER: &str = "CloudHSM";
 
-/// Reports whether the module has the identity of AWS's library, which needs the quirk in all slots.
-/// Applications choose their interface before `C_Initialize`, so this may have to read the configuration.
-pub(crate) fn is_for_module() -> bool {
-    match state::module() {
-        Ok(module) => module.slots().iter().all(|slot| slot.profile_settings().has(Quirk::VendorIdentity)),
-        Err(_) if crate::token_directory::is_enabled() => false,
-        Err(_) => crate::configuration::preview().is_ok_and(|config| {
-            config.clusters.iter().all(|cluster| cluster.local_profile().has(Quirk::VendorIdentity))
-        }),
+/// Returns whether the whole module identifies as AWS's library, which requires [`Quirk::VendorIdentity`] in
+/// all slots.
+pub(crate) fn applies_to_module() -> bool {
+    if let Ok(module) = state::module() {
+        return module.slots().iter().all(|slot| slot.profile_settings().has(Quirk::VendorIdentity));
     }
+    if token_directory::is_enabled() {
+        return false;
+    }
+
+    // Applications choose their interface before `C_Initialize`, when only the configuration is available.
+    let Ok(config) = configuration::preview() else { return false };
+    config.clusters.iter().all(|cluster| cluster.local_profile().has(Quirk::VendorIdentity))
 }
 
 /// Returns the result of `C_GetInfo`.
@@ -39,20 +42,21 @@ pub(crate) fn library_info() -> CK_INFO {
     }
 }
 
-/// Names a slot for its token.
+/// Sets AWS's names in the result of `C_GetSlotInfo`. The slot's description is its token's label.
 pub(crate) fn describe_slot(module: &Module, slot: &Slot, info: &mut CK_SLOT_INFO) {
     if let Some(cluster) = slot.existing_client().and_then(|client| client.cluster()) {
-        info.slotDescription = padded(label(module, slot, &cluster));
+        info.slotDescription = padded(token_label(module, slot, &cluster));
     }
     info.manufacturerID = padded(MANUFACTURER);
 }
 
-/// Replaces what a token says about its kind. The lengths are those of a password, although a PIN also has
-/// the user's name.
+/// Sets AWS's names, versions and limits in the result of `C_GetTokenInfo`. The PIN lengths are those of a
+/// password alone, although a PIN also contains the user's name.
 pub(crate) fn describe_token(module: &Module, slot: &Slot, info: &mut CK_TOKEN_INFO) {
     if let Some(cluster) = slot.existing_client().and_then(|client| client.cluster()) {
-        info.label = padded(label(module, slot, &cluster));
+        info.label = padded(token_label(module, slot, &cluster));
     }
+
     info.manufacturerID = padded(MANUFACTURER);
     info.model = padded("LS2");
     info.firmwareVersion = CK_VERSION { major: 10, minor: 23 };
@@ -61,9 +65,9 @@ pub(crate) fn describe_token(module: &Module, slot: &Slot, info: &mut CK_TOKEN_I
     info.flags &= !CKF_USER_PIN_INITIALIZED;
 }
 
-/// Corrects a token's flags, whatever its identity is.
+/// Adjusts a token's flags to CloudHSM's behavior. This also applies without [`Quirk::VendorIdentity`].
 pub(super) fn token_flags(settings: ProfileSettings, mut flags: CK_FLAGS) -> CK_FLAGS {
-    // Each PIN names its user, so there's no default user.
+    // On CloudHSM, each PIN names its user, so the flag can't depend on whether a default user exists.
     if flags & CKF_TOKEN_INITIALIZED != 0 {
         flags |= CKF_USER_PIN_INITIALIZED;
     }
@@ -73,15 +77,17 @@ pub(super) fn token_flags(settings: ProfileSettings, mut flags: CK_FLAGS) -> CK_
     flags
 }
 
-/// Returns the token's label. A cluster that the CloudHSM API has created has its ID as label, and a clone
-/// that of its source. But an application that is configured as for AWS looks for AWS's, or tells its slots
-/// apart by theirs.
-fn label<'a>(module: &Module, slot: &Slot, cluster: &'a ClusterInfo) -> &'a str {
+/// Returns the label that the application sees for the token.
+///
+/// A cluster that the CloudHSM API has created has its ID as its label, and a clone has the ID of its source.
+/// An application that is configured as for AWS instead expects AWS's fixed label if there is one slot, and
+/// each cluster's own ID if there are several.
+fn token_label<'a>(module: &Module, slot: &Slot, cluster: &'a ClusterInfo) -> &'a str {
     let is_configured_for_aws =
         slot.existing_client().is_some_and(|client| client.config().connect_at_initialize);
-    let is_id = cluster.label == cluster.name
+    let label_is_id = cluster.label == cluster.name
         || [&cluster.label, &cluster.name].iter().all(|text| text.starts_with("cluster-"));
-    if !is_configured_for_aws || !is_id {
+    if !is_configured_for_aws || !label_is_id {
         return &cluster.label;
     }
 

@@ -1,5 +1,6 @@
-//! The mechanisms that AWS's library lists. The list is the same in both modes, and isn't that of the
-//! mechanisms that work.
+//! The result of `C_GetMechanismList` in AWS's library.
+//!
+//! The list is the same in FIPS and non-FIPS mode, and differs from the set of mechanisms that actually work.
 
 use std::ops::RangeInclusive;
 
@@ -9,20 +10,21 @@ use strongroom_wire::MechanismEntry;
 
 const CIPHER: u64 = ck::CKF_HW | ck::CKF_ENCRYPT | ck::CKF_DECRYPT;
 const SIGN: u64 = ck::CKF_HW | ck::CKF_SIGN | ck::CKF_VERIFY;
-/// HMACs verify all the same.
+/// HMAC mechanisms are listed without `CKF_VERIFY`, although they can verify.
 const HMAC: u64 = ck::CKF_HW | ck::CKF_SIGN;
 const WRAP: u64 = ck::CKF_HW | ck::CKF_WRAP | ck::CKF_UNWRAP;
 const DERIVE: u64 = ck::CKF_HW | ck::CKF_DERIVE;
 const GENERATE: u64 = ck::CKF_HW | ck::CKF_GENERATE;
 const PAIR: u64 = ck::CKF_HW | ck::CKF_GENERATE_KEY_PAIR;
 
+// The ranges of `ulMinKeySize` and `ulMaxKeySize`: in bits for RSA and EC keys, and in bytes for the others.
 const RSA: RangeInclusive<u64> = CLOUDHSM_RSA_BITS;
 const SECRET: RangeInclusive<u64> = CLOUDHSM_SECRET_LENGTHS;
 const EC: RangeInclusive<u64> = 224..=521;
 const AES: RangeInclusive<u64> = 16..=32;
 const ML_DSA: RangeInclusive<u64> = 1312..=2592;
 
-/// Mechanisms with their key sizes and flags.
+/// The listed mechanisms. Each row has mechanisms with the same key sizes and flags.
 #[rustfmt::skip]
 const LISTED: &[(&[M], RangeInclusive<u64>, u64)] = &[
     (&[M::RSA_PKCS_KEY_PAIR_GEN], RSA, PAIR),
@@ -53,7 +55,7 @@ const LISTED: &[(&[M], RangeInclusive<u64>, u64)] = &[
     (&[M::SHA_1, M::SHA256, M::SHA384, M::SHA512], 0..=0, ck::CKF_DIGEST),
 ];
 
-/// Returns the list.
+/// Returns one entry for each listed mechanism.
 pub(crate) fn entries() -> impl Iterator<Item = MechanismEntry> {
     LISTED.iter().flat_map(|(kinds, sizes, flags)| {
         kinds.iter().map(|kind| MechanismEntry {

@@ -1,7 +1,7 @@
-//! What AWS's PKCS#11 library does by itself, under the profile `cloudhsm`.
+//! Imitates AWS's PKCS#11 library for clusters with the `cloudhsm` profile.
 //!
-//! The nodes have the rules of the HSMs, which also hold for the command, OpenSSL and Java.
-//! `docs/reference/fidelity.md` has the observations behind both.
+//! This covers only what the library does on its own. The rules of the HSMs are in the nodes, where they also
+//! apply to the command, OpenSSL and Java. `docs/reference/fidelity.md` lists the observations behind both.
 
 mod calls;
 mod edwards;
@@ -17,7 +17,7 @@ use cryptoki_sys::{CK_SLOT_INFO, CK_TOKEN_INFO};
 use strongroom_client::{NodeResponse, Route, SendOptions};
 use strongroom_model::function::{Operation, Stage};
 use strongroom_model::{
-    AttributeType, Attributes, Blob, Error, Function, KeyType, Library, Mechanism, MechanismType,
+    AttributeType, Attributes, Blob, Error, Function, Handle, KeyType, Library, Mechanism, MechanismType,
     ObjectLocation, Params, ProfileSettings, Quirk, Result, ReturnCode, ck,
 };
 use strongroom_wire::{self as wire, Extras, MechanismEntry, Request, Response};
@@ -31,104 +31,104 @@ use crate::slot::Slot;
 use crate::sync::lock;
 use crate::{objects, operations};
 
-/// AWS's library, with a cluster's quirks.
-pub(super) struct CloudHsm(pub(super) ProfileSettings);
+/// The device that imitates AWS's library.
+pub(super) struct CloudHsm {
+    /// The cluster's profile, whose quirks turn single behaviors on or off.
+    pub(super) settings: ProfileSettings,
+}
 
 impl Device for CloudHsm {
     fn describe_slot(&self, module: &Module, slot: &Slot, info: &mut CK_SLOT_INFO) {
-        if self.0.has(Quirk::VendorIdentity) {
+        if self.settings.has(Quirk::VendorIdentity) {
             identity::describe_slot(module, slot, info);
         }
     }
 
     fn describe_token(&self, module: &Module, slot: &Slot, info: &mut CK_TOKEN_INFO) {
-        info.flags = identity::token_flags(self.0, info.flags);
-        if self.0.has(Quirk::VendorIdentity) {
+        info.flags = identity::token_flags(self.settings, info.flags);
+        if self.settings.has(Quirk::VendorIdentity) {
             identity::describe_token(module, slot, info);
         }
     }
 
     fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
-        if self.0.has(Quirk::VendorMechanismList) {
+        if self.settings.has(Quirk::VendorMechanismList) {
             return mechanism_list::entries().collect();
         }
 
         let mut listed = node_mechanisms.to_vec();
-        listed.retain(|entry| parameters::check_number(self.0, MechanismType(entry.kind)).is_ok());
+        listed.retain(|entry| {
+            parameters::check_mechanism_type(self.settings, MechanismType(entry.kind)).is_ok()
+        });
         listed
     }
 
     fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
-        if !self.0.has(Quirk::VendorMechanismList) {
-            parameters::check_number(self.0, kind)?;
+        if !self.settings.has(Quirk::VendorMechanismList) {
+            parameters::check_mechanism_type(self.settings, kind)?;
             return Plain.mechanism(node_mechanisms, kind);
         }
 
         mechanism_list::entries().find(|entry| entry.kind == kind.0).ok_or_else(|| {
-            let why = format!("CloudHSM doesn't list {kind}");
-            Quirk::VendorMechanismList.refusal(ReturnCode::MECHANISM_INVALID, why)
+            let message = format!("CloudHSM doesn't list {kind}");
+            Quirk::VendorMechanismList.refusal(ReturnCode::MECHANISM_INVALID, message)
         })
     }
 
     fn check(&self, call: &Call<'_>, target: Target<'_>) -> Result<()> {
-        calls::check_function(self.0, call.function())?;
-        calls::check_arguments(self.0, call, target)
+        calls::check_function(self.settings, call.function())?;
+        calls::check_arguments(self.settings, call, target)
     }
 
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
-        // These call `check` themselves, after they have reached the cluster.
+        // The bodies of these functions call `check` themselves, once they have reached the cluster.
         if matches!(call.function(), Function::C_OpenSession | Function::C_WaitForSlotEvent) {
             return body();
         }
 
-        calls::check_function(self.0, call.function())?;
+        calls::check_function(self.settings, call.function())?;
         let Some(session) = target.session else { return body() };
-        self.run_in_session(call, session, body).map_err(|error| explain_handle(call, target.slot, error))
+        self.run_in_session(call, session, body)
+            .map_err(|error| explain_invalid_handle(call, target.slot, error))
     }
 
     fn send(&self, session: &Session, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
         let (request, extras) = self.adapt(session, request)?;
-        let mut answer =
+        let mut reply =
             session.send_unchanged(&request, SendOptions { extras: extras.as_ref(), ..options })?;
 
-        if let (Request::GetAttributes { handle, types }, Response::Answers(results)) =
-            (&*request, &mut answer.response)
-            && self.0.has(Quirk::VendorEddsa)
+        if self.settings.has(Quirk::VendorEddsa)
+            && let Request::GetAttributes { handle, types } = &*request
+            && let Response::Answers(results) = &mut reply.response
         {
-            // A form of points in `client.toml` takes precedence.
-            edwards::present(types.iter().copied().zip(results), || {
-                session.client().config().ec_point.is_none()
-                    && session
-                        .slot()
-                        .key_info(*handle)
-                        .is_ok_and(|key| key.key_type == Some(KeyType::EcEdwards))
-            });
+            edwards::present(types.iter().copied().zip(results), || has_vendor_point(session, *handle));
         }
-        Ok(answer)
+        Ok(reply)
     }
 
-    /// Programs that work elsewhere fail here, because keys have fewer attributes and are all sensitive.
+    /// Names the attribute in the error. Programs that work with other HSMs often fail here, because
+    /// CloudHSM's keys have fewer attributes and are all sensitive.
     fn explain_unreadable(&self, attribute: AttributeType, code: ReturnCode) -> Error {
-        let why = if code == ReturnCode::ATTRIBUTE_SENSITIVE {
+        let message = if code == ReturnCode::ATTRIBUTE_SENSITIVE {
             format!("{attribute} of this key is sensitive: wrap the key to export it")
         } else {
             format!("on CloudHSM, this object has no {attribute}")
         };
-        Error::new(code, why)
+        Error::new(code, message)
     }
 
     fn searches(&self, template: Attributes) -> Vec<Attributes> {
-        if self.0.has(Quirk::VendorEddsa) { edwards::searches(template) } else { vec![template] }
+        if self.settings.has(Quirk::VendorEddsa) { edwards::searches(template) } else { vec![template] }
     }
 
-    /// AWS's sample `unwrap_with_template.c` needs that
+    /// AWS's sample `unwrap_with_template.c` relies on this behavior
     /// (<https://github.com/aws-samples/aws-cloudhsm-pkcs11-examples>).
     fn counts_found_objects(&self) -> bool {
         true
     }
 
     fn generates_iv(&self, _operation: Operation) -> bool {
-        self.0.has(Quirk::DrawnIv)
+        self.settings.has(Quirk::DrawnIv)
     }
 
     fn rejects_mechanism(
@@ -137,79 +137,89 @@ impl Device for CloudHsm {
         kind: MechanismType,
         purpose: u64,
     ) -> bool {
-        // In FIPS mode, CloudHSM refuses this only in `C_Decrypt`.
-        let is_refused_later =
-            (kind, purpose) == (MechanismType::RSA_PKCS, ck::CKF_DECRYPT) && self.0.has_vendor_codes();
-        !is_refused_later && Plain.rejects_mechanism(node_mechanisms, kind, purpose)
+        // In FIPS mode, CloudHSM rejects PKCS#1 v1.5 decryption only in `C_Decrypt`, not in `C_DecryptInit`.
+        let is_rejected_later =
+            (kind, purpose) == (MechanismType::RSA_PKCS, ck::CKF_DECRYPT) && self.settings.has_vendor_codes();
+        !is_rejected_later && Plain.rejects_mechanism(node_mechanisms, kind, purpose)
     }
 }
 
 impl CloudHsm {
+    /// Runs the body of a function that takes a session, between the checks that AWS's library makes.
     fn run_in_session(&self, call: &Call<'_>, session: &Session, body: Body<'_>) -> Result<()> {
-        // The body reports that the operation is active, or cancels it.
+        // If the operation is already active, the body returns `CKR_OPERATION_ACTIVE` or cancels the
+        // operation.
         let function = call.function();
         if function.stage() == Stage::Init && lock(&session.operations).started_by(function).is_some() {
             return body();
         }
 
-        calls::check_arguments(self.0, call, Target::for_session(session))
-            .inspect_err(|_| operations::end_after_failure(session, call))?;
-        if function == Function::C_SetAttributeValue && self.0.has(Quirk::MissingFunctions) {
-            calls::check_change(objects::class(session, call.object().unwrap_or_default())?)?;
+        if let Err(error) = calls::check_arguments(self.settings, call, Target::for_session(session)) {
+            operations::end_after_failure(session, call);
+            return Err(error);
+        }
+        if function == Function::C_SetAttributeValue && self.settings.has(Quirk::MissingFunctions) {
+            let class = objects::class(session, call.object().unwrap_or_default())?;
+            calls::check_modifiable(class)?;
         }
 
         body()?;
-        self.validate_key(call, session)
-            .inspect_err(|_| lock(&session.operations).fail(session, function, function))
+
+        if let Err(error) = self.validate_key(call, session) {
+            // The body has just started the operation, which must not stay active after a failed `Init`
+            // function.
+            lock(&session.operations).fail(session, function, function);
+            return Err(error);
+        }
+        Ok(())
     }
 
-    /// Returns a request as AWS's library sends it, with its extras.
+    /// Returns the request as AWS's library would send it, and the extras that tell the node which options of
+    /// that library are on.
     fn adapt<'a>(
         &self,
         session: &Session,
         request: &'a Request,
     ) -> Result<(Cow<'a, Request>, Option<Extras>)> {
         if !session.is_read_write()
-            && self.0.has(Quirk::ReadOnlyCreatesNothing)
+            && self.settings.has(Quirk::ReadOnlyCreatesNothing)
             && request.makes_session_object()
         {
-            let why = "on CloudHSM, even a session object needs a session with CKF_RW_SESSION";
-            return Err(Quirk::ReadOnlyCreatesNothing.refusal(ReturnCode::SESSION_READ_ONLY, why));
+            let message = "on CloudHSM, even a session object needs a session with CKF_RW_SESSION";
+            return Err(Quirk::ReadOnlyCreatesNothing.refusal(ReturnCode::SESSION_READ_ONLY, message));
         }
 
-        Ok(match request {
-            Request::GeneratePair { mechanism, public, private } if self.0.has(Quirk::VendorEddsa) => {
-                let (mut public, mut private) = (public.clone(), private.clone());
-                edwards::convert_pair(&mut public, &mut private)?;
-                (Cow::Owned(Request::GeneratePair { mechanism: mechanism.clone(), public, private }), None)
-            }
-            Request::Derive { mechanism, .. }
-                if session.client().config().ecdh_without_kdf
-                    && matches!(mechanism.params, Params::Ecdh { kdf: None, .. }) =>
-            {
-                let extras = Extras { library: Library::Pkcs11WithPlainEcdh, ..Extras::default() };
-                (Cow::Borrowed(request), Some(extras))
-            }
-            Request::Create { .. } if session.client().config().certificate_storage => {
-                let extras = Extras { library: Library::Pkcs11WithCertificates, ..Extras::default() };
-                (Cow::Borrowed(request), Some(extras))
-            }
-            _ => (Cow::Borrowed(request), None),
-        })
+        if let Request::GeneratePair { mechanism, public, private } = request
+            && self.settings.has(Quirk::VendorEddsa)
+        {
+            let mut public = public.clone();
+            let mut private = private.clone();
+            edwards::convert_pair(&mut public, &mut private)?;
+            return Ok((
+                Cow::Owned(Request::GeneratePair { mechanism: mechanism.clone(), public, private }),
+                None,
+            ));
+        }
+
+        let extras = library_variant(session, request).map(|library| Extras { library, ..Extras::default() });
+        Ok((Cow::Borrowed(request), extras))
     }
 
-    /// Asks an HSM about the token key of an `Init` function that has succeeded so far.
+    /// Has a node check the token key of an `Init` function in a dry run, as AWS's library does with an HSM.
     ///
     /// # Errors
     ///
-    /// `CKR_FUNCTION_FAILED`, as for a key that is on too few nodes. The operation reports any other refusal.
+    /// `CKR_FUNCTION_FAILED`, for example for a key that is on too few nodes. Any other rejection is left for
+    /// the operation itself to report.
     fn validate_key(&self, call: &Call<'_>, session: &Session) -> Result<()> {
         let Some(kind) = Purpose::started_by(call.function()).and_then(Purpose::stream_kind) else {
             return Ok(());
         };
-        let (Some(mechanism), Some(key)) = (call.mechanism(), call.object()) else { return Ok(()) };
+        let Some(mechanism) = call.mechanism() else { return Ok(()) };
+        let Some(key) = call.object() else { return Ok(()) };
+
         let key = session.slot().cluster_handle(session.slot().resolve_handle(key))?;
-        if !self.0.has(Quirk::ValidateKeyAtInit) || key.location() != ObjectLocation::Cluster {
+        if !self.settings.has(Quirk::ValidateKeyAtInit) || key.location() != ObjectLocation::Cluster {
             return Ok(());
         }
 
@@ -224,16 +234,39 @@ impl CloudHsm {
     }
 }
 
-/// Adds the probable cause to the error for an invalid handle.
-fn explain_handle(call: &Call<'_>, slot: &Slot, error: Error) -> Error {
+/// Returns the variant of AWS's library whose rules apply to a request, if an option in `client.toml` selects
+/// one.
+fn library_variant(session: &Session, request: &Request) -> Option<Library> {
+    let config = session.client().config();
+    match request {
+        Request::Derive { mechanism, .. }
+            if config.ecdh_without_kdf && matches!(mechanism.params, Params::Ecdh { kdf: None, .. }) =>
+        {
+            Some(Library::Pkcs11WithPlainEcdh)
+        }
+        Request::Create { .. } if config.certificate_storage => Some(Library::Pkcs11WithCertificates),
+        _ => None,
+    }
+}
+
+/// Returns whether a key's `CKA_EC_POINT` gets AWS's encoding for Edwards keys. The option `ec_point` in
+/// `client.toml` takes precedence over that encoding.
+fn has_vendor_point(session: &Session, key: Handle) -> bool {
+    session.client().config().ec_point.is_none()
+        && session.slot().key_info(key).is_ok_and(|key| key.key_type == Some(KeyType::EcEdwards))
+}
+
+/// Adds the probable cause to an error about an invalid handle. Returns other errors unchanged.
+fn explain_invalid_handle(call: &Call<'_>, slot: &Slot, error: Error) -> Error {
     if !matches!(error.code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID) {
         return error;
     }
 
     if call.object().is_some_and(|handle| slot.rotation.is_foreign(slot.resolve_handle(handle))) {
-        let why = "on CloudHSM, a handle is valid only in the process that got it: search for the key";
-        return Quirk::PerProcessHandles.refusal(error.code, why);
+        let message = "on CloudHSM, a handle is valid only in the process that got it: search for the key";
+        return Quirk::PerProcessHandles.refusal(error.code, message);
     }
+
     if error.message.is_empty() {
         return Error::new(
             error.code,

@@ -1,4 +1,4 @@
-//! The mechanisms and parameters that AWS's library refuses before it asks an HSM.
+//! The checks with which AWS's library rejects a mechanism or its parameters before it contacts an HSM.
 
 use cryptoki_sys::CK_GCM_PARAMS;
 use strongroom_model::algorithm_sizes::GENERATED_IV;
@@ -6,19 +6,20 @@ use strongroom_model::{Error, Function, MechanismType as M, ProfileSettings, Qui
 
 use crate::abi::RawMechanism;
 
-/// Checks a mechanism that a function has got.
+/// Checks the mechanism argument of a call to `function`.
 ///
 /// # Errors
 ///
-/// `CKR_MECHANISM_INVALID`, `CKR_MECHANISM_PARAM_INVALID`.
+/// `CKR_MECHANISM_INVALID` for a mechanism that CloudHSM doesn't have, and `CKR_MECHANISM_PARAM_INVALID` for
+/// parameters that it doesn't accept.
 pub(super) fn check(
     settings: ProfileSettings,
     function: Function,
     mechanism: RawMechanism<'_>,
 ) -> Result<()> {
-    check_number(settings, mechanism.kind())?;
+    check_mechanism_type(settings, mechanism.kind())?;
     if settings.has(Quirk::ExactParameters) {
-        check_exact(mechanism)?;
+        check_exact_parameters(mechanism)?;
     }
 
     if matches!(function, Function::C_EncryptInit | Function::C_WrapKey)
@@ -31,8 +32,9 @@ pub(super) fn check(
     Ok(())
 }
 
-fn check_exact(mechanism: RawMechanism<'_>) -> Result<()> {
-    let why = match mechanism.kind() {
+/// Rejects forms of parameters that the standard allows, but CloudHSM doesn't.
+fn check_exact_parameters(mechanism: RawMechanism<'_>) -> Result<()> {
+    let message = match mechanism.kind() {
         M::AES_GCM | M::CLOUDHSM_AES_GCM if mechanism.parameter_len() != size_of::<CK_GCM_PARAMS>() => {
             "CloudHSM takes only CK_GCM_PARAMS with the member ulIvBits"
         }
@@ -41,45 +43,50 @@ fn check_exact(mechanism: RawMechanism<'_>) -> Result<()> {
         }
         _ => return Ok(()),
     };
-    Err(Quirk::ExactParameters.refusal(ReturnCode::MECHANISM_PARAM_INVALID, why))
+    Err(Quirk::ExactParameters.refusal(ReturnCode::MECHANISM_PARAM_INVALID, message))
 }
 
-/// Refuses the standard's number of a mechanism for which AWS has its own.
+/// Rejects a standard mechanism for which CloudHSM has a replacement with another number.
 ///
 /// # Errors
 ///
-/// `CKR_MECHANISM_INVALID`.
-pub(crate) fn check_number(profile_settings: ProfileSettings, kind: M) -> Result<()> {
-    let code = ReturnCode::MECHANISM_INVALID;
-    let why = |instead: M| format!("CloudHSM doesn't have {kind}: use {instead} ({:#x})", instead.0);
-    let has_own_eddsa = profile_settings.has(Quirk::VendorEddsa);
-    Err(match kind {
-        M::EDDSA if has_own_eddsa => Quirk::VendorEddsa.refusal(code, why(M::CLOUDHSM_EDDSA)),
-        M::EC_EDWARDS_KEY_PAIR_GEN if has_own_eddsa => {
-            Quirk::VendorEddsa.refusal(code, why(M::EC_KEY_PAIR_GEN))
-        }
-        M::ML_DSA_KEY_PAIR_GEN => Error::new(code, why(M::CLOUDHSM_ML_DSA_KEY_PAIR_GEN)),
-        M::ML_DSA => Error::new(code, why(M::CLOUDHSM_ML_DSA)),
-        M::STRONGROOM_ML_DSA_EXTERNAL_MU => Error::new(code, why(M::CLOUDHSM_EXT_MU_ML_DSA)),
+/// `CKR_MECHANISM_INVALID`, with a message that names the replacement.
+pub(crate) fn check_mechanism_type(settings: ProfileSettings, kind: M) -> Result<()> {
+    let (replacement, quirk) = match kind {
+        M::EDDSA => (M::CLOUDHSM_EDDSA, Some(Quirk::VendorEddsa)),
+        M::EC_EDWARDS_KEY_PAIR_GEN => (M::EC_KEY_PAIR_GEN, Some(Quirk::VendorEddsa)),
+        M::ML_DSA_KEY_PAIR_GEN => (M::CLOUDHSM_ML_DSA_KEY_PAIR_GEN, None),
+        M::ML_DSA => (M::CLOUDHSM_ML_DSA, None),
+        M::STRONGROOM_ML_DSA_EXTERNAL_MU => (M::CLOUDHSM_EXT_MU_ML_DSA, None),
         _ => return Ok(()),
-    })
+    };
+    if quirk.is_some_and(|quirk| !settings.has(quirk)) {
+        return Ok(());
+    }
+
+    let message = format!("CloudHSM doesn't have {kind}: use {replacement} ({:#x})", replacement.0);
+    match quirk {
+        Some(quirk) => Err(quirk.refusal(ReturnCode::MECHANISM_INVALID, message)),
+        None => Err(Error::new(ReturnCode::MECHANISM_INVALID, message)),
+    }
 }
 
-/// Checks the buffer for the IV that the HSM generates when AES-GCM encrypts or wraps.
+/// Checks the application's buffer for the IV, which the HSM generates when AES-GCM encrypts or wraps.
 ///
 /// # Errors
 ///
-/// `CKR_MECHANISM_PARAM_INVALID`.
-fn check_iv_buffer(profile_settings: ProfileSettings, iv: &[u8]) -> Result<()> {
+/// `CKR_MECHANISM_PARAM_INVALID` if the buffer has the wrong length, or must be zeroed and isn't.
+fn check_iv_buffer(settings: ProfileSettings, iv: &[u8]) -> Result<()> {
     let code = ReturnCode::MECHANISM_PARAM_INVALID;
     if iv.len() != GENERATED_IV {
-        let why =
+        let message =
             format!("CloudHSM generates the IV: pIv must have {GENERATED_IV} bytes for it, not {}", iv.len());
-        return Err(Quirk::DrawnIv.refusal(code, why));
+        return Err(Quirk::DrawnIv.refusal(code, message));
     }
-    if profile_settings.has(Quirk::ZeroIv) && iv.iter().any(|byte| *byte != 0) {
-        let why = "CloudHSM generates the IV: fill pIv with zeros, and read the IV from there afterward";
-        return Err(Quirk::ZeroIv.refusal(code, why));
+
+    if settings.has(Quirk::ZeroIv) && iv.iter().any(|byte| *byte != 0) {
+        let message = "CloudHSM generates the IV: fill pIv with zeros, and read the IV from there afterward";
+        return Err(Quirk::ZeroIv.refusal(code, message));
     }
     Ok(())
 }

@@ -1,18 +1,18 @@
-//! AWS's library connects in `C_Initialize`, and fails there if no HSM answers.
+//! Connects to clusters during `C_Initialize`, as AWS's library does, which fails there if no HSM responds.
 
 use strongroom_client::Client;
 use strongroom_model::{Error, Profile, ProfileSettings, Quirk, Result, ReturnCode};
 
 /// What `C_Initialize` has learned about a cluster.
 pub(crate) struct Startup {
-    /// The profile, as far as it's known.
+    /// The cluster's profile: as a node has reported it, or else as the configuration suggests.
     pub(crate) profile_settings: ProfileSettings,
-    /// Why no node could be reached, if one had to.
+    /// The error for `C_Initialize`, if the cluster had to be reachable and wasn't.
     failure: Option<Error>,
 }
 
 impl Startup {
-    /// Connects to the cluster if its configuration or its quirks ask for that.
+    /// Connects to the cluster if its configuration or its quirks require a connection in `C_Initialize`.
     pub(crate) fn probe(client: &Client) -> Self {
         let config = client.config();
         let mut expected = config.local_profile();
@@ -22,32 +22,34 @@ impl Startup {
         if !expected.has(Quirk::ConnectAtInitialize) {
             return Self { profile_settings: expected, failure: None };
         }
-        match client.probe() {
-            Ok(cluster) => Self { profile_settings: cluster.profile_settings(), failure: None },
-            Err(error) if config.connect_at_initialize => {
-                let message =
-                    format!("{error}; the client's option connect_at_initialize can be set to false");
-                Self {
-                    profile_settings: expected,
-                    failure: Some(Error::new(ReturnCode::GENERAL_ERROR, message)),
-                }
-            }
-            Err(error) => {
-                let failure = Quirk::ConnectAtInitialize.refusal(ReturnCode::GENERAL_ERROR, error);
-                Self { profile_settings: expected, failure: Some(failure) }
-            }
-        }
+
+        let error = match client.probe() {
+            Ok(cluster) => return Self { profile_settings: cluster.profile_settings(), failure: None },
+            Err(error) => error,
+        };
+
+        // The message names the setting that has required the connection.
+        let failure = if config.connect_at_initialize {
+            let message = format!("{error}; the client's option connect_at_initialize can be set to false");
+            Error::new(ReturnCode::GENERAL_ERROR, message)
+        } else {
+            Quirk::ConnectAtInitialize.refusal(ReturnCode::GENERAL_ERROR, error)
+        };
+        Self { profile_settings: expected, failure: Some(failure) }
     }
 
-    /// Fails if all clusters have failed. One that is down doesn't keep applications from the others.
+    /// Fails only if every cluster has failed, so that one cluster's outage doesn't block access to the
+    /// others.
     ///
     /// # Errors
     ///
-    /// `GENERAL_ERROR`.
-    pub(crate) fn check_any_reachable(all: &[Self]) -> Result<()> {
-        match all.first().and_then(|first| first.failure.as_ref()) {
-            Some(failure) if all.iter().all(|each| each.failure.is_some()) => Err(failure.clone()),
-            _ => Ok(()),
+    /// The `CKR_GENERAL_ERROR` of the first cluster.
+    pub(crate) fn check_any_reachable(startups: &[Self]) -> Result<()> {
+        if let Some(first_failure) = startups.first().and_then(|first| first.failure.as_ref())
+            && startups.iter().all(|startup| startup.failure.is_some())
+        {
+            return Err(first_failure.clone());
         }
+        Ok(())
     }
 }

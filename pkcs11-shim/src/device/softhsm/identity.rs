@@ -1,5 +1,6 @@
-//! SoftHSM's names, which scripts have in their URIs. Only the library's description tells who
-//! answers, except after `on --strict`.
+//! The names and versions that SoftHSM reports, which scripts match in their PKCS#11 URIs.
+//!
+//! Only the library's description reveals that the module is Strongroom. With `--strict`, it's SoftHSM's too.
 
 use cryptoki_sys::{CK_INFO, CK_SLOT_INFO, CK_TOKEN_INFO, CK_VERSION, CKF_REMOVABLE_DEVICE};
 
@@ -22,17 +23,20 @@ pub(crate) fn library_info(cryptoki: CK_VERSION) -> CK_INFO {
     }
 }
 
+/// Replaces the names and versions in the result of `C_GetSlotInfo` with SoftHSM's.
 pub(super) fn describe_slot(slot: &DirectorySlot, info: &mut CK_SLOT_INFO) {
     info.slotDescription = padded(&format!("SoftHSM slot ID {:#x}", slot.id));
     info.manufacturerID = padded(MANUFACTURER);
     info.hardwareVersion = VERSION;
     info.firmwareVersion = VERSION;
+
     if slot.config().is_removable {
         info.flags |= CKF_REMOVABLE_DEVICE;
     }
 }
 
-/// Gives a token SoftHSM's versions, which `describe_twin` may replace, and its names, which stay.
+/// Replaces the names and versions in the result of `C_GetTokenInfo` with SoftHSM's. `describe_twin` can
+/// override the versions, but not the names.
 pub(super) fn describe_token(info: &mut CK_TOKEN_INFO, describe_twin: impl FnOnce(&mut CK_TOKEN_INFO)) {
     info.hardwareVersion = VERSION;
     info.firmwareVersion = VERSION;

@@ -1,4 +1,4 @@
-//! What SoftHSM's library does differently, for the module in its place. `token_directory` has its storage.
+//! Imitates SoftHSM's library in SoftHSM mode. The slots and tokens of that mode are in `token_directory`.
 
 pub(super) mod identity;
 mod strict;
@@ -21,7 +21,8 @@ use crate::session::Session;
 use crate::slot::Slot;
 use crate::token_directory::{DirectorySlot, imitates_softhsm, token};
 
-/// Mechanisms that the tables of older bindings lack. Such a binding fails when a token lists one of them.
+/// Mechanisms that are missing from the tables of older language bindings. Such a binding fails if a token
+/// lists one of them, so they're hidden by default.
 const RECENT_MECHANISMS: [u64; 11] = [
     ck::CKM_TLS12_EXTENDED_MASTER_KEY_DERIVE,
     ck::CKM_TLS12_EXTENDED_MASTER_KEY_DERIVE_DH,
@@ -36,8 +37,10 @@ const RECENT_MECHANISMS: [u64; 11] = [
     ck::CKM_PUB_KEY_FROM_PRIV_KEY,
 ];
 
-/// SoftHSM. The nodes know its objects. With another device's twin, only its names and `slots.mechanisms`
-/// remain.
+/// The device of a slot in SoftHSM mode. The rules for SoftHSM's objects are in the nodes.
+///
+/// If the slot has the twin of another device, that twin determines the behavior, and only SoftHSM's names
+/// and the `slots.mechanisms` setting still apply.
 pub(super) struct SoftHsm {
     pub(super) directory: DirectorySlot,
     pub(super) twin: Option<Arc<TwinDevice>>,
@@ -55,7 +58,8 @@ impl Device for SoftHsm {
 
     fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
         let mut listed = self.inner().mechanisms(node_mechanisms);
-        listed.retain(|entry| self.lists(MechanismType(entry.kind)));
+        listed.retain(|entry| self.is_listed(MechanismType(entry.kind)));
+
         if let Some(filter) = &self.directory.config().mechanisms {
             listed.sort_by_key(|entry| filter.position(MechanismType(entry.kind)));
         }
@@ -64,17 +68,22 @@ impl Device for SoftHsm {
 
     fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
         let mut entry = self.inner().mechanism(node_mechanisms, kind)?;
-        match kind.spec().and_then(|spec| spec.key_type).filter(|_| self.twin.is_none()) {
+        if self.twin.is_some() {
+            return Ok(entry);
+        }
+
+        // SoftHSM mode accepts smaller keys than the mechanism table states.
+        match kind.spec().and_then(|spec| spec.key_type) {
             Some(KeyType::Rsa) => entry.min_key = leniency::min_rsa_bits().into(),
-            Some(key @ (KeyType::Dsa | KeyType::Dh)) => {
-                entry.min_key = (*leniency::prime_bits(key).start()).into()
+            Some(key_type @ (KeyType::Dsa | KeyType::Dh)) => {
+                entry.min_key = (*leniency::prime_bits(key_type).start()).into()
             }
             _ => {}
         }
         Ok(entry)
     }
 
-    /// As in SoftHSM, `slots.mechanisms` only concerns the use of keys.
+    /// Applies the `slots.mechanisms` setting. As in SoftHSM, it restricts only the functions that use a key.
     fn check(&self, call: &Call<'_>, _target: Target<'_>) -> Result<()> {
         if let Some(filter) = &self.directory.config().mechanisms
             && let Some(mechanism) = call.mechanism()
@@ -90,15 +99,16 @@ impl Device for SoftHsm {
 
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
         self.check(call, target)?;
+
         let result = token::with_change_notice(target.slot, call.function(), || {
             if !self.is_strict(target.slot) {
                 return self.inner().run(call, target, body);
             }
             strict::check_call(target.slot, call)?;
-            self.inner().run(call, target, body).map_err(|error| strict::recode(call, error))
+            self.inner().run(call, target, body).map_err(|error| strict::translate_error(call, error))
         });
 
-        // Its only error is that nobody is logged in, which SoftHSM accepts.
+        // `C_Logout` fails only if no user is logged in, and SoftHSM reports success in that case.
         if call.function() == Function::C_Logout && imitates_softhsm(target.slot) { Ok(()) } else { result }
     }
 
@@ -106,18 +116,19 @@ impl Device for SoftHsm {
         if self.is_strict(session.slot()) {
             strict::check_request(session, request)?;
 
-            // The nodes have SoftHSM's values already, which a twin only approximates. And the probe has
-            // asked as the user, so its answers don't hold for the SO.
+            // Two kinds of request bypass the twin. Attribute values come from the nodes, which have
+            // SoftHSM's exact values. And the twin was probed as a normal user, so its answers don't hold for
+            // the SO.
             if matches!(request, Request::GetAttributes { .. }) || session.slot().role() == Some(Role::Admin)
             {
-                let mut answer = session.send_unchanged(request, options)?;
-                strict::hide_attributes(session.slot(), request, &mut answer.response);
-                return Ok(answer);
+                let mut reply = session.send_unchanged(request, options)?;
+                strict::hide_attributes(session.slot(), request, &mut reply.response);
+                return Ok(reply);
             }
         }
 
         self.inner().send(session, request, options).map_err(|error| match (request, error.code) {
-            // It has no special code for a derivation with too little data.
+            // SoftHSM has no specific code for a derivation with too little data.
             (Request::Derive { .. }, ReturnCode::DATA_LEN_RANGE) if imitates_softhsm(session.slot()) => {
                 Error { code: ReturnCode::FUNCTION_FAILED, ..error }
             }
@@ -125,10 +136,10 @@ impl Device for SoftHsm {
         })
     }
 
-    /// It survives a null pointer, and a key that can't be digested.
+    /// SoftHSM keeps an operation active after a null pointer, and a digest active after an unusable key.
     fn keeps_operation(&self, code: ReturnCode, has_key: bool) -> bool {
-        let is_of_key = matches!(code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::KEY_INDIGESTIBLE);
-        code == ReturnCode::ARGUMENTS_BAD || (is_of_key && !has_key)
+        let is_key_error = matches!(code, ReturnCode::KEY_HANDLE_INVALID | ReturnCode::KEY_INDIGESTIBLE);
+        code == ReturnCode::ARGUMENTS_BAD || (is_key_error && !has_key)
     }
 
     fn generates_iv(&self, operation: Operation) -> bool {
@@ -137,10 +148,12 @@ impl Device for SoftHsm {
 }
 
 impl SoftHsm {
+    /// Returns whether the slot has SoftHSM's own twin, which `strongroom softhsm on --strict` installs.
     fn is_strict(&self, slot: &Slot) -> bool {
         self.twin.is_some() && imitates_softhsm(slot)
     }
 
+    /// Returns the device to which this device delegates: the slot's twin, or else [`Plain`].
     fn inner(&self) -> &dyn Device {
         match &self.twin {
             Some(twin) => &**twin,
@@ -148,21 +161,23 @@ impl SoftHsm {
         }
     }
 
-    fn lists(&self, kind: MechanismType) -> bool {
+    /// Returns whether `C_GetMechanismList` includes the mechanism.
+    fn is_listed(&self, kind: MechanismType) -> bool {
         let filter = self.directory.config().mechanisms.as_ref();
         if filter.is_some_and(|filter| !filter.allows(kind)) {
             return false;
         }
 
-        // Test suites take these for the sign of a later SoftHSM, and then need keys that their setup hasn't
-        // made.
+        // Test suites treat post-quantum mechanisms as the sign of a newer SoftHSM, and then need keys that
+        // their setup hasn't created.
         let is_post_quantum = kind.spec().is_some_and(|spec| {
             matches!(
                 spec.algorithm.family(),
                 Family::MlKem | Family::MlDsa | Family::SlhDsa | Family::HashBased
             )
         });
-        let is_hidden = is_post_quantum || RECENT_MECHANISMS.contains(&kind.0);
-        !is_hidden || self.twin.is_some() || filter.and_then(|filter| filter.position(kind)).is_some()
+        let is_hidden_by_default = is_post_quantum || RECENT_MECHANISMS.contains(&kind.0);
+        let is_named_in_filter = filter.is_some_and(|filter| filter.position(kind).is_some());
+        !is_hidden_by_default || self.twin.is_some() || is_named_in_filter
     }
 }

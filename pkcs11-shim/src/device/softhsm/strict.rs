@@ -1,43 +1,52 @@
-//! The refusals of `on --strict` that a twin's file can't express. They are those of SoftHSM 2.6.
+//! The checks of `strongroom softhsm on --strict` that a twin's file can't express. They follow SoftHSM 2.6.
 
 use strongroom_client::{Patience, Route};
 use strongroom_model::function::Stage;
 use strongroom_model::{
-    Algorithm, AttributeType as A, Attributes, Error, Function, KeyType, Mechanism, MechanismType,
+    Algorithm, AttributeType as A, Attributes, Error, Function, Handle, KeyType, Mechanism, MechanismType,
     ObjectClass, ObjectInfo, Result, ReturnCode, Value,
 };
 use strongroom_wire::{AttributeResult, Request, Response};
 
 use crate::abi::{Call, RawMechanism};
 use crate::device::twin::send_internal;
+use crate::device::{generated_key_type, template_class, template_key_type};
 use crate::session::Session;
 use crate::slot::Slot;
 
-/// The attributes that a change can't name, even with their present values.
-const FIXED: [A; 6] =
+/// The attributes that `C_SetAttributeValue` and `C_CopyObject` reject, even with their current values.
+const READ_ONLY: [A; 6] =
     [A::CLASS, A::COPYABLE, A::LOCAL, A::TRUSTED, A::WRAP_WITH_TRUSTED, A::ALWAYS_AUTHENTICATE];
-/// The attributes that only a copy can name.
-const FOR_COPIES: [A; 4] = [A::TOKEN, A::PRIVATE, A::MODIFIABLE, A::DESTROYABLE];
+/// The attributes that `C_CopyObject` accepts, but `C_SetAttributeValue` rejects.
+const ONLY_IN_COPIES: [A; 4] = [A::TOKEN, A::PRIVATE, A::MODIFIABLE, A::DESTROYABLE];
 
-/// Refuses a call for its mechanism and its key.
+/// The state of an object that decides which of its attributes can still change.
+struct Protection {
+    is_sensitive: bool,
+    is_unextractable: bool,
+}
+
+/// Rejects a call whose mechanism or key SoftHSM wouldn't accept.
 pub(super) fn check_call(slot: &Slot, call: &Call<'_>) -> Result<()> {
     if call.mechanism().and_then(RawMechanism::oaep).is_some_and(|oaep| !oaep.pSourceData.is_null()) {
-        return Err(refusal(ReturnCode::ARGUMENTS_BAD, "OAEP with pSourceData"));
+        return Err(rejection(ReturnCode::ARGUMENTS_BAD, "OAEP with pSourceData"));
     }
 
     if let Some(spec) = call.mechanism().and_then(|mechanism| mechanism.kind().spec())
-        && let (Algorithm::Hmac, Some(hash)) = (spec.algorithm, spec.hash)
-        && let Some(Ok(key)) = call.object().map(|key| slot.key_info(slot.resolve_handle(key)))
+        && spec.algorithm == Algorithm::Hmac
+        && let Some(hash) = spec.hash
+        && let Some(handle) = call.object()
+        && let Ok(key) = slot.key_info(slot.resolve_handle(handle))
         && key.key_type.is_some_and(|key_type| spec.takes(key_type))
         && (key.size as usize) < hash.len()
     {
-        return Err(refusal(ReturnCode::KEY_SIZE_RANGE, "a key that is shorter than the hash"));
+        return Err(rejection(ReturnCode::KEY_SIZE_RANGE, "a key that is shorter than the hash"));
     }
     Ok(())
 }
 
-/// Gives an error SoftHSM's code.
-pub(super) fn recode(call: &Call<'_>, error: Error) -> Error {
+/// Replaces an error's code with the code that SoftHSM returns for the same mistake.
+pub(super) fn translate_error(call: &Call<'_>, error: Error) -> Error {
     let has_one_key = call.function().stage() == Stage::Init || call.function() == Function::C_DeriveKey;
     let code = match error.code {
         ReturnCode::KEY_HANDLE_INVALID if has_one_key => ReturnCode::OBJECT_HANDLE_INVALID,
@@ -51,115 +60,139 @@ pub(super) fn recode(call: &Call<'_>, error: Error) -> Error {
     Error { code, ..error }
 }
 
-/// Refuses a request for its template or its keys.
+/// Rejects a request whose template or key SoftHSM wouldn't accept.
 pub(super) fn check_request(session: &Session, request: &Request) -> Result<()> {
     let slot = session.slot();
-    let generated = |mechanism: &Mechanism| mechanism.kind.spec().and_then(|spec| spec.key_type);
-    let stated = |template: &Attributes| template.ulong(A::KEY_TYPE).and_then(KeyType::from_ck);
-
     match request {
         Request::Create { template } | Request::Unwrap { template, .. } => {
-            check_new(slot, template, stated(template))
+            check_new_object(slot, template, template_key_type(template))
         }
-        Request::GenerateKey { mechanism, template } => check_new(slot, template, generated(mechanism)),
+        Request::GenerateKey { mechanism, template } => {
+            check_new_object(slot, template, generated_key_type(mechanism))
+        }
         Request::GeneratePair { mechanism, public, private } => {
-            check_types(public, generated(mechanism))?;
-            check_new(slot, private, generated(mechanism))
+            check_attribute_types(public, generated_key_type(mechanism))?;
+            check_new_object(slot, private, generated_key_type(mechanism))
         }
         Request::Derive { mechanism, template, .. } => {
-            let needs_len =
-                mechanism.kind.spec().is_some_and(|spec| spec.algorithm == Algorithm::EncryptData);
-            let code = match stated(template)
-                .filter(|_| needs_len && template.ulong(A::VALUE_LEN).unwrap_or(0) == 0)
-            {
-                Some(KeyType::Aes) => ReturnCode::ATTRIBUTE_VALUE_INVALID,
-                Some(KeyType::GenericSecret) => ReturnCode::TEMPLATE_INCOMPLETE,
-                _ => return check_new(slot, template, stated(template)),
-            };
-            Err(refusal(code, "this derivation without CKA_VALUE_LEN"))
+            check_derived_len(mechanism, template)?;
+            check_new_object(slot, template, template_key_type(template))
         }
-        Request::SetAttributes { handle, template } | Request::Copy { handle, template } => {
-            // The node reports a missing object.
-            let Ok(object) = slot.key_info(*handle) else { return Ok(()) };
-            let flags = Request::GetAttributes { handle: *handle, types: vec![A::SENSITIVE, A::EXTRACTABLE] };
-            let flags =
-                send_internal(session, &flags, Route::Of(*handle), Patience::Reconnect)?.into_attributes()?;
-            check_change(&object, &flags, template, matches!(request, Request::Copy { .. }))
-        }
-        Request::Wrap { key, .. } => match slot.key_info(*key).ok().and_then(|key| key.key_type) {
-            Some(KeyType::EcEdwards | KeyType::EcMontgomery) => {
-                Err(refusal(ReturnCode::KEY_NOT_WRAPPABLE, "to wrap an Edwards key"))
-            }
-            _ => Ok(()),
-        },
+        Request::SetAttributes { handle, template } => check_change(session, *handle, template, false),
+        Request::Copy { handle, template } => check_change(session, *handle, template, true),
+        Request::Wrap { key, .. } => check_wrappable(slot, *key),
         _ => Ok(()),
     }
 }
 
-/// Removes the attributes that SoftHSM's objects don't have from an answer.
+/// Marks the attributes that SoftHSM's objects don't have as invalid in the response to `GetAttributes`.
 pub(super) fn hide_attributes(slot: &Slot, request: &Request, response: &mut Response) {
-    if let (Request::GetAttributes { handle, types }, Response::Answers(answers)) = (request, response)
-        && let Ok(object) = slot.key_info(*handle)
-    {
-        for (_, answer) in
-            types.iter().zip(answers).filter(|(attribute, _)| rejects_mechanism(object.key_type, **attribute))
-        {
-            *answer = AttributeResult::Invalid;
+    let Request::GetAttributes { handle, types } = request else { return };
+    let Response::Answers(results) = response else { return };
+    let Ok(object) = slot.key_info(*handle) else { return };
+
+    for (attribute, result) in types.iter().zip(results) {
+        if is_missing_in_softhsm(*attribute, object.key_type) {
+            *result = AttributeResult::Invalid;
         }
     }
 }
 
-fn check_new(slot: &Slot, template: &Attributes, key_type: Option<KeyType>) -> Result<()> {
-    let class = template.ulong(A::CLASS).and_then(ObjectClass::from_ck);
-    let is_public_by_default = matches!(class, Some(ObjectClass::PublicKey | ObjectClass::Certificate));
+fn check_new_object(slot: &Slot, template: &Attributes, key_type: Option<KeyType>) -> Result<()> {
+    let class = template_class(template);
     let is_complete = class.is_some() || key_type.is_some();
+    let is_public_by_default = matches!(class, Some(ObjectClass::PublicKey | ObjectClass::Certificate));
+
     if slot.role().is_none() && is_complete && !is_public_by_default && !template.contains(A::PRIVATE) {
-        return Err(refusal(
+        return Err(rejection(
             ReturnCode::USER_NOT_LOGGED_IN,
             "an object without a login and without CKA_PRIVATE",
         ));
     }
-    check_types(template, key_type)
+    check_attribute_types(template, key_type)
 }
 
-/// `flags` are the object's `CKA_SENSITIVE` and `CKA_EXTRACTABLE`.
-fn check_change(
-    object: &ObjectInfo,
-    flags: &[AttributeResult],
-    template: &Attributes,
-    is_copy: bool,
-) -> Result<()> {
-    check_types(template, object.key_type)?;
-    if is_copy && object.private && template.bool(A::PRIVATE) == Some(false) {
-        return Err(refusal(ReturnCode::TEMPLATE_INCONSISTENT, "a public copy of a private object"));
+/// Requires `CKA_VALUE_LEN` for an AES key or a generic secret that is derived by encrypting data.
+fn check_derived_len(mechanism: &Mechanism, template: &Attributes) -> Result<()> {
+    let needs_len = mechanism.kind.spec().is_some_and(|spec| spec.algorithm == Algorithm::EncryptData);
+    let has_len = template.ulong(A::VALUE_LEN).is_some_and(|len| len > 0);
+    if !needs_len || has_len {
+        return Ok(());
     }
 
-    let is_fixed = |attribute: &A| match *attribute {
-        _ if FOR_COPIES.contains(attribute) => !is_copy,
-        A::SENSITIVE => flags.first() == Some(&AttributeResult::Value(Value::Bool(true))),
-        A::EXTRACTABLE => flags.last() == Some(&AttributeResult::Value(Value::Bool(false))),
+    let code = match template_key_type(template) {
+        Some(KeyType::Aes) => ReturnCode::ATTRIBUTE_VALUE_INVALID,
+        Some(KeyType::GenericSecret) => ReturnCode::TEMPLATE_INCOMPLETE,
+        _ => return Ok(()),
+    };
+    Err(rejection(code, "this derivation without CKA_VALUE_LEN"))
+}
+
+fn check_wrappable(slot: &Slot, key: Handle) -> Result<()> {
+    let key_type = slot.key_info(key).ok().and_then(|key| key.key_type);
+    if matches!(key_type, Some(KeyType::EcEdwards | KeyType::EcMontgomery)) {
+        return Err(rejection(ReturnCode::KEY_NOT_WRAPPABLE, "to wrap an Edwards key"));
+    }
+    Ok(())
+}
+
+/// Checks the template of `C_CopyObject` if `is_copy`, and otherwise the template of `C_SetAttributeValue`.
+fn check_change(session: &Session, handle: Handle, template: &Attributes, is_copy: bool) -> Result<()> {
+    // If the object doesn't exist, the request proceeds so that the node reports the error.
+    let Ok(object) = session.slot().key_info(handle) else { return Ok(()) };
+    let protection = fetch_protection(session, handle)?;
+
+    check_attribute_types(template, object.key_type)?;
+    if is_copy && object.private && template.bool(A::PRIVATE) == Some(false) {
+        return Err(rejection(ReturnCode::TEMPLATE_INCONSISTENT, "a public copy of a private object"));
+    }
+
+    for (attribute, _) in template.iter() {
+        if is_read_only(attribute, &object, &protection, is_copy) {
+            return Err(rejection(ReturnCode::ATTRIBUTE_READ_ONLY, &format!("a change of {attribute}")));
+        }
+    }
+    Ok(())
+}
+
+fn fetch_protection(session: &Session, handle: Handle) -> Result<Protection> {
+    let request = Request::GetAttributes { handle, types: vec![A::SENSITIVE, A::EXTRACTABLE] };
+    let results =
+        send_internal(session, &request, Route::Of(handle), Patience::Reconnect)?.into_attributes()?;
+
+    Ok(Protection {
+        is_sensitive: results.first() == Some(&AttributeResult::Value(Value::Bool(true))),
+        is_unextractable: results.last() == Some(&AttributeResult::Value(Value::Bool(false))),
+    })
+}
+
+fn is_read_only(attribute: A, object: &ObjectInfo, protection: &Protection, is_copy: bool) -> bool {
+    if ONLY_IN_COPIES.contains(&attribute) {
+        return !is_copy;
+    }
+
+    match attribute {
+        A::SENSITIVE => protection.is_sensitive,
+        A::EXTRACTABLE => protection.is_unextractable,
         A::APPLICATION | A::OBJECT_ID => object.class == ObjectClass::Data,
         A::START_DATE | A::END_DATE | A::CHECK_VALUE => object.class == ObjectClass::Certificate,
         A::PUBLIC_KEY_INFO => matches!(object.class, ObjectClass::Certificate | ObjectClass::PublicKey),
-        _ => FIXED.contains(attribute),
-    };
-    match template.iter().map(|(attribute, _)| attribute).find(is_fixed) {
-        Some(attribute) => Err(refusal(ReturnCode::ATTRIBUTE_READ_ONLY, &format!("a change of {attribute}"))),
-        None => Ok(()),
+        _ => READ_ONLY.contains(&attribute),
     }
 }
 
-fn check_types(template: &Attributes, key_type: Option<KeyType>) -> Result<()> {
-    match template.iter().find(|(attribute, _)| rejects_mechanism(key_type, *attribute)) {
-        Some((attribute, _)) => {
-            Err(refusal(ReturnCode::ATTRIBUTE_TYPE_INVALID, &format!("{attribute} for this key")))
+/// Rejects a template with an attribute that SoftHSM's keys of this type don't have.
+fn check_attribute_types(template: &Attributes, key_type: Option<KeyType>) -> Result<()> {
+    for (attribute, _) in template.iter() {
+        if is_missing_in_softhsm(attribute, key_type) {
+            return Err(rejection(ReturnCode::ATTRIBUTE_TYPE_INVALID, &format!("{attribute} for this key")));
         }
-        None => Ok(()),
     }
+    Ok(())
 }
 
-/// Returns whether SoftHSM's keys of a type lack an attribute that the nodes accept.
-fn rejects_mechanism(key_type: Option<KeyType>, attribute: A) -> bool {
+/// Returns whether SoftHSM's keys of this type don't have the attribute, although the nodes accept it.
+fn is_missing_in_softhsm(attribute: A, key_type: Option<KeyType>) -> bool {
     match attribute {
         A::VALUE_LEN => matches!(key_type, Some(KeyType::Des | KeyType::Des2 | KeyType::Des3)),
         A::CHECK_VALUE => key_type.is_some_and(|key_type| !key_type.is_secret()),
@@ -168,6 +201,6 @@ fn rejects_mechanism(key_type: Option<KeyType>, attribute: A) -> bool {
     }
 }
 
-fn refusal(code: ReturnCode, what: &str) -> Error {
-    Error::new(code, format!("`softhsm on --strict` refuses {what}"))
+fn rejection(code: ReturnCode, subject: &str) -> Error {
+    Error::new(code, format!("`softhsm on --strict` refuses {subject}"))
 }

@@ -1,8 +1,8 @@
-//! Checks a call's function, mechanism and data before its body runs.
+//! Checks a call's function, mechanism and data against the slot's twin, before the function's body runs.
 
 use cryptoki_sys::CKF_RW_SESSION;
 use strongroom_model::function::Stage;
-use strongroom_model::{Function, Mechanism, MechanismType, Result};
+use strongroom_model::{Function, Mechanism, MechanismType, ObjectInfo, Result};
 use strongroom_twin::{Operation, Question, Refusal, Subject, Word};
 
 use super::TwinDevice;
@@ -13,10 +13,11 @@ use crate::operations::end_after_failure;
 use crate::session::Session;
 use crate::sync::lock;
 
-/// The refusals that `Init` functions have left to the next call of their operation.
+/// The rejections that a device reports only at the call after an `Init` function, each with that `Init`
+/// function.
 pub(crate) type DeferredRejections = Vec<(Function, Refusal)>;
 
-/// An application's call that the twin checks.
+/// A call from the application that a twin is checking.
 pub(super) struct CheckedCall<'a> {
     pub(super) device: &'a TwinDevice,
     pub(super) call: &'a Call<'a>,
@@ -24,28 +25,31 @@ pub(super) struct CheckedCall<'a> {
 }
 
 impl CheckedCall<'_> {
-    /// Runs the body of an entry point, unless the twin refuses the call.
+    /// Runs the body of an entry point, unless the twin rejects the call.
     pub(super) fn run(&self, body: Body<'_>) -> Result<()> {
         let function = self.call.function();
         if is_required_by_version_3(function) && self.device.has_version_2() {
             return body();
         }
-        self.enforce(self.device.twin.check_function(function, |word| self.is_in(word)))?;
+        self.enforce(self.device.twin.check_function(function, |situation| self.is_in(situation)))?;
 
-        let body = &mut || body().map_err(|error| self.device.recode(Subject::Function(function), error));
-        match (self.target.session, function.operation(), self.call.mechanism()) {
-            (Some(session), Some(operation), Some(mechanism)) => {
-                self.begin(session, operation, mechanism, body)
-            }
-            (Some(session), Some(_), None) => self.go_on(session, body),
-            _ if function == Function::C_OpenSession => self.open_session(body),
-            _ => body(),
+        let body =
+            &mut || body().map_err(|error| self.device.translate_error(Subject::Function(function), error));
+        if let Some(session) = self.target.session
+            && let Some(operation) = function.operation()
+        {
+            return match self.call.mechanism() {
+                Some(mechanism) => self.start_operation(session, operation, mechanism, body),
+                None => self.continue_operation(session, body),
+            };
         }
+
+        if function == Function::C_OpenSession { self.open_session(body) } else { body() }
     }
 
-    /// Runs `C_OpenSession`, if the device has a place for another session.
+    /// Runs `C_OpenSession`, unless the device's session limit has been reached.
     fn open_session(&self, body: Body<'_>) -> Result<()> {
-        let _opening = lock(&self.device.opening);
+        let _open_session_guard = lock(&self.device.open_session_lock);
         let is_read_write = self.call.flags() & CKF_RW_SESSION != 0;
         let (read_only, read_write) = self.target.slot.login_state.sessions();
 
@@ -53,86 +57,100 @@ impl CheckedCall<'_> {
         body()
     }
 
-    /// Runs a function that names its mechanism.
-    fn begin(
+    /// Runs a function that takes a mechanism, such as `C_SignInit` or `C_WrapKey`.
+    fn start_operation(
         &self,
         session: &Session,
         operation: Operation,
         mechanism: RawMechanism<'_>,
         body: Body<'_>,
     ) -> Result<()> {
-        let (twin, slot, function) = (&self.device.twin, self.target.slot, self.call.function());
+        let function = self.call.function();
         let subject = Subject::Use(operation, mechanism.kind());
+        let rejections = self.check_start(operation, mechanism);
 
-        let mut refusals = Vec::from_iter(twin.check_mechanism(operation, mechanism.kind()));
-        refusals.extend(self.check_parameters(operation, mechanism));
-        refusals.extend(twin.check_key(subject, || {
-            slot.key_info(slot.resolve_handle(self.call.object()?)).ok().as_deref().cloned()
-        }));
-        if function.stage() == Stage::Init && operation.uses_key() && self.is_in(Word::DuringSearch) {
-            // A digest needs no key, so the probe asks about it on behalf of all operations.
-            refusals.extend(twin.refusal(Subject::Function(Function::C_DigestInit), Word::DuringSearch));
-        }
-
-        // An operation for messages outlives an error, so a refusal of only its first message wouldn't hold.
+        // A message-based operation stays active after an error, so deferring a rejection to its first
+        // message would let all later messages pass.
         let can_defer = function.stage() == Stage::Init && !function.is_for_messages();
         let (later, now): (Vec<_>, Vec<_>) =
-            refusals.into_iter().partition(|refusal| refusal.is_later && can_defer);
+            rejections.into_iter().partition(|rejection| rejection.is_later && can_defer);
         self.device.enforce(now)?;
+
         if let Err(error) = body() {
+            // No later call will follow, so the deferred rejections apply to this call.
             self.device.enforce(later)?;
-            return Err(self.device.recode(subject, error));
+            return Err(self.device.translate_error(subject, error));
         }
 
         let mut deferred = lock(&session.deferred);
         deferred.retain(|(init, _)| *init != function);
-        deferred.extend(later.into_iter().map(|refusal| (function, refusal)));
+        deferred.extend(later.into_iter().map(|rejection| (function, rejection)));
         Ok(())
     }
 
-    /// Runs a function that continues one or two operations.
-    fn go_on(&self, session: &Session, body: Body<'_>) -> Result<()> {
-        let (twin, function) = (&self.device.twin, self.call.function());
+    /// Returns the twin's rejections of the mechanism, its parameters and the key.
+    fn check_start(&self, operation: Operation, mechanism: RawMechanism<'_>) -> Vec<Refusal> {
+        let twin = &self.device.twin;
+        let mut rejections = Vec::from_iter(twin.check_mechanism(operation, mechanism.kind()));
+        rejections.extend(self.check_parameters(operation, mechanism));
+        rejections.extend(twin.check_key(Subject::Use(operation, mechanism.kind()), || self.key_info()));
 
-        let mut refusals = Vec::new();
-        let mut first_subject = None;
-        for &init in function.continues() {
-            let running = lock(&session.operations).started_by(init);
-            let (Some(running), Some(operation)) = (running, init.operation()) else { return body() };
-            let subject = Subject::Use(operation, running.mechanism);
-            first_subject.get_or_insert(subject);
-
-            refusals.extend(
-                lock(&session.deferred).extract_if(.., |(of, _)| *of == init).map(|(_, refusal)| refusal),
-            );
-            if function.stage() == Stage::Update {
-                refusals.extend(twin.refusal(subject, Word::MultiPart));
-            } else if let Some(message) = self.call.message_params(running.mechanism) {
-                refusals.extend(self.check_message(
-                    operation,
-                    running.mechanism,
-                    message,
-                    self.call.has_aad(),
-                ));
-            }
-            if let Some(length) = self.call.data_len() {
-                refusals.extend(twin.check_length(subject, length));
-            }
+        let is_init = self.call.function().stage() == Stage::Init;
+        if is_init && operation.uses_key() && self.is_in(Word::DuringSearch) {
+            // The probe tests this case only with a digest, which needs no key. The answer holds for all
+            // operations.
+            rejections.extend(twin.refusal(Subject::Function(Function::C_DigestInit), Word::DuringSearch));
         }
-        self.enforce(refusals)?;
-
-        match (body(), first_subject) {
-            (Err(error), Some(subject)) => Err(self.device.recode(subject, error)),
-            (result, _) => result,
-        }
+        rejections
     }
 
-    /// Checks valid parameters. The body reports invalid ones.
+    /// Runs a function that continues an active operation, or two operations if it's a dual function.
+    fn continue_operation(&self, session: &Session, body: Body<'_>) -> Result<()> {
+        let mut rejections = Vec::new();
+        let mut first_subject = None;
+        for &init in self.call.function().continues() {
+            // If the operation isn't active, the body reports that.
+            let Some(active) = lock(&session.operations).started_by(init) else { return body() };
+            let Some(operation) = init.operation() else { return body() };
+            first_subject.get_or_insert(Subject::Use(operation, active.mechanism));
+
+            rejections.extend(take_deferred(session, init));
+            rejections.extend(self.check_data(operation, active.mechanism));
+        }
+        self.enforce(rejections)?;
+
+        body().map_err(|error| match first_subject {
+            Some(subject) => self.device.translate_error(subject, error),
+            None => error,
+        })
+    }
+
+    /// Returns the twin's rejections of the data that the call passes to an active operation.
+    fn check_data(&self, operation: Operation, kind: MechanismType) -> Vec<Refusal> {
+        let twin = &self.device.twin;
+        let subject = Subject::Use(operation, kind);
+
+        let mut rejections = Vec::new();
+        if self.call.function().stage() == Stage::Update {
+            rejections.extend(twin.refusal(subject, Word::MultiPart));
+        } else if let Some(message) = self.call.message_params(kind) {
+            rejections = self.check_message(operation, kind, message, self.call.has_aad());
+        }
+
+        if let Some(len) = self.call.data_len() {
+            rejections.extend(twin.check_length(subject, len));
+        }
+        rejections
+    }
+
+    /// Returns the twin's rejections of a mechanism's parameters. Parameters that can't be parsed yield none,
+    /// because the function's body reports them.
     fn check_parameters(&self, operation: Operation, mechanism: RawMechanism<'_>) -> Vec<Refusal> {
-        let (twin, kind) = (&self.device.twin, mechanism.kind());
         if !mechanism.has_parameter() {
             return Vec::new();
         }
+
+        let kind = mechanism.kind();
         if let Ok(message) = mechanism.message_params() {
             return self.check_message(operation, kind, message, self.call.has_aad());
         }
@@ -140,17 +158,19 @@ impl CheckedCall<'_> {
             return self.check_message(operation, kind, message, !aad.is_empty());
         }
 
-        let mut refusals = Vec::new();
+        let twin = &self.device.twin;
+        let mut rejections = Vec::new();
         if let Ok(parsed) = mechanism.parse() {
-            refusals.extend(twin.check_parameters(operation, &parsed.mechanism));
+            rejections.extend(twin.check_parameters(operation, &parsed.mechanism));
         }
         if mechanism.oaep().is_some_and(|oaep| oaep.source == 0) {
-            refusals.extend(twin.refusal(Subject::Use(operation, kind), Word::NoSource));
+            rejections.extend(twin.refusal(Subject::Use(operation, kind), Word::NoSource));
         }
-        refusals
+        rejections
     }
 
-    /// Checks the parameters of one message or wrapped key, as if they were the mechanism's usual ones.
+    /// Checks the parameters of one message or wrapped key, by converting them to the mechanism's regular
+    /// parameters, for which the twin has answers.
     fn check_message(
         &self,
         operation: Operation,
@@ -158,43 +178,67 @@ impl CheckedCall<'_> {
         message: MessageParams,
         has_aad: bool,
     ) -> Vec<Refusal> {
-        let params =
-            message.to_params(message.nonce().unwrap_or_default(), if has_aad { b"any" } else { b"" }, 0);
-        let mut refusals: Vec<_> =
+        // The twin only needs to know whether there is associated data, not its content.
+        let placeholder_aad: &[u8] = if has_aad { b"any" } else { b"" };
+        let params = message.to_params(message.nonce().unwrap_or_default(), placeholder_aad, 0);
+        let mut rejections: Vec<_> =
             self.device.twin.check_parameters(operation, &Mechanism { kind, params }).collect();
 
-        // The buffer's content is no IV if the token generates that.
-        if message.generator != Generator::Application
-            && matches!(operation, Operation::Encrypt | Operation::Wrap)
-        {
-            refusals
-                .retain(|refusal| !matches!(refusal.question, Question::Word(Word::OwnIv | Word::ZeroIv)));
+        // If the token generates the IV, the buffer's content isn't an IV, so the rules about IVs don't
+        // apply.
+        let is_iv_generated = message.generator != Generator::Application
+            && matches!(operation, Operation::Encrypt | Operation::Wrap);
+        if is_iv_generated {
+            rejections.retain(|rejection| {
+                !matches!(rejection.question, Question::Word(Word::OwnIv | Word::ZeroIv))
+            });
         }
-        refusals
+        rejections
     }
 
-    /// As [`TwinDevice::enforce`]. Like any error, a refusal ends the operation that the function continues.
-    fn enforce(&self, refusals: Vec<Refusal>) -> Result<()> {
-        self.device.enforce(refusals).inspect_err(|_| {
-            if let Some(session) = self.target.session {
-                end_after_failure(session, self.call);
-            }
-        })
+    /// Like [`TwinDevice::enforce`], but a rejection also terminates the operation that the call continues,
+    /// as any error does.
+    fn enforce(&self, rejections: Vec<Refusal>) -> Result<()> {
+        let result = self.device.enforce(rejections);
+        if result.is_err()
+            && let Some(session) = self.target.session
+        {
+            end_after_failure(session, self.call);
+        }
+        result
     }
 
+    /// Returns the information about the call's key, or `None` if the call has no valid key.
+    fn key_info(&self) -> Option<ObjectInfo> {
+        let slot = self.target.slot;
+        let key = slot.key_info(slot.resolve_handle(self.call.object()?)).ok()?;
+        Some(ObjectInfo::clone(&key))
+    }
+
+    /// Returns whether the call is made in a situation for which a twin has separate answers, such as without
+    /// a login or during a search.
     fn is_in(&self, situation: Word) -> bool {
-        match (situation, self.target.session) {
-            (Word::LoggedOut, _) => self.target.slot.role().is_none(),
-            (Word::ReadOnly, Some(session)) => !session.is_read_write(),
-            (Word::ReadOnly, None) => {
-                self.call.function() == Function::C_OpenSession && self.call.flags() & CKF_RW_SESSION == 0
-            }
-            (Word::Callback, _) => self.call.has_callback(),
-            (Word::DuringSearch, Some(session)) => lock(&session.search).is_some(),
-            (Word::DuringDigest, Some(session)) => {
+        let session = self.target.session;
+        match situation {
+            Word::LoggedOut => self.target.slot.role().is_none(),
+            Word::ReadOnly => match session {
+                Some(session) => !session.is_read_write(),
+                None => {
+                    self.call.function() == Function::C_OpenSession && self.call.flags() & CKF_RW_SESSION == 0
+                }
+            },
+            Word::Callback => self.call.has_callback(),
+            Word::DuringSearch => session.is_some_and(|session| lock(&session.search).is_some()),
+            Word::DuringDigest => session.is_some_and(|session| {
                 lock(&session.operations).started_by(Function::C_DigestInit).is_some()
-            }
+            }),
             _ => false,
         }
     }
+}
+
+/// Removes and returns the rejections that `init` has deferred to the next call of its operation.
+fn take_deferred(session: &Session, init: Function) -> Vec<Refusal> {
+    let mut deferred = lock(&session.deferred);
+    deferred.extract_if(.., |(function, _)| *function == init).map(|(_, rejection)| rejection).collect()
 }

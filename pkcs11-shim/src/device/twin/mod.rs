@@ -1,7 +1,8 @@
-//! Makes a slot imitate another device. `crates/twin` decides; this folder tells it what a call contains.
+//! Makes a slot imitate another device, from the answers that `strongroom probe` has recorded in a twin's
+//! file.
 //!
-//! `calls` checks functions and mechanisms before a function's body, and `requests` adapts what the body
-//! sends and receives.
+//! `crates/twin` makes the decisions, and this module describes each call to it. `calls` checks the function
+//! and the mechanism before a function's body runs. `requests` adapts the requests and responses of the body.
 
 mod calls;
 mod requests;
@@ -21,68 +22,70 @@ use strongroom_wire::{MechanismEntry, Request};
 
 pub(crate) use self::calls::DeferredRejections;
 pub(super) use self::requests::send_internal;
-use super::{Body, Device, Plain, Target, call_details, unlisted};
+use super::{Body, Device, Plain, Target, call_details, unlisted_mechanism};
 use crate::abi::{Call, narrow_limit};
 use crate::log::{self, Level};
 use crate::module::Module;
 use crate::session::Session;
 use crate::slot::Slot;
 use crate::slot::info::padded;
-use crate::{state, token_directory};
+use crate::{configuration, state, token_directory};
 
-/// The twin of a slot.
+/// The device of a slot that imitates a probed HSM.
 pub(crate) struct TwinDevice {
     twin: Arc<Twin>,
-    /// The file's name, for messages.
+    /// The name of the twin's file, for messages.
     name: Arc<str>,
-    /// True if refusals are only noted.
+    /// Whether rejections are only logged and recorded instead of enforced (`STRONGROOM_TWIN=report`).
     only_reports: bool,
-    /// The objects that this process has created lately.
+    /// How this process has created its most recent objects. Attribute defaults depend on that.
     created: Mutex<HashMap<Handle, Provenance>>,
-    /// Held during `C_OpenSession`, so that two threads can't both take the last place.
-    opening: Mutex<()>,
+    /// Held during `C_OpenSession`, so that two threads can't together exceed the device's session limit.
+    open_session_lock: Mutex<()>,
 }
 
 impl Device for TwinDevice {
     fn describe_slot(&self, _module: &Module, _slot: &Slot, info: &mut CK_SLOT_INFO) {
         info.flags = self.with_flag(info.flags, Word::Hardware, CKF_HW_SLOT);
 
-        // A slot whose token is absent needs the flag in any case, so a twin never clears it.
-        if self.fact(Word::Removable) == Some(&Answer::Bool(true)) {
+        // A slot whose token is absent must have this flag, so a twin may set the flag but never clears it.
+        if self.token_answer(Word::Removable) == Some(&Answer::Bool(true)) {
             info.flags |= CKF_REMOVABLE_DEVICE;
         }
     }
 
-    /// Replaces what a token says about its kind. Its label, its serial number and the state of its PINs
-    /// stay.
+    /// Replaces the token's manufacturer, model, limits and capabilities with the device's. The label, the
+    /// serial number and the PIN flags stay the cluster's.
     fn describe_token(&self, _module: &Module, _slot: &Slot, info: &mut CK_TOKEN_INFO) {
-        if let Some(Answer::Text(text)) = self.fact(Word::Manufacturer) {
+        if let Some(Answer::Text(text)) = self.token_answer(Word::Manufacturer) {
             info.manufacturerID = padded(text);
         }
-        if let Some(Answer::Text(text)) = self.fact(Word::Model) {
+        if let Some(Answer::Text(text)) = self.token_answer(Word::Model) {
             info.model = padded(text);
         }
-        if let Some(&Answer::Version(major, minor)) = self.fact(Word::Firmware) {
+        if let Some(&Answer::Version(major, minor)) = self.token_answer(Word::Firmware) {
             info.firmwareVersion = CK_VERSION { major, minor };
         }
-        if let Some(&Answer::Number(most)) = self.fact(Word::MaxSessions) {
-            info.ulMaxSessionCount = narrow_limit(most);
+
+        if let Some(&Answer::Number(max)) = self.token_answer(Word::MaxSessions) {
+            info.ulMaxSessionCount = narrow_limit(max);
         }
-        if let Some(&Answer::Number(most)) = self.fact(Word::MaxRwSessions) {
-            info.ulMaxRwSessionCount = narrow_limit(most);
+        if let Some(&Answer::Number(max)) = self.token_answer(Word::MaxRwSessions) {
+            info.ulMaxRwSessionCount = narrow_limit(max);
         }
+
         info.flags = self.with_flag(info.flags, Word::Rng, CKF_RNG);
         info.flags = self.with_flag(info.flags, Word::DualOperations, CKF_DUAL_CRYPTO_OPERATIONS);
         info.flags = self.with_flag(info.flags, Word::PinPad, CKF_PROTECTED_AUTHENTICATION_PATH);
     }
 
     fn mechanisms(&self, node_mechanisms: &[MechanismEntry]) -> Vec<MechanismEntry> {
-        node_mechanisms.iter().filter_map(|entry| self.listed(*entry)).collect()
+        node_mechanisms.iter().filter_map(|entry| self.listed_entry(*entry)).collect()
     }
 
     fn mechanism(&self, node_mechanisms: &[MechanismEntry], kind: MechanismType) -> Result<MechanismEntry> {
         self.enforce(self.twin.refusal(Subject::Mechanisms, Question::Mechanism(kind)))?;
-        self.listed(Plain.mechanism(node_mechanisms, kind)?).ok_or_else(|| unlisted(kind))
+        self.listed_entry(Plain.mechanism(node_mechanisms, kind)?).ok_or_else(|| unlisted_mechanism(kind))
     }
 
     fn run(&self, call: &Call<'_>, target: Target<'_>, body: Body<'_>) -> Result<()> {
@@ -94,7 +97,7 @@ impl Device for TwinDevice {
     }
 
     fn has_pin_pad(&self) -> bool {
-        self.fact(Word::PinPad) == Some(&Answer::Bool(true))
+        self.token_answer(Word::PinPad) == Some(&Answer::Bool(true))
     }
 
     fn generates_iv(&self, operation: Operation) -> bool {
@@ -104,46 +107,44 @@ impl Device for TwinDevice {
 }
 
 impl TwinDevice {
-    /// Loads the file that a cluster's configuration names, if any.
+    /// Loads the twin that a cluster's configuration names, if any.
     ///
     /// # Errors
     ///
-    /// `GENERAL_ERROR`. Tests that silently ran under `standard` would prove nothing.
+    /// `CKR_GENERAL_ERROR` if the twin's file or `STRONGROOM_TWIN` is invalid. There is no fallback, because
+    /// tests that silently ran with the `standard` profile would prove nothing.
     pub(crate) fn load(config: &ClusterConfig) -> Result<Option<Self>> {
         let Some(path) = &config.twin else { return Ok(None) };
-        let failure = |message: String| {
-            process_log::tell_user(format_args!("{message}"));
-            Error::new(ReturnCode::GENERAL_ERROR, message)
+        let only_reports = match process_log::variable("STRONGROOM_TWIN") {
+            None => false,
+            Some(mode) if mode == "report" => true,
+            Some(_) => return Err(load_error("STRONGROOM_TWIN must be `report`, or empty".to_owned())),
         };
-        let mode = process_log::variable("STRONGROOM_TWIN");
-        if mode.as_ref().is_some_and(|mode| mode != "report") {
-            return Err(failure("STRONGROOM_TWIN must be `report`, or empty".to_owned()));
-        }
-        let twin = Answers::read(path).and_then(|answers| Twin::new(answers, config.weak_defaults)).map_err(
-            |error| {
-                failure(format!(
-                    "{} can't be used: {error}. `strongroom up --profile FILE` replaces a twin's file",
-                    path.display()
-                ))
-            },
-        )?;
+
+        let twin = Answers::read(path).and_then(|answers| Twin::new(answers, config.weak_defaults));
+        let twin = twin.map_err(|error| {
+            load_error(format!(
+                "{} can't be used: {error}. `strongroom up --profile FILE` replaces a twin's file",
+                path.display()
+            ))
+        })?;
+
         if log::enabled(Level::Warn) {
             for (line, message) in twin.ineffective_rules() {
                 log::write(Level::Warn, format_args!("{}, line {line}: {message}", path.display()));
             }
         }
 
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into();
         Ok(Some(Self {
             twin: Arc::new(twin),
-            name,
-            only_reports: mode.is_some(),
+            name: path.file_name().unwrap_or_default().to_string_lossy().into(),
+            only_reports,
             created: Mutex::default(),
-            opening: Mutex::default(),
+            open_session_lock: Mutex::default(),
         }))
     }
 
-    /// Returns the twin for a forked child.
+    /// Copies the device for a forked child, with new locks.
     pub(crate) fn for_forked_child(&self) -> Self {
         let created = self.created.try_lock().map(|created| created.clone()).unwrap_or_default();
         Self {
@@ -151,17 +152,14 @@ impl TwinDevice {
             name: self.name.clone(),
             only_reports: self.only_reports,
             created: Mutex::new(created),
-            opening: Mutex::default(),
+            open_session_lock: Mutex::default(),
         }
     }
 
-    /// Returns a mechanism as the device lists it, if it does.
-    fn listed(&self, entry: MechanismEntry) -> Option<MechanismEntry> {
-        match self
-            .twin
-            .answers()
-            .effective(Subject::Mechanisms, Question::Mechanism(MechanismType(entry.kind)))
-        {
+    /// Returns a mechanism with the device's key sizes and flags, or `None` if the device doesn't list it.
+    fn listed_entry(&self, entry: MechanismEntry) -> Option<MechanismEntry> {
+        let question = Question::Mechanism(MechanismType(entry.kind));
+        match self.twin.answers().effective(Subject::Mechanisms, question) {
             Some(Answer::Mechanism(info)) => Some(MechanismEntry {
                 min_key: info.min_key,
                 max_key: info.max_key,
@@ -173,9 +171,10 @@ impl TwinDevice {
         }
     }
 
-    /// Sets or clears a flag, as the device has it.
-    fn with_flag(&self, flags: CK_FLAGS, word: Word, flag: CK_FLAGS) -> CK_FLAGS {
-        match self.fact(word) {
+    /// Sets or clears `flag` according to the device's answer for `keyword`. Without an answer, keeps the
+    /// flag.
+    fn with_flag(&self, flags: CK_FLAGS, keyword: Word, flag: CK_FLAGS) -> CK_FLAGS {
+        match self.token_answer(keyword) {
             Some(Answer::Bool(true)) => flags | flag,
             Some(Answer::Bool(false)) => flags & !flag,
             _ => flags,
@@ -183,63 +182,85 @@ impl TwinDevice {
     }
 
     fn has_version_2(&self) -> bool {
-        matches!(self.fact(Word::Cryptoki), Some(Answer::Version(2, _)))
+        matches!(self.token_answer(Word::Cryptoki), Some(Answer::Version(2, _)))
     }
 
-    fn fact(&self, word: Word) -> Option<&Answer> {
-        self.twin.answers().effective(Subject::Token, word.into())
+    /// Returns the device's answer for a keyword in the `token` table of the twin's file.
+    fn token_answer(&self, keyword: Word) -> Option<&Answer> {
+        self.twin.answers().effective(Subject::Token, keyword.into())
     }
 
-    /// Fails with the first refusal, or only notes all of them.
-    fn enforce(&self, refusals: impl IntoIterator<Item = Refusal>) -> Result<()> {
-        for refusal in refusals {
-            let message = self.note(refusal);
+    /// Fails with the first of the twin's rejections. In report mode, reports all of them and succeeds.
+    fn enforce(&self, rejections: impl IntoIterator<Item = Refusal>) -> Result<()> {
+        for rejection in rejections {
+            let message = self.report(rejection);
             if !self.only_reports {
-                return Err(Error::new(refusal.code, message));
+                return Err(Error::new(rejection.code, message));
             }
         }
         Ok(())
     }
 
-    /// Gives an error the code that the device has for the same mistake.
-    fn recode(&self, subject: Subject, error: Error) -> Error {
-        let Some(refusal) = self.twin.recode(subject, error.code) else { return error };
-        self.note(refusal);
-        if self.only_reports { error } else { Error { code: refusal.code, ..error } }
+    /// Replaces an error's code with the code that the device returns for the same mistake.
+    fn translate_error(&self, subject: Subject, error: Error) -> Error {
+        let Some(rejection) = self.twin.recode(subject, error.code) else { return error };
+        self.report(rejection);
+        if self.only_reports { error } else { Error { code: rejection.code, ..error } }
     }
 
-    /// Writes a refusal to the log and the recording, and returns its text.
+    /// Writes a rejection to the log and to the recording, and returns its message.
     #[cold]
-    fn note(&self, refusal: Refusal) -> String {
-        let text = format!("{}:{}: {refusal}", self.name, refusal.line);
+    fn report(&self, rejection: Refusal) -> String {
+        let message = format!("{}:{}: {rejection}", self.name, rejection.line);
         let verb = if self.only_reports { "would refuse" } else { "refuses" };
-        log::write(Level::Warn, format_args!("the twin {verb}: {text}"));
-        call_details::record_twin_rejection(&text);
-        text
+
+        log::write(Level::Warn, format_args!("the twin {verb}: {message}"));
+        call_details::record_twin_rejection(&message);
+        message
     }
 }
 
-/// Returns the version of PKCS#11 that the module claims, if all its slots are twins that state one.
-/// Applications choose their interface before `C_Initialize`, so this may have to read the files.
+/// Returns the newest version of PKCS#11 among the slots' twins, if every slot has a twin that states a
+/// version.
 pub(crate) fn cryptoki_version() -> Option<(u8, u8)> {
-    let version = |answers: &Answers| match answers.get(Subject::Token, Word::Cryptoki) {
+    let versions = match state::module() {
+        Ok(module) => slot_versions(&module)?,
+        Err(_) => configured_versions()?,
+    };
+    versions.into_iter().max()
+}
+
+/// Returns the version that each slot's twin states, or `None` if a slot has no such twin.
+fn slot_versions(module: &Module) -> Option<Vec<(u8, u8)>> {
+    let slots = module.slots().iter().filter(|slot| !slot.is_spare());
+    slots.map(|slot| stated_version(slot.device_choice.twin()?.twin.answers())).collect()
+}
+
+/// Reads the version of each cluster's twin from its file. Applications choose their interface before
+/// `C_Initialize`, when the twins aren't loaded yet.
+fn configured_versions() -> Option<Vec<(u8, u8)>> {
+    if token_directory::is_enabled() && process_log::variable(RUN_VARIABLE).is_none() {
+        return None;
+    }
+
+    let config = configuration::preview().ok()?;
+    let mut versions = Vec::new();
+    for cluster in &config.clusters {
+        let answers = Answers::read_token_facts(cluster.twin.as_ref()?).ok()?;
+        versions.push(stated_version(&answers)?);
+    }
+    Some(versions)
+}
+
+fn stated_version(answers: &Answers) -> Option<(u8, u8)> {
+    match answers.get(Subject::Token, Word::Cryptoki) {
         Some(&Answer::Version(major, minor)) => Some((major, minor)),
         _ => None,
-    };
-    let versions: Option<Vec<_>> = match state::module() {
-        Ok(module) => module
-            .slots()
-            .iter()
-            .filter(|slot| !slot.is_spare())
-            .map(|slot| version(slot.device_choice.twin()?.twin.answers()))
-            .collect(),
-        Err(_) if token_directory::is_enabled() && process_log::variable(RUN_VARIABLE).is_none() => None,
-        Err(_) => crate::configuration::preview()
-            .ok()?
-            .clusters
-            .iter()
-            .map(|cluster| version(&Answers::read_token_facts(cluster.twin.as_ref()?).ok()?))
-            .collect(),
-    };
-    versions?.into_iter().max()
+    }
+}
+
+/// Prints why a twin can't be loaded, and returns that message as a `CKR_GENERAL_ERROR`.
+fn load_error(message: String) -> Error {
+    process_log::tell_user(format_args!("{message}"));
+    Error::new(ReturnCode::GENERAL_ERROR, message)
 }

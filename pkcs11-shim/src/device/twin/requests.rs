@@ -1,4 +1,5 @@
-//! Checks and adapts the requests about objects, and the attributes in their responses.
+//! Applies a twin to requests about objects: checks and adapts their templates, and the attributes in
+//! responses.
 
 use strongroom_client::{NodeResponse, Patience, Route, Search, SendOptions};
 use strongroom_model::{
@@ -10,14 +11,25 @@ use strongroom_twin::{
 use strongroom_wire::{AttributeResult, Request, Response, UnexpectedResponse};
 
 use super::TwinDevice;
+use crate::device::{generated_key_type, template_class, template_key_type};
 use crate::session::Session;
 use crate::sync::lock;
 
-/// The most objects whose provenance is kept. Beyond that, all count as those of another process.
-const MAX_CREATED: usize = 4096;
+/// The maximum number of objects whose provenance is kept. At this limit, all records are dropped, and the
+/// objects are then treated as if another process had created them.
+const MAX_PROVENANCES: usize = 4096;
+
+/// The objects that a request creates.
+struct NewObjects<'a> {
+    origin: Origin,
+    /// The kind and the template of each object. A key pair has two.
+    templates: Vec<(Kind, &'a mut Attributes)>,
+    /// The attributes that the unwrapping key or the base key imposes on the new key.
+    inherited: Attributes,
+}
 
 impl TwinDevice {
-    /// Sends a request as the device would see it.
+    /// Sends a request after checking and adapting it as the imitated device would.
     pub(super) fn send_adapted(
         &self,
         session: &Session,
@@ -43,67 +55,67 @@ impl TwinDevice {
         }
     }
 
+    /// Sends a request that creates objects, with the device's defaults in its templates.
     fn create(
         &self,
         session: &Session,
         options: SendOptions<'_>,
         mut request: Request,
     ) -> Result<NodeResponse> {
-        let generated = |mechanism: &Mechanism| mechanism.kind.spec().and_then(|spec| spec.key_type);
-        let (origin, mut templates, inherited) = match &mut request {
+        let NewObjects { origin, mut templates, inherited } = self.new_objects(session, &mut request)?;
+        self.enforce(self.twin.check_creation(origin, &templates, |index, question| {
+            let (kind, template) = &templates[index];
+            applies_to_new_object(question, session, kind.class, template)
+        }))?;
+
+        let mut provenances = Vec::new();
+        for (kind, template) in &mut templates {
+            provenances.push(Provenance { origin, given: attribute_types(template).collect() });
+            self.twin.adapt_creation(origin, *kind, template, &inherited);
+        }
+
+        let reply = session.send_unchanged(&request, options)?;
+        for (object, provenance) in reply.response.objects().zip(provenances) {
+            self.record_provenance(object.handle, provenance);
+        }
+        Ok(reply)
+    }
+
+    /// Describes the objects that a request creates. Fails if the device can't unwrap such a key.
+    fn new_objects<'a>(&self, session: &Session, request: &'a mut Request) -> Result<NewObjects<'a>> {
+        let mut inherited = Attributes::new();
+        let (origin, templates) = match request {
+            Request::Create { template } => {
+                (Origin::Create, vec![with_kind(template, ObjectClass::SecretKey, None)])
+            }
             Request::GenerateKey { mechanism, template } => (
                 Origin::Generate,
-                vec![with_kind(template, ObjectClass::SecretKey, generated(mechanism))],
-                None,
+                vec![with_kind(template, ObjectClass::SecretKey, generated_key_type(mechanism))],
             ),
             Request::GeneratePair { mechanism, public, private } => {
-                let halves = [(public, ObjectClass::PublicKey), (private, ObjectClass::PrivateKey)];
-                (
-                    Origin::Generate,
-                    halves.map(|(template, class)| with_kind(template, class, generated(mechanism))).into(),
-                    None,
-                )
+                let public = with_kind(public, ObjectClass::PublicKey, generated_key_type(mechanism));
+                let private = with_kind(private, ObjectClass::PrivateKey, generated_key_type(mechanism));
+                (Origin::Generate, vec![public, private])
             }
             Request::Unwrap { mechanism, unwrapping, template, .. } => {
-                let template = with_kind(template, ObjectClass::SecretKey, None);
-                self.check_target(Operation::Unwrap, mechanism, template.0)?;
-                (Origin::Unwrap, vec![template], imposed(session, *unwrapping, A::UNWRAP_TEMPLATE))
+                let (kind, template) = with_kind(template, ObjectClass::SecretKey, None);
+                self.check_target(Operation::Unwrap, mechanism, kind)?;
+                inherited = imposed_template(session, *unwrapping, A::UNWRAP_TEMPLATE);
+                (Origin::Unwrap, vec![(kind, template)])
             }
             Request::Derive { base, template, .. } => {
-                let template = with_kind(template, ObjectClass::SecretKey, Some(KeyType::GenericSecret));
-                (Origin::Derive, vec![template], imposed(session, *base, A::DERIVE_TEMPLATE))
-            }
-            Request::Create { template } => {
-                (Origin::Create, vec![with_kind(template, ObjectClass::SecretKey, None)], None)
+                inherited = imposed_template(session, *base, A::DERIVE_TEMPLATE);
+                (
+                    Origin::Derive,
+                    vec![with_kind(template, ObjectClass::SecretKey, Some(KeyType::GenericSecret))],
+                )
             }
             _ => unreachable!("`send_adapted` passes only these requests"),
         };
-        self.enforce(self.twin.check_creation(origin, &templates, |at, question| match question {
-            Question::Word(Word::LoggedOut) => session.slot().role().is_none(),
-            Question::Word(Word::ReadOnly) => !session.is_read_write(),
-            Question::Same(attribute) => templates[at].1.get(attribute).is_some_and(|value| {
-                exists(
-                    session,
-                    Attributes::new()
-                        .with(A::CLASS, templates[at].0.class.to_ck())
-                        .with(attribute, value.clone()),
-                )
-            }),
-            _ => false,
-        }))?;
-        let inherited = inherited.unwrap_or_default();
-        let mut provenances = Vec::new();
-        for (kind, template) in &mut templates {
-            provenances.push(Provenance { origin, given: types(template).collect() });
-            self.twin.adapt_creation(origin, *kind, template, &inherited);
-        }
-        let answer = session.send_unchanged(&request, options)?;
-        for (object, provenance) in answer.response.objects().zip(provenances) {
-            self.remember(object.handle, provenance);
-        }
-        Ok(answer)
+        Ok(NewObjects { origin, templates, inherited })
     }
 
+    /// Sends a request that changes or copies an object, without the attributes that the device ignores.
     fn change(
         &self,
         session: &Session,
@@ -117,106 +129,168 @@ impl TwinDevice {
             unreachable!("`send_adapted` passes only these requests")
         };
         let handle = *handle;
+
         let object = send_internal(session, &Request::Object { handle }, options.route, Patience::Reconnect)?
             .into_object()?;
         let kind = Kind::new(object.class, object.key_type);
-        // The module has added the source's `CKA_TOKEN`, which is no change.
-        let unchanged = (is_copy && template.bool(A::TOKEN) == Some(object.token))
-            .then(|| template.remove(A::TOKEN))
-            .flatten();
+
+        // `C_CopyObject` adds the source's `CKA_TOKEN` to the template. That isn't a change, so the attribute
+        // is hidden from the twin and restored afterward.
+        let keeps_token_flag = is_copy && template.bool(A::TOKEN) == Some(object.token);
+        if keeps_token_flag {
+            template.remove(A::TOKEN);
+        }
         self.enforce(self.twin.adapt_change(change, kind, template))?;
-        let mut provenance = lock(&self.created).get(&handle).cloned();
-        if let Some(Provenance { given, .. }) = &mut provenance {
-            given.retain(|attribute| !template.contains(*attribute));
-            given.extend(types(template));
+        let provenance = self.provenance_after_change(handle, template);
+        if keeps_token_flag {
+            template.set(A::TOKEN, object.token);
         }
-        if let Some(token) = unchanged {
-            template.set(A::TOKEN, token);
-        }
-        let answer = session
+
+        let reply = session
             .send_unchanged(&request, options)
-            .map_err(|error| self.recode(self.twin.change_subject(change, kind), error))?;
+            .map_err(|error| self.translate_error(self.twin.change_subject(change, kind), error))?;
         if let Some(provenance) = provenance {
-            self.remember(answer.response.objects().next().map_or(handle, |copy| copy.handle), provenance);
+            let resulting_handle = reply.response.objects().next().map_or(handle, |object| object.handle);
+            self.record_provenance(resulting_handle, provenance);
         }
-        Ok(answer)
+        Ok(reply)
     }
 
+    /// Reads attributes, and replaces the results with those that the device would return.
     fn read(
         &self,
         session: &Session,
         options: SendOptions<'_>,
         handle: Handle,
-        wanted: &[A],
+        requested: &[A],
     ) -> Result<NodeResponse> {
-        // One request, so that a fault plan meets the same calls as without a twin.
-        let facts = Object::FACTS.into_iter().filter(|fact| !wanted.contains(fact));
-        let types: Vec<_> = wanted.iter().copied().chain(facts).collect();
+        // The twin needs further attributes to classify the object. They're added to the same request, so
+        // that a fault plan sees the same number of requests as without a twin.
+        let additional = Object::FACTS.into_iter().filter(|attribute| !requested.contains(attribute));
+        let types: Vec<_> = requested.iter().copied().chain(additional).collect();
         let request = Request::GetAttributes { handle, types: types.clone() };
-        let mut answer = session.send_unchanged(&request, options)?;
-        let Response::Answers(results) = &mut answer.response else { return Err(UnexpectedResponse.into()) };
-        let facts =
-            types.into_iter().zip(&*results).filter(|(attribute, _)| Object::FACTS.contains(attribute));
-        let facts =
-            facts.filter_map(|(attribute, result)| Some((attribute, value(result).ok()?.clone()))).collect();
-        let object =
-            Object::new(facts, lock(&self.created).get(&handle).cloned()).ok_or(UnexpectedResponse)?;
-        results.truncate(wanted.len());
-        for (attribute, result) in wanted.iter().zip(results) {
-            *result = match self.twin.read(&object, *attribute, value(result)) {
-                None => continue,
-                Some(Reading::Value(value)) => AttributeResult::Value(value),
-                Some(Reading::Refused(refusal)) => match (self.enforce([refusal]), refusal.code) {
-                    (Ok(()), _) => continue,
-                    (_, ReturnCode::ATTRIBUTE_SENSITIVE) => AttributeResult::Sensitive,
-                    (_, ReturnCode::ATTRIBUTE_TYPE_INVALID) => AttributeResult::Invalid,
-                    (Err(error), _) => return Err(error),
-                },
-            };
+        let mut reply = session.send_unchanged(&request, options)?;
+        let Response::Answers(results) = &mut reply.response else { return Err(UnexpectedResponse.into()) };
+
+        let classifying = classifying_attributes(&types, results);
+        let object = Object::new(classifying, self.provenance(handle)).ok_or(UnexpectedResponse)?;
+
+        results.truncate(requested.len());
+        for (attribute, result) in requested.iter().zip(results) {
+            self.adapt_result(&object, *attribute, result)?;
         }
-        Ok(answer)
+        Ok(reply)
     }
 
+    /// Replaces the cluster's result for one attribute with the device's, if the two differ.
+    fn adapt_result(&self, object: &Object, attribute: A, result: &mut AttributeResult) -> Result<()> {
+        let rejection = match self.twin.read(object, attribute, value_of(result)) {
+            None => return Ok(()),
+            Some(Reading::Value(value)) => {
+                *result = AttributeResult::Value(value);
+                return Ok(());
+            }
+            Some(Reading::Refused(rejection)) => rejection,
+        };
+
+        // In report mode, `enforce` succeeds, and the cluster's result stays.
+        let Err(error) = self.enforce([rejection]) else { return Ok(()) };
+        // A sensitive or missing attribute affects only its own result. Any other code fails the whole call.
+        *result = match rejection.code {
+            ReturnCode::ATTRIBUTE_SENSITIVE => AttributeResult::Sensitive,
+            ReturnCode::ATTRIBUTE_TYPE_INVALID => AttributeResult::Invalid,
+            _ => return Err(error),
+        };
+        Ok(())
+    }
+
+    /// Checks that the device can wrap or unwrap this kind of key with the mechanism.
     fn check_target(&self, operation: Operation, mechanism: &Mechanism, target: Kind) -> Result<()> {
         self.enforce(self.twin.refusal(Subject::Use(operation, mechanism.kind), Question::Target(target)))
     }
 
-    fn remember(&self, handle: Handle, provenance: Provenance) {
+    fn provenance(&self, handle: Handle) -> Option<Provenance> {
+        lock(&self.created).get(&handle).cloned()
+    }
+
+    /// Returns an object's provenance, with the attributes in `template` counted as set by the application.
+    fn provenance_after_change(&self, handle: Handle, template: &Attributes) -> Option<Provenance> {
+        let mut provenance = self.provenance(handle)?;
+        provenance.given.retain(|attribute| !template.contains(*attribute));
+        provenance.given.extend(attribute_types(template));
+        Some(provenance)
+    }
+
+    fn record_provenance(&self, handle: Handle, provenance: Provenance) {
         let mut created = lock(&self.created);
-        if created.len() >= MAX_CREATED {
+        if created.len() >= MAX_PROVENANCES {
             created.clear();
         }
         created.insert(handle, provenance);
     }
 }
 
-/// Returns a template with its kind. The class and the key type apply where it states none.
+/// Sends a request that only the device needs, and that the application hasn't caused directly. The request
+/// carries no session, so it can't consume the fault that a fault plan has for the application's call.
+pub(in crate::device) fn send_internal(
+    session: &Session,
+    request: &Request,
+    route: Route,
+    retry: Patience,
+) -> Result<Response> {
+    let request = session.slot().to_cluster_request(request)?;
+    let options = SendOptions { route, patience: retry, ..SendOptions::default() };
+    Ok(session.client().send(&request, options)?.response)
+}
+
+/// Pairs a template with the kind of object that it describes. The defaults apply if the template has no
+/// `CKA_CLASS` or no `CKA_KEY_TYPE`.
 fn with_kind(
     template: &mut Attributes,
-    class: ObjectClass,
-    key_type: Option<KeyType>,
+    default_class: ObjectClass,
+    default_key_type: Option<KeyType>,
 ) -> (Kind, &mut Attributes) {
-    let class = template.ulong(A::CLASS).and_then(ObjectClass::from_ck).unwrap_or(class);
-    (Kind::new(class, template.ulong(A::KEY_TYPE).and_then(KeyType::from_ck).or(key_type)), template)
+    let class = template_class(template).unwrap_or(default_class);
+    let key_type = template_key_type(template).or(default_key_type);
+    (Kind::new(class, key_type), template)
 }
 
-/// Returns the template that a key imposes on those that it unwraps or derives.
-fn imposed(session: &Session, key: Handle, attribute: A) -> Option<Attributes> {
+/// Returns whether the situation in a twin's question applies to a new object: the user is logged out, the
+/// session is read-only, or another object of the class has the same value for an attribute.
+fn applies_to_new_object(
+    question: Question,
+    session: &Session,
+    class: ObjectClass,
+    template: &Attributes,
+) -> bool {
+    match question {
+        Question::Word(Word::LoggedOut) => session.slot().role().is_none(),
+        Question::Word(Word::ReadOnly) => !session.is_read_write(),
+        Question::Same(attribute) => template.get(attribute).is_some_and(|value| {
+            let duplicate = Attributes::new().with(A::CLASS, class.to_ck()).with(attribute, value.clone());
+            object_exists(session, duplicate)
+        }),
+        _ => false,
+    }
+}
+
+/// Returns a key's `CKA_UNWRAP_TEMPLATE` or `CKA_DERIVE_TEMPLATE`, or an empty template if it can't be read.
+fn imposed_template(session: &Session, key: Handle, attribute: A) -> Attributes {
     let request = Request::GetAttributes { handle: key, types: vec![attribute] };
-    let Ok(Response::Answers(mut results)) =
+    if let Ok(Response::Answers(mut results)) =
         send_internal(session, &request, Route::Of(key), Patience::Reconnect)
-    else {
-        return None;
-    };
-    if let AttributeResult::Value(Value::Template(template)) = results.pop()? { Some(template) } else { None }
+        && let Some(AttributeResult::Value(Value::Template(template))) = results.pop()
+    {
+        return template;
+    }
+    Attributes::new()
 }
 
-/// Reports whether an object with these attributes can be found.
-fn exists(session: &Session, template: Attributes) -> bool {
+/// Returns whether a search finds an object with these attributes. A failed search counts as finding nothing.
+fn object_exists(session: &Session, template: Attributes) -> bool {
     let mut search = Search::new(session.client(), template);
     while search.has_more()
-        && let Ok(found) =
-            search.ask(|request, route, patience| send_internal(session, request, route, patience))
+        && let Ok(found) = search.ask(|request, route, retry| send_internal(session, request, route, retry))
     {
         if !found.is_empty() {
             return true;
@@ -225,19 +299,15 @@ fn exists(session: &Session, template: Attributes) -> bool {
     false
 }
 
-/// Sends a request that only the twin needs. It names no session, so it can't take the fault that a plan has
-/// for the call.
-pub(in crate::device) fn send_internal(
-    session: &Session,
-    request: &Request,
-    route: Route,
-    patience: Patience,
-) -> Result<Response> {
-    let options = SendOptions { route, patience, ..SendOptions::default() };
-    Ok(session.client().send(&*session.slot().to_cluster_request(request)?, options)?.response)
+/// Picks the values of the attributes by which a twin classifies an object out of a node's results.
+fn classifying_attributes(types: &[A], results: &[AttributeResult]) -> Attributes {
+    let results =
+        types.iter().copied().zip(results).filter(|(attribute, _)| Object::FACTS.contains(attribute));
+    results.filter_map(|(attribute, result)| Some((attribute, value_of(result).ok()?.clone()))).collect()
 }
 
-fn value(result: &AttributeResult) -> Result<&Value, ReturnCode> {
+/// Returns an attribute's value, or the code with which `C_GetAttributeValue` reports that it has none.
+fn value_of(result: &AttributeResult) -> Result<&Value, ReturnCode> {
     match result {
         AttributeResult::Value(value) => Ok(value),
         AttributeResult::Sensitive => Err(ReturnCode::ATTRIBUTE_SENSITIVE),
@@ -245,6 +315,6 @@ fn value(result: &AttributeResult) -> Result<&Value, ReturnCode> {
     }
 }
 
-fn types(template: &Attributes) -> impl Iterator<Item = A> {
+fn attribute_types(template: &Attributes) -> impl Iterator<Item = A> {
     template.iter().map(|(attribute, _)| attribute)
 }

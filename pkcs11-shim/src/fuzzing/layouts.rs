@@ -1,36 +1,37 @@
-//! The positions of pointers in the mechanisms' structures. Without them the fuzzer would put random numbers where
-//! the module expects pointers.
+//! The positions of the pointers in each mechanism's parameter structure. Without this table, the fuzzer
+//! would put random numbers where the module expects pointers.
 
 use cryptoki_sys::*;
 use strongroom_model::MechanismType;
 
-/// A word of a structure. `Length` is the second word of a pair.
+/// One 64-bit word of a structure. A pointer and its length form a pair, whose second word is always
+/// `Length`.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Field {
     /// Any number.
     Number,
-    /// A pointer, then its length.
+    /// A pointer to bytes, which is followed by their length.
     Pointer,
-    /// A length, then its pointer.
+    /// A length, which is followed by the pointer to the bytes.
     LengthFirst,
-    /// The second word of a pair.
+    /// The second word of a pair, whose value is generated together with the first word.
     Length,
     /// A pointer to an output buffer.
     Output,
-    /// A pointer to a structure.
+    /// A pointer to a structure with this layout.
     Structure(&'static [Field]),
-    /// A number of structures, then a pointer to them.
+    /// The number of structures with this layout, which is followed by a pointer to them.
     Array(&'static [Field]),
-    /// A pointer to attributes, then their number.
+    /// A pointer to attributes, which is followed by their number.
     Template,
 }
 
-/// A structure's words.
+/// The words of a structure, in order.
 pub(super) type Layout = &'static [Field];
 
 use Field::{Array, Length, LengthFirst, Number, Output, Pointer, Structure, Template};
 
-/// `CK_GCM_MESSAGE_PARAMS` and `CK_CCM_MESSAGE_PARAMS`. Output buffers have 64 bytes.
+/// The per-message structures of AES-GCM, AES-CCM and ChaCha20-Poly1305.
 pub(super) const MESSAGE: &[Layout] = &[
     &[Pointer, Length, Number, Number, Output, Number],
     &[Number, Pointer, Length, Number, Number, Output, Number],
@@ -42,20 +43,23 @@ pub(super) const GCM_WRAP: Layout = &[Pointer, Length, Number, Number, Pointer, 
 /// `CK_CCM_WRAP_PARAMS`.
 pub(super) const CCM_WRAP: Layout = &[Number, Pointer, Length, Number, Number, Pointer, Length, Number];
 
-/// Mechanisms of AWS CloudHSM.
+// Constants for the vendor mechanisms, so that they can be used as patterns.
 const CLOUDHSM_AES_GCM: u64 = MechanismType::CLOUDHSM_AES_GCM.0;
 const CLOUDHSM_KDF: u64 = MechanismType::CLOUDHSM_SP800_108_COUNTER_KDF.0;
-/// A mechanism of this module's own.
 const EXTERNAL_MU: u64 = MechanismType::STRONGROOM_ML_DSA_EXTERNAL_MU.0;
 
-const FIELD: Layout = &[Number, Pointer, Length];
-const FURTHER: Layout = &[Template, Length, Output];
+/// `CK_PRF_DATA_PARAM`.
+const PRF_DATA: Layout = &[Number, Pointer, Length];
+/// `CK_DERIVED_KEY`.
+const DERIVED_KEY: Layout = &[Template, Length, Output];
+/// `CK_RSA_PKCS_OAEP_PARAMS`.
 const OAEP: Layout = &[Number, Number, Number, Pointer, Length];
 /// `CK_SSL3_KEY_MAT_OUT`.
-const CONNECTION: Layout = &[Number, Number, Number, Number, Output, Output];
+const KEY_MATERIAL: Layout = &[Number, Number, Number, Number, Output, Output];
 
-/// Returns the structures of a mechanism; none if its parameters are bytes, or if it has none.
-pub(super) fn of(kind: CK_MECHANISM_TYPE) -> &'static [Layout] {
+/// Returns the layouts of the structures that a mechanism accepts. The result is empty if the mechanism's
+/// parameter is plain bytes, or if it has no parameter.
+pub(super) fn for_mechanism(kind: CK_MECHANISM_TYPE) -> &'static [Layout] {
     match kind {
         CKM_AES_CTR => &[&[Number, Number, Number]],
         CKM_AES_GCM | CKM_AES_GMAC | CLOUDHSM_AES_GCM => &[
@@ -64,7 +68,8 @@ pub(super) fn of(kind: CK_MECHANISM_TYPE) -> &'static [Layout] {
         ],
         CKM_AES_CCM => &[&[Number, Pointer, Length, Pointer, Length, Number]],
         CKM_CHACHA20_POLY1305 | CKM_SALSA20_POLY1305 => &[&[Pointer, Length, Pointer, Length]],
-        // The counter's width and the nonce's are in bits.
+        // The counter and the nonce have their lengths in bits, so they can't be pairs of a pointer and a
+        // length.
         CKM_CHACHA20 => &[&[Output, Number, Output, Number]],
         CKM_RSA_PKCS_PSS
         | CKM_SHA1_RSA_PKCS_PSS
@@ -109,19 +114,19 @@ pub(super) fn of(kind: CK_MECHANISM_TYPE) -> &'static [Layout] {
         | CKM_HASH_SLH_DSA_SHAKE128
         | CKM_HASH_SLH_DSA_SHAKE256 => &[&[Number, Pointer, Length]],
         CKM_HASH_ML_DSA | CKM_HASH_SLH_DSA => &[&[Number, Pointer, Length, Number]],
-        _ => derivation(kind),
+        _ => for_derivation(kind),
     }
 }
 
-fn derivation(kind: CK_MECHANISM_TYPE) -> &'static [Layout] {
+fn for_derivation(kind: CK_MECHANISM_TYPE) -> &'static [Layout] {
     match kind {
         CKM_SP800_108_COUNTER_KDF | CKM_SP800_108_DOUBLE_PIPELINE_KDF => {
-            &[&[Number, Array(FIELD), Length, Array(FURTHER), Length]]
+            &[&[Number, Array(PRF_DATA), Length, Array(DERIVED_KEY), Length]]
         }
         CKM_SP800_108_FEEDBACK_KDF => {
-            &[&[Number, Array(FIELD), Length, LengthFirst, Length, Array(FURTHER), Length]]
+            &[&[Number, Array(PRF_DATA), Length, LengthFirst, Length, Array(DERIVED_KEY), Length]]
         }
-        CLOUDHSM_KDF => &[&[Number, Array(FIELD), Length]],
+        CLOUDHSM_KDF => &[&[Number, Array(PRF_DATA), Length]],
         CKM_HKDF_DERIVE | CKM_HKDF_DATA => {
             &[&[Number, Number, Number, Pointer, Length, Number, Pointer, Length]]
         }
@@ -149,7 +154,7 @@ fn derivation(kind: CK_MECHANISM_TYPE) -> &'static [Layout] {
             &[&[Number, Pointer, Length, Output]]
         }
         CKM_SSL3_KEY_AND_MAC_DERIVE | CKM_TLS_KEY_AND_MAC_DERIVE => {
-            &[&[Number, Number, Number, Number, Pointer, Length, Pointer, Length, Structure(CONNECTION)]]
+            &[&[Number, Number, Number, Number, Pointer, Length, Pointer, Length, Structure(KEY_MATERIAL)]]
         }
         CKM_TLS12_KEY_AND_MAC_DERIVE | CKM_TLS12_KEY_SAFE_DERIVE => &[&[
             Number,
@@ -160,7 +165,7 @@ fn derivation(kind: CK_MECHANISM_TYPE) -> &'static [Layout] {
             Length,
             Pointer,
             Length,
-            Structure(CONNECTION),
+            Structure(KEY_MATERIAL),
             Number,
         ]],
         CKM_TLS_PRF => &[&[Pointer, Length, Pointer, Length, Output, Structure(&[Number])]],

@@ -1,4 +1,5 @@
-//! Runs the fuzz targets without a fuzzer, with the inputs in `fuzz/corpus` and with random bytes. `SEED` chooses others.
+//! Runs the fuzz targets without a fuzzer, with the inputs in `fuzz/corpus` and with random bytes. `SEED`
+//! chooses others.
 
 use std::env;
 use std::fs;
@@ -19,7 +20,8 @@ const LONGEST: usize = 512;
 fn each_structure_of_parameters_has_its_layout() {
     let mut wrong = Vec::new();
     for row in MECHANISMS {
-        let mut known: Vec<usize> = layouts::of(row.kind.0).iter().map(|layout| layout.len() * 8).collect();
+        let mut known: Vec<usize> =
+            layouts::for_mechanism(row.kind.0).iter().map(|layout| layout.len() * 8).collect();
         known.sort_unstable();
         // A structure of one word is a number.
         let taken: Vec<usize> = structures(row.kind.0).into_iter().filter(|len| *len > 8).collect();
@@ -36,7 +38,7 @@ fn structures(mechanism: CK_MECHANISM_TYPE) -> Vec<usize> {
     let refusal = |len: usize| {
         let ck =
             CK_MECHANISM { mechanism, pParameter: zeros.as_mut_ptr().cast(), ulParameterLen: len as u64 };
-        // SAFETY: as many bytes are readable, and each pointer in them is NULL.
+        // SAFETY: `zeros` is readable for `len` bytes, and every pointer in those zero bytes is NULL.
         let mechanism =
             unsafe { crate::abi::RawMechanism::new(strongroom_model::Function::C_SignInit, &raw const ck) };
         mechanism.unwrap().parse().map_or_else(|error| error.message, |_| String::new())
@@ -66,7 +68,9 @@ fn replay(corpus: &str, target: fn(&[u8])) {
         .map(|entry| fs::read(entry.expect("a file of the corpus").path()).expect("a file of the corpus"))
         .collect();
     assert!(kept.len() > 20, "the corpus {corpus} has {} inputs", kept.len());
-    kept.iter().for_each(|input| target(input));
+    for input in &kept {
+        target(input);
+    }
 
     let seed: u64 = env::var("SEED").map_or(1, |seed| seed.parse().expect("SEED is a number"));
     eprintln!("SEED={seed}");

@@ -1,6 +1,7 @@
-//! A call with its arguments, for devices, fault plans and recordings.
+//! [`Call`], a uniform view of any entry point's arguments, for devices, fault plans and recordings.
 //!
-//! An argument's type in the entry point says what it means. Its name only appears in recordings.
+//! An argument's meaning follows from the name of its type in the entry point's declaration. The argument's
+//! own name appears only in recordings.
 
 use std::ffi::c_void;
 
@@ -14,14 +15,14 @@ use super::params::message::{Aead, MessageParams};
 use super::template::Template;
 use super::{InitializeArguments, ParamBlock, RawMechanism, to_usize, widen};
 
-/// The length of a single-part operation's input.
+/// Marks the argument that has the length of a single-part operation's input.
 pub(super) type DataLength = CK_ULONG;
-/// The length of associated data.
+/// Marks the argument that has the length of associated data.
 pub(super) type AadLength = CK_ULONG;
-/// The length of a PIN, which no recording shows.
+/// Marks the argument that has the length of a PIN, which recordings leave out.
 pub(super) type PinLength = CK_ULONG;
 
-/// An application's call.
+/// A call from the application: the function, and the name and value of each argument.
 pub(crate) struct Call<'a> {
     function: Function,
     arguments: &'a [(&'static str, RawArgument<'a>)],
@@ -32,7 +33,8 @@ impl<'a> Call<'a> {
     ///
     /// # Safety
     ///
-    /// They are in the function's order, and their pointers are valid as PKCS#11 requires during `'a`.
+    /// `arguments` must be in the order of the function's signature. During `'a`, each pointer among them
+    /// must be null or valid as PKCS#11 requires for `function`.
     pub(super) const unsafe fn new(
         function: Function,
         arguments: &'a [(&'static str, RawArgument<'a>)],
@@ -56,7 +58,8 @@ impl<'a> Call<'a> {
         self.number(Meaning::Session)
     }
 
-    /// Returns the mechanism's key, or the object that the function manages. It precedes any other handle.
+    /// Returns the handle of the key that the function uses, or of the object that it manages. Among several
+    /// handle arguments, that is always the first.
     pub(crate) fn object(&self) -> Option<CK_OBJECT_HANDLE> {
         if self.function.uses_key() || self.function.manages_object() {
             self.number(Meaning::Object)
@@ -81,7 +84,7 @@ impl<'a> Call<'a> {
         self.number(Meaning::AadLength).is_some_and(|len| len > 0)
     }
 
-    /// Returns the mechanism that `C_GetMechanismInfo` asks about.
+    /// Returns the mechanism type that is the argument of `C_GetMechanismInfo`.
     pub(crate) fn mechanism_type(&self) -> Option<MechanismType> {
         self.number(Meaning::MechanismType).map(widen).map(MechanismType)
     }
@@ -93,49 +96,57 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// Returns the parameters of one message, if they are valid for the running cipher.
+    /// Reads the per-message parameters of a function such as `C_EncryptMessage`. Returns `None` if the
+    /// function has none, or if they aren't valid for `cipher`, the mechanism of the active operation.
     pub(crate) fn message_params(&self, cipher: MechanismType) -> Option<MessageParams> {
-        let [_, (_, RawArgument::Untyped(start)), (_, RawArgument::Number(_, len)), ..] = *self.arguments
+        let [_session, (_, RawArgument::Untyped(start)), (_, RawArgument::Number(_, len)), ..] =
+            *self.arguments
         else {
             return None;
         };
-        // SAFETY: guaranteed by the constructor's caller.
-        MessageParams::read(Aead::from_mechanism(cipher)?, unsafe { ParamBlock::new(start, len) }).ok()
+
+        // SAFETY: The arguments after the session are `pParameter` and `ulParameterLen`, which `Call::new`
+        // requires to be valid.
+        let block = unsafe { ParamBlock::new(start, len) };
+        MessageParams::read(Aead::from_mechanism(cipher)?, block).ok()
     }
 
-    /// Reports whether `C_OpenSession` has `Notify`.
+    /// Returns whether the application passes a `Notify` callback to `C_OpenSession`.
     pub(crate) fn has_callback(&self) -> bool {
         self.values().any(|argument| matches!(argument, RawArgument::Callback { is_null: false }))
     }
 
-    /// Reports whether `C_OpenSession` has `pApplication`.
+    /// Returns whether the application passes a `pApplication` pointer to `C_OpenSession`.
     pub(crate) fn has_callback_argument(&self) -> bool {
         self.values().any(|argument| matches!(argument, RawArgument::Untyped(pointer) if !pointer.is_null()))
     }
 
-    /// Reports whether the application only asks for the length of an output.
+    /// Returns whether the application passes a NULL buffer to query the length of an output.
     pub(crate) fn is_length_query(&self) -> bool {
-        self.output(true).is_some()
+        self.outputs().any(|output| !output.has_buffer)
     }
 
-    /// Returns the length of the output, after the function has succeeded.
+    /// Returns the length of the output that the function has written. Call this only after a success.
     pub(crate) fn returned_len(&self) -> Option<u64> {
-        // SAFETY: it isn't null, and the application has set it to its buffer's length.
-        self.output(false).map(|length| widen(unsafe { length.read_unaligned() }))
+        let output = self.outputs().find(|output| output.has_buffer)?;
+        // SAFETY: `outputs` skips null pointers, and `Call::new` requires the others to be valid. The value
+        // is initialized, because the application passes the size of its buffer in it.
+        Some(widen(unsafe { output.len.read_unaligned() }))
     }
 
-    /// Returns the number of objects that `C_FindObjects` has returned, after it has succeeded.
+    /// Returns the number of objects that `C_FindObjects` has returned. Call this only after a success.
     pub(crate) fn returned_count(&self) -> Option<CK_ULONG> {
-        let (Function::C_FindObjects, [.., (_, RawArgument::Length(count))]) =
-            (self.function, self.arguments)
-        else {
+        if self.function != Function::C_FindObjects {
             return None;
-        };
-        // SAFETY: the function has written it.
+        }
+
+        let (_, RawArgument::Length(count)) = self.arguments.last()? else { return None };
+        // SAFETY: `C_FindObjects` succeeds only after it has written the count through this pointer.
         Some(unsafe { count.read_unaligned() })
     }
 
-    /// Returns the first handles that the function has returned, after it has succeeded.
+    /// Returns the handles that the function has returned, up to [`MAX_RECORDED_HANDLES`] for each argument.
+    /// Call this only after a success.
     pub(crate) fn returned_handles(&self) -> Vec<u64> {
         let count = self.returned_count().map_or(1, to_usize).min(MAX_RECORDED_HANDLES);
 
@@ -144,23 +155,27 @@ impl<'a> Call<'a> {
             if let RawArgument::Handles(start) = argument
                 && !start.is_null()
             {
-                // SAFETY: the function has written so many.
+                // SAFETY: `start` isn't null, and `Call::new` requires it to be valid for the handles that
+                // the function returns: the returned count for `C_FindObjects`, and one for all other
+                // functions.
                 handles.extend((0..count).map(|at| widen(unsafe { start.add(at).read_unaligned() })));
             }
         }
         handles
     }
 
-    /// Returns the arguments as a recording has them. Data and results are left out.
+    /// Returns the names and values of the arguments for a recording, without data, PINs and results.
     pub(crate) fn recorded_arguments(&self) -> Vec<(String, Argument)> {
         let mut recorded = Vec::with_capacity(self.arguments.len());
         for (at, &(name, argument)) in self.arguments.iter().enumerate() {
-            let value = match (argument, self.arguments.get(at + 1)) {
+            let next_argument = self.arguments.get(at + 1);
+            let value = match (argument, next_argument) {
                 (RawArgument::Number(Meaning::PinLength, _), _) => continue,
                 (RawArgument::Number(_, number), _) => Argument::Number(widen(number)),
                 (RawArgument::Mechanism(Some(mechanism)), _) => Argument::Text(mechanism.kind().to_string()),
                 (RawArgument::Template(start), Some(&(_, RawArgument::Number(_, count)))) => {
-                    // SAFETY: guaranteed by the constructor's caller.
+                    // SAFETY: In every PKCS#11 function, a template is followed by its number of attributes,
+                    // and `Call::new` requires the template to be valid.
                     recorded_template(unsafe { Template::new(start, count) })
                 }
                 _ if argument.is_null() => Argument::Null,
@@ -169,29 +184,31 @@ impl<'a> Call<'a> {
             recorded.push((name.to_owned(), value));
         }
 
-        if let (Function::C_Initialize, [(_, RawArgument::Untyped(start))]) = (self.function, self.arguments)
+        if self.function == Function::C_Initialize
+            && let [(_, RawArgument::Untyped(start))] = self.arguments
         {
-            // SAFETY: guaranteed by the constructor's caller.
+            // SAFETY: `Call::new` requires the argument of `C_Initialize` to be null or a valid
+            // `CK_C_INITIALIZE_ARGS`.
             recorded.extend(recorded_locking(&unsafe { InitializeArguments::read(*start) }));
         }
         recorded
     }
 
-    /// Returns the pointer to the length of an output whose buffer is NULL, or isn't.
-    fn output(&self, without_buffer: bool) -> Option<*const CK_ULONG> {
-        self.values().zip(self.values().skip(1)).find_map(|pair| match pair {
-            (RawArgument::Buffer { is_null }, RawArgument::Length(length))
-                if is_null == without_buffer && !length.is_null() =>
-            {
-                Some(length)
+    /// Returns the function's outputs: each buffer argument that is followed by a non-null pointer to a
+    /// length.
+    fn outputs(&self) -> impl Iterator<Item = RawOutput> {
+        self.values().zip(self.values().skip(1)).filter_map(|pair| match pair {
+            (RawArgument::Buffer { is_null }, RawArgument::Length(len)) if !len.is_null() => {
+                Some(RawOutput { has_buffer: !is_null, len })
             }
             _ => None,
         })
     }
 
-    fn number(&self, wanted: Meaning) -> Option<CK_ULONG> {
+    /// Returns the first numeric argument with this meaning.
+    fn number(&self, meaning: Meaning) -> Option<CK_ULONG> {
         self.values().find_map(|argument| match argument {
-            RawArgument::Number(meaning, number) if meaning == wanted => Some(number),
+            RawArgument::Number(actual, number) if actual == meaning => Some(number),
             _ => None,
         })
     }
@@ -201,18 +218,26 @@ impl<'a> Call<'a> {
     }
 }
 
+/// An output buffer and its length, among a function's arguments.
+struct RawOutput {
+    has_buffer: bool,
+    len: *const CK_ULONG,
+}
+
+/// The value of an argument, classified by its type.
 #[derive(Clone, Copy)]
 pub(super) enum RawArgument<'a> {
     Number(Meaning, CK_ULONG),
     Mechanism(Option<RawMechanism<'a>>),
-    /// An array. The next argument has its length.
+    /// An array of attributes. The next argument has its length.
     Template(*const CK_ATTRIBUTE),
-    /// Data or a list, or room for one.
+    /// An input or output buffer, for bytes or for a list.
     Buffer {
         is_null: bool,
     },
+    /// A pointer to the length or count of an output.
     Length(*const CK_ULONG),
-    /// Room for the handles of sessions or objects.
+    /// An output for one or more handles of sessions or objects.
     Handles(*const CK_ULONG),
     Untyped(*const c_void),
     Callback {
@@ -235,6 +260,7 @@ impl RawArgument<'_> {
     }
 }
 
+/// What a numeric argument stands for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Meaning {
     Slot,
@@ -249,7 +275,9 @@ pub(super) enum Meaning {
     Other,
 }
 
-/// Makes a [`RawArgument`]. It goes by the type's name, since all of these numbers have the same type.
+/// Converts an argument to a [`RawArgument`], or with `wrap`, a mechanism pointer to a [`RawMechanism`].
+///
+/// The macro matches on the type's name, because all of these numeric types are aliases of `CK_ULONG`.
 #[rustfmt::skip]
 macro_rules! argument {
     (wrap $function:ident, $value:ident: CK_MECHANISM) => { super::RawMechanism::new($function, $value) };
@@ -280,7 +308,7 @@ macro_rules! argument {
 }
 pub(super) use argument;
 
-/// Describes what the arguments of `C_Initialize` say about threads.
+/// Returns the threading options of `C_Initialize` for a recording.
 fn recorded_locking(arguments: &InitializeArguments) -> [(String, Argument); 2] {
     let mutex_functions = arguments.mutex_functions.into_iter().map(u64::from).sum();
     [
@@ -289,19 +317,25 @@ fn recorded_locking(arguments: &InitializeArguments) -> [(String, Argument); 2] 
     ]
 }
 
-/// Describes a template. Only attributes that describe the object have their values.
+/// Returns a template for a recording. An invalid template is recorded as NULL.
 fn recorded_template(template: Template<'_>) -> Argument {
     let Ok(attributes) = template.attributes() else { return Argument::Null };
 
-    let value = |kind: AttributeType, value: &Value| match value {
+    let entries = attributes.iter().map(|(kind, value)| (kind.to_string(), recorded_value(kind, value)));
+    Argument::Template(entries.collect())
+}
+
+/// Returns an attribute's value for a recording, if it's a flag, a number or the label. Other values could be
+/// secret.
+fn recorded_value(kind: AttributeType, value: &Value) -> Option<TemplateValue> {
+    match value {
         Value::Bool(value) => Some(TemplateValue::Bool(*value)),
         Value::Ulong(value) => Some(TemplateValue::Number(*value)),
         Value::Bytes(label) if kind == AttributeType::LABEL => {
-            Some(TemplateValue::Text(String::from_utf8_lossy(label).chars().take(MAX_TEXT / 4).collect()))
+            // `MAX_TEXT` counts bytes, and a character has up to four.
+            let text = String::from_utf8_lossy(label).chars().take(MAX_TEXT / 4).collect();
+            Some(TemplateValue::Text(text))
         }
         _ => None,
-    };
-    Argument::Template(
-        attributes.iter().map(|(kind, given)| (kind.to_string(), value(kind, given))).collect(),
-    )
+    }
 }

@@ -1,4 +1,4 @@
-//! The function lists. Those of PKCS#11 2.40 and 3.0 are the beginning of 3.2's.
+//! The tables of function pointers for PKCS#11 2.40, 3.0 and 3.2. Each table is a prefix of the next.
 
 use std::mem::{align_of, size_of};
 
@@ -12,24 +12,27 @@ use super::version_3::*;
 
 /// The functions of PKCS#11 2.40.
 pub(super) static FUNCTIONS: CK_FUNCTION_LIST =
-    CK_FUNCTION_LIST { version: CK_VERSION { major: 2, minor: 40 }, ..beginning(&ALL) };
+    CK_FUNCTION_LIST { version: CK_VERSION { major: 2, minor: 40 }, ..prefix(&ALL) };
 
 /// The functions of PKCS#11 3.0.
 pub(super) static FUNCTIONS_3_0: CK_FUNCTION_LIST_3_0 =
-    CK_FUNCTION_LIST_3_0 { version: CK_VERSION { major: 3, minor: 0 }, ..beginning(&ALL) };
+    CK_FUNCTION_LIST_3_0 { version: CK_VERSION { major: 3, minor: 0 }, ..prefix(&ALL) };
 
 /// The functions of PKCS#11 3.2.
 pub(super) static FUNCTIONS_3_2: CK_FUNCTION_LIST_3_2 = ALL;
 
-/// Returns the function list of an older version.
-const fn beginning<T: Copy>(list: &CK_FUNCTION_LIST_3_2) -> T {
+/// Copies the start of the 3.2 function list as `T`, which must be the function list of an older version.
+const fn prefix<T: Copy>(list: &CK_FUNCTION_LIST_3_2) -> T {
     assert!(size_of::<T>() <= size_of::<CK_FUNCTION_LIST_3_2>());
     assert!(align_of::<T>() == align_of::<CK_FUNCTION_LIST_3_2>());
-    // SAFETY: the lists are C structures; each has the fields of the one before it, and then its own.
+
+    // SAFETY: The function lists are C structures, and each starts with all fields of the previous version.
+    // The assertions show that a `T` fits into `list` and is aligned there.
     unsafe { (&raw const *list).cast::<T>().read() }
 }
 
-macro_rules! list {
+/// Defines `ALL`, the complete function list, from the table of functions in `strongroom_model`.
+macro_rules! all_functions {
     ($($name:ident: $row:expr;)*) => {
         const ALL: CK_FUNCTION_LIST_3_2 = CK_FUNCTION_LIST_3_2 {
             version: CK_VERSION { major: 3, minor: 2 },
@@ -38,7 +41,7 @@ macro_rules! list {
     };
 }
 
-strongroom_model::functions!(list);
+strongroom_model::functions!(all_functions);
 
 #[cfg(test)]
 mod tests {

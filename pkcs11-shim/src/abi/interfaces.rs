@@ -1,110 +1,117 @@
-//! The interfaces of PKCS#11 3.x: one for each supported version of the standard.
+//! `C_GetInterfaceList` and `C_GetInterface` of PKCS#11 3.x, with an interface for each supported version.
 
 use std::ffi::CStr;
 
 use cryptoki_sys::{CK_FLAGS, CK_INTERFACE, CK_RV, CK_ULONG, CK_UTF8CHAR, CK_VERSION};
-use strongroom_model::{Function, Result, ReturnCode};
+use strongroom_model::{Function, ReturnCode};
 
 use super::function_lists::{FUNCTIONS, FUNCTIONS_3_0, FUNCTIONS_3_2};
 use super::{Call, InPtr, OutList, OutPtr, standalone};
 use crate::device;
 
-/// The name of the standard's interface.
+/// The name that PKCS#11 specifies for its standard interface.
 const NAME: &CStr = c"PKCS 11";
 
-/// A [`CK_INTERFACE`] that threads can share, since it points to constants.
+/// A [`CK_INTERFACE`] that can be stored in a `static`.
 struct Interface(CK_INTERFACE);
 
-// SAFETY: it points to constants only.
+// SAFETY: The interface's pointers lead only to `NAME` and to a static function list, which never change.
 unsafe impl Sync for Interface {}
 
-/// The newest version is the first, which an application gets if it asks for no version.
+/// The interfaces, newest first. An application that requests no particular version gets the first one.
 static INTERFACES: [Interface; 3] = [
-    Interface::of((&raw const FUNCTIONS_3_2).cast()),
-    Interface::of((&raw const FUNCTIONS_3_0).cast()),
-    Interface::of((&raw const FUNCTIONS).cast()),
+    Interface::new((&raw const FUNCTIONS_3_2).cast()),
+    Interface::new((&raw const FUNCTIONS_3_0).cast()),
+    Interface::new((&raw const FUNCTIONS).cast()),
 ];
 
 impl Interface {
-    /// Creates an interface from a function list, which begins with its version.
-    const fn of(list: *const CK_VERSION) -> Self {
+    /// Creates an interface from a pointer to a static function list, whose first field is its version.
+    const fn new(list: *const CK_VERSION) -> Self {
         Self(CK_INTERFACE {
             pInterfaceName: NAME.as_ptr().cast::<CK_UTF8CHAR>().cast_mut(),
             pFunctionList: list.cast_mut().cast(),
             // `CKF_INTERFACE_FORK_SAFE` would promise a forked child its own copies of session objects and
-            // operations. Those are on the nodes, where a fork doesn't copy them.
+            // operations. But those live on the nodes, where a fork doesn't copy them.
             flags: 0,
         })
     }
 
-    fn version(&self) -> CK_VERSION {
-        // SAFETY: it points to one of the lists above.
-        unsafe { self.0.pFunctionList.cast::<CK_VERSION>().read() }
+    /// Returns the major and minor version of the interface's function list.
+    fn version(&self) -> (u8, u8) {
+        // SAFETY: `INTERFACES` has the only instances. Each points to a static function list, whose first
+        // field is a `CK_VERSION`.
+        let version = unsafe { self.0.pFunctionList.cast::<CK_VERSION>().read() };
+        (version.major, version.minor)
+    }
+
+    /// Returns whether the interface satisfies the arguments of `C_GetInterface`. `None` matches anything.
+    fn matches(&self, name: Option<&CStr>, version: Option<CK_VERSION>, flags: CK_FLAGS) -> bool {
+        name.is_none_or(|name| name == NAME)
+            && version.is_none_or(|version| (version.major, version.minor) == self.version())
+            && flags & !self.0.flags == 0
     }
 }
 
-/// PKCS#11 3.0, section 5.4.5.
+/// Lists the module's interfaces (PKCS#11 3.0, section 5.4.5).
 ///
 /// # Safety
 ///
-/// As for all entry points.
+/// `count` must be null, or be readable and writable. Unless `list` is null, it must be writable for `*count`
+/// interfaces.
 #[unsafe(no_mangle)]
 #[allow(non_snake_case)]
 pub(crate) unsafe extern "C" fn C_GetInterfaceList(list: *mut CK_INTERFACE, count: *mut CK_ULONG) -> CK_RV {
-    // SAFETY: guaranteed by the caller.
+    // SAFETY: The application guarantees that `count` is null or valid, and that `list` is null or has
+    // `*count` writable entries.
     let list = unsafe { OutList::new(list, count) };
+
     standalone(&Call::without_arguments(Function::C_GetInterfaceList), || {
-        list.fill(&offered().map(|interface| interface.0).collect::<Vec<_>>())
+        let interfaces: Vec<_> = offered_interfaces().map(|interface| interface.0).collect();
+        list.fill(&interfaces)
     })
 }
 
-/// PKCS#11 3.0, section 5.4.6.
+/// Returns the interface with the given name, version and flags (PKCS#11 3.0, section 5.4.6).
+///
+/// If no interface matches, the result is `CKR_ARGUMENTS_BAD`. Applications then retry with an older version,
+/// or without flags.
 ///
 /// # Safety
 ///
-/// As for all entry points; `name` ends with a zero byte.
+/// Each pointer may be null. Otherwise, `name` must be a zero-terminated string, `version` must be readable,
+/// and `output` must be writable.
 #[unsafe(no_mangle)]
 #[allow(non_snake_case)]
 pub(crate) unsafe extern "C" fn C_GetInterface(
     name: *mut CK_UTF8CHAR,
     version: *mut CK_VERSION,
-    interface: *mut *mut CK_INTERFACE,
+    output: *mut *mut CK_INTERFACE,
     flags: CK_FLAGS,
 ) -> CK_RV {
-    // SAFETY: not null, so the caller guarantees a C string.
-    let name = (!name.is_null()).then(|| unsafe { CStr::from_ptr(name.cast()) });
-    // SAFETY: guaranteed by the caller.
-    let (version, interface) = unsafe { (InPtr::new(version.cast_const()), OutPtr::new(interface)) };
+    // SAFETY: The application guarantees that `name` is a zero-terminated string if it isn't null.
+    let name = if name.is_null() { None } else { Some(unsafe { CStr::from_ptr(name.cast()) }) };
+    // SAFETY: The application guarantees that `version` is null or readable.
+    let version = unsafe { InPtr::new(version.cast_const()) };
+    // SAFETY: The application guarantees that `output` is null or writable.
+    let output = unsafe { OutPtr::new(output) };
+
     standalone(&Call::without_arguments(Function::C_GetInterface), || {
-        get(name, version.get(), flags, &interface)
+        let version = version.get();
+        output.check_not_null()?;
+
+        let interface = offered_interfaces()
+            .find(|interface| interface.matches(name, version, flags))
+            .ok_or(ReturnCode::ARGUMENTS_BAD)?;
+        output.put((&raw const interface.0).cast_mut())
     })
 }
 
-/// Finds an interface. Returns `ARGUMENTS_BAD` if there is none; applications then ask for an older version,
-/// or without flags.
-fn get(
-    name: Option<&CStr>,
-    version: Option<CK_VERSION>,
-    flags: CK_FLAGS,
-    output: &OutPtr<*mut CK_INTERFACE>,
-) -> Result<()> {
-    output.check_not_null()?;
-    let numbers = |version: CK_VERSION| (version.major, version.minor);
-    let fits = |interface: &&Interface| {
-        name.is_none_or(|name| name == NAME)
-            && version.is_none_or(|version| numbers(version) == numbers(interface.version()))
-            && flags & !interface.0.flags == 0
-    };
-    let interface = offered().find(fits).ok_or(ReturnCode::ARGUMENTS_BAD)?;
-
-    output.put((&raw const interface.0).cast_mut())
-}
-
-/// Returns the interfaces: that of 2.40, and those that aren't newer than the devices.
-fn offered() -> impl Iterator<Item = &'static Interface> {
+/// Returns the interface of version 2.40, and the interfaces up to the version that the slots' devices claim.
+fn offered_interfaces() -> impl Iterator<Item = &'static Interface> {
     let newest = device::cryptoki_version();
     INTERFACES.iter().filter(move |interface| {
-        let CK_VERSION { major, minor } = interface.version();
+        let (major, minor) = interface.version();
         major == 2 || (major, minor) <= newest
     })
 }

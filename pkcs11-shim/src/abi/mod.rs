@@ -1,4 +1,8 @@
-//! The C ABI: a macro that defines the entry points, and the types of their arguments.
+//! The C ABI: the exported `C_*` functions, and safe wrappers for their pointer arguments.
+//!
+//! This file has the macro that defines the entry points, and the code that runs around each of them.
+//! `functions`, `cryptography`, `messages` and `version_3` list the entry points. `input`, `output`,
+//! `mechanism`, `params` and `template` read and write the application's memory.
 
 mod call;
 mod cryptography;
@@ -36,11 +40,15 @@ pub(crate) use numbers::ulong;
 pub(crate) use numbers::{IS_NARROW, narrow, narrow_limit, narrow_value, to_usize, widen, widen_value};
 pub(crate) use output::{OutBuffer, OutBytes, OutList, OutPtr};
 
-/// Defines entry points. The first word names the function below that runs the body.
+/// Defines exported entry points. Each has the form `RUNNER fn NAME(ARGUMENTS) BODY;`.
 ///
-/// The body runs inside `unsafe`, so it can create [`InBytes`], [`OutBytes`], [`InPtr`], [`OutPtr`] and templates from the
-/// arguments; a mechanism is wrapped already. The application guarantees that these are valid. So a body only
-/// wraps the arguments and passes them to safe functions: checks and decisions belong there.
+/// `RUNNER` is [`with_session`], [`with_module`], [`initializing`] or [`standalone`], and `BODY` is the
+/// closure that the runner calls. The arguments' names appear in recordings, so renaming one changes that
+/// format.
+///
+/// The body is inside an `unsafe` block, so that it can wrap the arguments in [`InBytes`], [`OutBytes`],
+/// [`InPtr`], [`OutPtr`] and templates. A mechanism argument is already wrapped. A body must only wrap the
+/// arguments and pass them on: checks and decisions belong in safe functions.
 macro_rules! entry_points {
     ($($(#[$doc:meta])* $kind:ident fn $name:ident(
         $($argument:ident: $(*$mutable:tt)* $type:ident),* $(,)?
@@ -50,14 +58,15 @@ macro_rules! entry_points {
         ///
         /// # Safety
         ///
-        /// Each pointer is null or points to memory of the type and length in the standard, which no other thread
-        /// changes during the call.
+        /// Each pointer must be null, or point to memory of the type and length that PKCS#11 specifies. No
+        /// other thread may change that memory during the call.
         #[unsafe(no_mangle)]
         #[allow(non_snake_case)]
         pub(crate) unsafe extern "C" fn $name($($argument: $(*$mutable)* $type),*) -> cryptoki_sys::CK_RV {
             use $crate::abi::call::*;
 
-            // SAFETY: the constructors require what PKCS#11 requires of the application.
+            // SAFETY: The wrappers' constructors require only that each pointer is null or valid as PKCS#11
+            // specifies, which the application guarantees. `arguments` is in the function's order.
             unsafe {
                 let function = strongroom_model::Function::$name;
                 $(let $argument = argument!(wrap function, $argument: $type);)*
@@ -70,20 +79,22 @@ macro_rules! entry_points {
 }
 pub(crate) use entry_points;
 
-/// Runs the body of a function of a session, through the session's device.
+/// Runs the body of a function that takes a session, through the session's device.
 fn with_session(call: &Call<'_>, mut body: impl FnMut(&Session) -> Result<()>) -> CK_RV {
-    in_session(call, &mut body)
+    run_in_session(call, &mut body)
 }
 
-/// Isn't generic, so that it isn't compiled again for each function.
-fn in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> CK_RV {
+/// Does the work of [`with_session`]. It isn't generic, so that it's compiled once and not for each entry
+/// point.
+fn run_in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> CK_RV {
     standalone(call, || {
         let module = state::module()?;
         let handle = call.session().unwrap_or_default();
         let session = module.session(handle)?;
+
         if session.client().needs_removal_check() {
             lost_sessions::check_removal(&module, session.slot(), session.client())?;
-            // Another thread may have noticed the removal first.
+            // Another thread may have noticed the removal first and closed this session.
             module.session(handle)?;
         }
 
@@ -95,11 +106,16 @@ fn in_session(call: &Call<'_>, body: &mut dyn FnMut(&Session) -> Result<()>) -> 
     })
 }
 
-/// Runs the body of another function that needs `C_Initialize`, through the device of its slot if it has one.
+/// Runs the body of a function that needs `C_Initialize` but takes no session. If the call concerns one slot,
+/// the body runs through that slot's device.
 fn with_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Result<()>) -> CK_RV {
-    // It can be the first to use a cluster.
+    // This call may be the first to use a cluster, whose daemon may have started after `C_Initialize`.
     if !call.function().is_local() {
-        observe(|| state::module().iter().for_each(|module| module.look_for_daemons()));
+        ignore_panic(|| {
+            if let Ok(module) = state::module() {
+                module.look_for_daemons();
+            }
+        });
     }
 
     standalone(call, || {
@@ -119,25 +135,30 @@ fn with_module(call: &Call<'_>, mut body: impl FnMut(&Module, &Call<'_>) -> Resu
     })
 }
 
-/// Runs the body of `C_Initialize`. It gets a function that announces the call, since only it learns whether
-/// a daemon or the user wants to know about calls.
+/// Runs the body of `C_Initialize`.
+///
+/// The body receives a callback that notifies the daemons of the call. The notification can't come first, as
+/// it does for other functions, because only the body reads the configuration that leads to the daemons.
 fn initializing(
     call: &Call<'_>,
     body: impl FnOnce(&mut dyn FnMut(&Module) -> Result<()>) -> Result<()>,
 ) -> CK_RV {
     let mut watched = WatchedCall::new(call);
     let result = run(call.function(), || {
-        body(&mut |module| watched.notify_initialization(module))
-            .inspect_err(|_| watched.prepare_rejected_initialization())
+        let result = body(&mut |module| watched.notify_initialization(module));
+        if result.is_err() {
+            watched.prepare_rejected_initialization();
+        }
+        result
     });
     finish(watched, &result)
 }
 
-/// Runs the body of a function that works before `C_Initialize`.
+/// Runs the body of a function without requiring `C_Initialize`, and applies fault plans and recordings.
 fn standalone(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
     if !strongroom_client::is_watched() {
         let Err(error) = run(call.function(), body) else { return narrow_code(ReturnCode::OK) };
-        observe(|| WatchedCall::new(call).report_failure(&error));
+        ignore_panic(|| WatchedCall::new(call).report_failure(&error));
         return narrow_code(error.code);
     }
 
@@ -146,30 +167,31 @@ fn standalone(call: &Call<'_>, body: impl FnOnce() -> Result<()>) -> CK_RV {
     finish(watched, &result)
 }
 
-/// Reports a call that has ended, and returns its code.
+/// Reports a finished call to the daemons and the trace file, and returns the call's code.
 fn finish(mut watched: WatchedCall<'_>, result: &Result<()>) -> CK_RV {
     if let Err(error) = result {
-        observe(|| watched.report_failure(error));
+        ignore_panic(|| watched.report_failure(error));
     }
 
-    let code = code_of(result);
-    observe(|| watched.end(code));
+    let code = return_code(result);
+    ignore_panic(|| watched.end(code));
     narrow_code(code)
 }
 
-fn code_of(result: &Result<()>) -> ReturnCode {
+fn return_code(result: &Result<()>) -> ReturnCode {
     result.as_ref().map_or_else(|error| error.code, |()| ReturnCode::OK)
 }
 
-/// Runs something that only observes a call. A panic in it is in the log, and doesn't change the call's result.
-fn observe(observer: impl FnOnce()) {
+/// Runs code that only observes a call. A panic in that code is logged, and doesn't change the call's result.
+fn ignore_panic(observer: impl FnOnce()) {
     let _ = catch_unwind(AssertUnwindSafe(observer));
 }
 
-/// Runs the body of an entry point. Converts a panic to an error, and logs the result.
+/// Runs the body of an entry point, converts a panic to `CKR_GENERAL_ERROR`, and logs the result.
 fn run(function: Function, body: impl FnOnce() -> Result<()>) -> Result<()> {
     strongroom_client::begin_call();
-    let started = log::enabled(Level::Trace).then(Instant::now);
+    let started = if log::enabled(Level::Trace) { Some(Instant::now()) } else { None };
+
     let result = catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|_| {
         Err(Error::new(
             ReturnCode::GENERAL_ERROR,
@@ -181,7 +203,7 @@ fn run(function: Function, body: impl FnOnce() -> Result<()>) -> Result<()> {
         log::failure(function.name(), error);
     }
     if let Some(started) = started {
-        let code = code_of(&result);
+        let code = return_code(&result);
         log::write(Level::Trace, format_args!("{function} -> {code} in {:?}", started.elapsed()));
     }
     result

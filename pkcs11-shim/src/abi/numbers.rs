@@ -1,7 +1,7 @@
-//! Conversions between the application's `CK_ULONG` and the 64 bits of messages.
+//! Conversions between the application's `CK_ULONG` and the 64-bit numbers that the module uses internally.
 //!
-//! `CK_ULONG` has 32 bits on Windows, and 64 on Linux and macOS. A cast would silently turn a large number
-//! into another one, so every number that goes to the application passes one of these functions.
+//! `CK_ULONG` has 32 bits on Windows, and 64 on Linux and macOS. A cast would silently truncate a large
+//! number, so every number that goes to the application must pass through one of these functions.
 
 #![allow(
     clippy::useless_conversion,
@@ -14,26 +14,26 @@ use std::fmt::Display;
 use cryptoki_sys::{CK_RV, CK_ULONG, CK_UNAVAILABLE_INFORMATION, CKR_GENERAL_ERROR};
 use strongroom_model::{Error, Result, ReturnCode, ck};
 
-/// True if `CK_ULONG` has 32 bits.
+/// Whether `CK_ULONG` has 32 bits, as on Windows.
 pub(crate) const IS_NARROW: bool = CK_ULONG::BITS < u64::BITS;
 
-/// Widens a number from the application.
+/// Converts a number from the application to 64 bits.
 #[inline]
 pub(crate) fn widen(number: CK_ULONG) -> u64 {
     number.into()
 }
 
-/// Converts a length or a count from the application.
+/// Converts a length or a count from the application to `usize`, saturating if it doesn't fit.
 #[inline]
 pub(crate) fn to_usize(number: CK_ULONG) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
 
-/// Narrows a number for the application.
+/// Converts a number to `CK_ULONG` for the application.
 ///
 /// # Errors
 ///
-/// `GENERAL_ERROR` if it doesn't fit.
+/// `CKR_GENERAL_ERROR` if the number doesn't fit.
 #[inline]
 pub(crate) fn narrow<T: Copy + Display + TryInto<CK_ULONG>>(number: T) -> Result<CK_ULONG> {
     number.try_into().map_err(|_| {
@@ -42,26 +42,26 @@ pub(crate) fn narrow<T: Copy + Display + TryInto<CK_ULONG>>(number: T) -> Result
     })
 }
 
-/// Narrows a limit, such as the largest size of a key. The application can't exceed one that doesn't fit, so
-/// that becomes the largest number.
+/// Converts a limit, such as a maximum key size, to `CK_ULONG`. Saturates, because the application couldn't
+/// exceed a limit that doesn't fit anyway.
 pub(crate) fn narrow_limit(limit: u64) -> CK_ULONG {
     limit.try_into().unwrap_or(CK_ULONG::MAX)
 }
 
-/// Narrows a return code. A fault plan or a twin's file may have one that doesn't fit, which must not become
-/// `CKR_OK`.
+/// Converts a return code to `CK_RV`. A fault plan or a twin's file may specify a code that doesn't fit. Such
+/// a code becomes `CKR_GENERAL_ERROR`, because truncating it could yield `CKR_OK`.
 #[inline]
 pub(super) fn narrow_code(code: ReturnCode) -> CK_RV {
     code.0.try_into().unwrap_or(CKR_GENERAL_ERROR)
 }
 
-/// Widens the value of an attribute, which may be `CK_UNAVAILABLE_INFORMATION`.
+/// Converts an attribute's value to 64 bits, and preserves `CK_UNAVAILABLE_INFORMATION` (all bits set).
 pub(crate) fn widen_value(value: CK_ULONG) -> u64 {
     if value == CK_UNAVAILABLE_INFORMATION { ck::CK_UNAVAILABLE_INFORMATION } else { widen(value) }
 }
 
-/// Narrows the value of an attribute, which may be `CK_UNAVAILABLE_INFORMATION`. Returns `None` if it doesn't
-/// fit.
+/// Converts an attribute's value to `CK_ULONG`, and preserves `CK_UNAVAILABLE_INFORMATION` (all bits set).
+/// Returns `None` if the value doesn't fit.
 pub(crate) fn narrow_value(value: u64) -> Option<CK_ULONG> {
     if value == ck::CK_UNAVAILABLE_INFORMATION {
         Some(CK_UNAVAILABLE_INFORMATION)
@@ -70,7 +70,7 @@ pub(crate) fn narrow_value(value: u64) -> Option<CK_ULONG> {
     }
 }
 
-/// Narrows a number of a test, which is known to fit.
+/// Converts a number in a test to `CK_ULONG`, and panics if it doesn't fit.
 #[cfg(test)]
 pub(crate) fn ulong<T: Copy + Display + TryInto<CK_ULONG>>(number: T) -> CK_ULONG {
     narrow(number).unwrap()

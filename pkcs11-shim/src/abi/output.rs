@@ -1,5 +1,7 @@
-//! The application's memory for output: buffers, structures and lists. As for input, the constructors are `unsafe`,
-//! all other functions are safe, and pointers may be misaligned.
+//! Safe wrappers for output to the application's memory: buffers, structures and lists.
+//!
+//! The constructors are `unsafe`, and a wrapper is safe to write through once it's constructed. The
+//! application's pointers may be misaligned.
 
 use cryptoki_sys::{CK_BYTE, CK_ULONG};
 use strongroom_model::{Blob, Result, ReturnCode};
@@ -8,8 +10,10 @@ use strongroom_wire::{DATA_CAPACITY, Destination, VolatileSlice};
 use super::input::{IMPOSSIBLE_LEN, IMPOSSIBLE_LEN_MESSAGE, InBytes, bad_arguments};
 use super::{narrow, to_usize};
 
-/// An output buffer and its length. The application may first ask for the length and then pass a buffer (PKCS#11 3.2,
-/// section 5.2).
+/// An output buffer with a pointer to its length.
+///
+/// PKCS#11 3.2, section 5.2, lets the application call a function twice: first with a NULL buffer to query
+/// the output's length, then with a buffer of that length.
 pub(crate) struct OutBytes {
     start: *mut CK_BYTE,
     len: *mut CK_ULONG,
@@ -20,30 +24,30 @@ impl OutBytes {
     ///
     /// # Safety
     ///
-    /// `len` is null or readable and writable; if `start` isn't null, `*len` bytes there are writable.
+    /// `len` must be null, or be readable and writable. Unless `start` is null, it must point to `*len`
+    /// writable bytes.
     pub(crate) const unsafe fn new(start: *mut CK_BYTE, len: *mut CK_ULONG) -> Self {
         Self { start, len }
     }
 
-    /// Reports whether the application asks only for the length.
+    /// Returns whether the application only queries the output's length.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` if the pointer to the length is null.
+    /// `CKR_ARGUMENTS_BAD` if the pointer to the length is null.
     pub(crate) fn is_length_query(&self) -> Result<bool> {
-        self.capacity().map(|capacity| capacity.is_none())
+        Ok(self.capacity()?.is_none())
     }
 
-    /// Reports whether the pointer to the length is null.
     pub(crate) fn has_null_len(&self) -> bool {
         self.len.is_null()
     }
 
-    /// Returns the size of the buffer, or `None` if the application asks only for the length.
+    /// Returns the size of the buffer in bytes, or `None` if the application only queries the length.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` if the pointer to the length is null.
+    /// `CKR_ARGUMENTS_BAD` if the pointer to the length is null.
     pub(crate) fn capacity(&self) -> Result<Option<CK_ULONG>> {
         if self.len.is_null() {
             return Err(bad_arguments("the pointer to the output's length is NULL"));
@@ -51,80 +55,95 @@ impl OutBytes {
         if self.start.is_null() {
             return Ok(None);
         }
-        // SAFETY: not null, so guaranteed by the constructor's caller.
+
+        // SAFETY: `len` isn't null, so `OutBytes::new` requires it to be readable.
         Ok(Some(unsafe { self.len.read_unaligned() }))
     }
 
-    /// Checks that `needed` bytes fit. Returns false if the application asks only for the length; this has then set
-    /// it, and the function is done. The length is never 0, since some applications would ask again. The standard
-    /// allows a length that is too large.
+    /// Returns true if the buffer can hold `needed` bytes, so that the caller can produce the output.
+    ///
+    /// For a length query, writes the length and returns false. The caller must then return without output.
     ///
     /// # Errors
     ///
-    /// `BUFFER_TOO_SMALL`, after setting the length; `ARGUMENTS_BAD` if the pointer to the length is null.
+    /// `CKR_BUFFER_TOO_SMALL`, after writing the needed length. `CKR_ARGUMENTS_BAD` if the pointer to the
+    /// length is null.
     pub(crate) fn negotiate_len(&self, needed: usize) -> Result<bool> {
-        let (size, result) = match self.capacity()? {
+        let (reported_len, result) = match self.capacity()? {
             Some(capacity) if to_usize(capacity) >= needed => return Ok(true),
             Some(_) => (needed, Err(ReturnCode::BUFFER_TOO_SMALL.into())),
-            // PyKCS11 passes a null pointer again after a length of 0, and would never stop.
+            // A query never gets the length 0, because some bindings would pass NULL again and loop forever.
+            // The standard allows reporting a length that is larger than the output.
             None => (needed.max(1), Ok(false)),
         };
-        let size = narrow(size)?;
-        // SAFETY: capacity() has checked that it isn't null.
-        unsafe { self.len.write_unaligned(size) };
+
+        let reported_len = narrow(reported_len)?;
+        // SAFETY: `capacity` has checked that `len` isn't null, so `OutBytes::new` requires it to be
+        // writable.
+        unsafe { self.len.write_unaligned(reported_len) };
         result
     }
 
-    /// Returns the buffer as the destination of an answer. Returns `None` if there is no buffer, or if it overlaps the
-    /// input, which the module may need again.
+    /// Lets the client write a response's data directly into the buffer, which saves a copy.
+    ///
+    /// Returns `None` if there is no buffer, or if the buffer overlaps `input`, which the module may need
+    /// again.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::capacity`].
+    /// `CKR_ARGUMENTS_BAD` if the pointer to the length is null.
     pub(crate) fn destination(&self, input: &[u8]) -> Result<Option<Destination<'_>>> {
         let Some(capacity) = self.capacity()? else { return Ok(None) };
-        // An application may state more than any buffer can have.
+        // An application may claim a capacity that is larger than any real buffer.
         let len = to_usize(capacity).min(DATA_CAPACITY);
-        let (start, input) = (self.start.addr(), input.as_ptr_range());
-        if start < input.end.addr() && input.start.addr() < start.saturating_add(len) {
+
+        let start = self.start.addr();
+        let input = input.as_ptr_range();
+        let overlaps_input = start < input.end.addr() && input.start.addr() < start.saturating_add(len);
+        if overlaps_input {
             return Ok(None);
         }
-        // SAFETY: the constructor's caller guarantees that `len` bytes are writable, and no reference points to them.
+
+        // SAFETY: `OutBytes::new` requires `capacity` writable bytes at `start`, and `len` is at most that.
+        // No reference aliases those bytes, because they don't overlap `input`.
         Ok(Some(Destination::new(unsafe { VolatileSlice::new(self.start, len) })))
     }
 
-    /// Writes the number of bytes that [`Self::destination`] has received. Returns false if there are none.
+    /// Writes the output's length after the client has filled the [`Self::destination`]. Returns false if the
+    /// client has written nothing there, in which case the output is in the response.
     pub(crate) fn accept(&self, destination: &Destination<'_>) -> bool {
-        let is_filled = destination.filled() > 0 && !self.has_null_len();
-        if is_filled {
-            let filled =
-                narrow(destination.filled()).expect("a destination is at most as long as its buffer");
-            // SAFETY: not null, so guaranteed by the constructor's caller.
-            unsafe { self.len.write_unaligned(filled) };
+        if destination.filled() == 0 || self.has_null_len() {
+            return false;
         }
-        is_filled
+
+        let filled = narrow(destination.filled()).expect("a destination is at most as long as its buffer");
+        // SAFETY: `len` isn't null, so `OutBytes::new` requires it to be writable.
+        unsafe { self.len.write_unaligned(filled) };
+        true
     }
 
-    /// Writes the bytes and their number, or only the number if the application asks for that.
+    /// Writes the output and its length. For a length query, writes only the length.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::negotiate_len`].
+    /// `CKR_BUFFER_TOO_SMALL` or `CKR_ARGUMENTS_BAD`; see [`Self::negotiate_len`].
     pub(crate) fn fill(&self, bytes: &[u8]) -> Result<()> {
-        if self.negotiate_len(bytes.len())? {
-            let len = narrow(bytes.len())?;
-            // SAFETY: size() has checked that neither pointer is null and that the bytes fit. copy() allows
-            // overlapping memory.
-            unsafe {
-                std::ptr::copy(bytes.as_ptr(), self.start, bytes.len());
-                self.len.write_unaligned(len);
-            }
+        if !self.negotiate_len(bytes.len())? {
+            return Ok(());
+        }
+
+        let len = narrow(bytes.len())?;
+        // SAFETY: `negotiate_len` has checked that neither pointer is null and that the bytes fit, so
+        // `OutBytes::new` requires both to be writable. `copy` allows the buffer to overlap `bytes`.
+        unsafe {
+            std::ptr::copy(bytes.as_ptr(), self.start, bytes.len());
+            self.len.write_unaligned(len);
         }
         Ok(())
     }
 }
 
-/// A pointer to memory for a structure, a number, or several of them.
+/// A pointer to the application's memory for one or more output values. It may be null or misaligned.
 pub(crate) struct OutPtr<T>(*mut T);
 
 impl<T: Copy> OutPtr<T> {
@@ -132,48 +151,53 @@ impl<T: Copy> OutPtr<T> {
     ///
     /// # Safety
     ///
-    /// `pointer` is null, or a `T` can be written to it; for [`Self::put_all`], as many as that writes.
+    /// `pointer` must be null, or be writable for one `T`. If [`Self::put_all`] is used, it must be writable
+    /// for as many values as are passed to that method.
     pub(crate) const unsafe fn new(pointer: *mut T) -> Self {
         Self(pointer)
     }
 
-    /// Checks the pointer. Call this before doing anything that can't be undone.
+    /// Rejects a null pointer. Call this before doing anything that can't be undone, such as creating an
+    /// object.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for a null pointer.
+    /// `CKR_ARGUMENTS_BAD` for a null pointer.
     pub(crate) fn check_not_null(&self) -> Result<()> {
-        if self.0.is_null() { Err(bad_arguments("the pointer to the result is NULL")) } else { Ok(()) }
+        if self.0.is_null() {
+            return Err(bad_arguments("the pointer to the result is NULL"));
+        }
+        Ok(())
     }
 
-    /// Reports whether the pointer is null.
     pub(crate) fn is_null(&self) -> bool {
         self.0.is_null()
     }
 
-    /// Writes a value.
+    /// Writes one value to the application's memory.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for a null pointer.
+    /// `CKR_ARGUMENTS_BAD` for a null pointer.
     pub(crate) fn put(&self, value: T) -> Result<()> {
         self.put_all(std::slice::from_ref(&value))
     }
 
-    /// Writes several values.
+    /// Writes consecutive values to the application's memory.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for a null pointer.
+    /// `CKR_ARGUMENTS_BAD` for a null pointer.
     pub(crate) fn put_all(&self, values: &[T]) -> Result<()> {
         self.check_not_null()?;
-        // SAFETY: not null, so guaranteed by the constructor's caller. Bytes have no alignment.
+        // SAFETY: The pointer isn't null, so `OutPtr::new` requires it to be writable for `values.len()`
+        // values. They're copied as bytes, so the pointer needn't be aligned.
         unsafe { std::ptr::copy(values.as_ptr().cast::<u8>(), self.0.cast::<u8>(), size_of_val(values)) };
         Ok(())
     }
 }
 
-/// An output buffer that the function fills completely, for example with random bytes.
+/// An output buffer of a fixed length that the function fills completely, for example with random bytes.
 #[derive(Clone, Copy)]
 pub(crate) struct OutBuffer {
     start: *mut CK_BYTE,
@@ -181,63 +205,69 @@ pub(crate) struct OutBuffer {
 }
 
 impl OutBuffer {
-    /// No memory.
-    pub(crate) const NONE: Self = Self { start: std::ptr::null_mut(), len: 0 };
+    /// A buffer of length 0.
+    pub(crate) const EMPTY: Self = Self { start: std::ptr::null_mut(), len: 0 };
 
     /// Wraps a pointer and a length from the application.
     ///
     /// # Safety
     ///
-    /// If `start` isn't null, `len` bytes there are writable.
+    /// Unless `start` is null, it must point to `len` writable bytes.
     pub(crate) const unsafe fn new(start: *mut CK_BYTE, len: CK_ULONG) -> Self {
         Self { start, len }
     }
 
-    /// Returns the buffer's length.
+    /// Validates the buffer, and returns its length in bytes.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for a null pointer with a length, and for an impossible length.
+    /// `CKR_ARGUMENTS_BAD` for a null pointer with a nonzero length, and for an impossible length.
     pub(crate) fn len(&self) -> Result<usize> {
-        if self.start.is_null() && self.len > 0 {
+        let len = to_usize(self.len);
+        if self.start.is_null() && len > 0 {
             return Err(bad_arguments("the pointer to a buffer is NULL, but its length isn't 0"));
         }
-        Some(to_usize(self.len))
-            .filter(|len| *len < IMPOSSIBLE_LEN)
-            .ok_or_else(|| bad_arguments(IMPOSSIBLE_LEN_MESSAGE))
+        if len >= IMPOSSIBLE_LEN {
+            return Err(bad_arguments(IMPOSSIBLE_LEN_MESSAGE));
+        }
+        Ok(len)
     }
 
-    /// Copies the content.
+    /// Copies the buffer's current content, for a buffer that is also an input.
     ///
     /// # Safety
     ///
-    /// As for the constructor, and the bytes are readable.
+    /// Unless its pointer is null, the buffer must be readable for its whole length.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::len`].
+    /// `CKR_ARGUMENTS_BAD` for a null pointer with a nonzero length, and for an impossible length.
     pub(crate) unsafe fn content(&self) -> Result<Blob> {
-        // SAFETY: guaranteed by the caller; copied at once.
+        // SAFETY: The caller guarantees that the buffer is readable, and the bytes are copied before anything
+        // can change them.
         unsafe { InBytes::new(self.start, self.len) }.bytes().map(Blob::from)
     }
 
-    /// Writes a part.
+    /// Writes `part` into the buffer, starting at `offset`.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::len`], and `ARGUMENTS_BAD` for a part that doesn't fit.
+    /// `CKR_ARGUMENTS_BAD` if the part doesn't fit, or if [`Self::len`] rejects the buffer.
     pub(crate) fn put(&self, offset: usize, part: &[u8]) -> Result<()> {
         let len = self.len()?;
         if offset > len || part.len() > len - offset {
             return Err(bad_arguments("the result is longer than the buffer"));
         }
-        // SAFETY: it fits, and the constructor's caller guarantees the memory.
+
+        // SAFETY: `OutBuffer::new` requires `len` writable bytes, and `offset + part.len() <= len` was
+        // checked above. A null buffer has length 0, so nothing is written to it.
         unsafe { std::ptr::copy(part.as_ptr(), self.start.wrapping_add(offset), part.len()) };
         Ok(())
     }
 }
 
-/// An output list and its length. As for [`OutBytes`], the application may first ask for the length.
+/// An output array with a pointer to its number of items. The application may first pass a NULL array to
+/// query that number.
 pub(crate) struct OutList<T> {
     items: OutPtr<T>,
     count: *mut CK_ULONG,
@@ -248,49 +278,53 @@ impl<T: Copy> OutList<T> {
     ///
     /// # Safety
     ///
-    /// `count` is null or readable and writable; if `items` isn't null, `*count` items can be written there.
+    /// `count` must be null, or be readable and writable. Unless `items` is null, it must be writable for
+    /// `*count` items.
     pub(crate) const unsafe fn new(items: *mut T, count: *mut CK_ULONG) -> Self {
-        // SAFETY: guaranteed by the caller.
+        // SAFETY: The caller guarantees that `items` is null or writable for `*count` items, and `fill` never
+        // writes more.
         Self { items: unsafe { OutPtr::new(items) }, count }
     }
 
-    /// Checks the pointer to the number of items. Call this before doing any work.
+    /// Rejects a null pointer to the number of items. Call this before doing any work.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` if the pointer is null.
+    /// `CKR_ARGUMENTS_BAD` if that pointer is null.
     pub(crate) fn check_not_null(&self) -> Result<()> {
         if self.count.is_null() {
-            Err(bad_arguments("the pointer to the number of items is NULL"))
-        } else {
-            Ok(())
+            return Err(bad_arguments("the pointer to the number of items is NULL"));
         }
+        Ok(())
     }
 
-    /// Reports whether the application only asks for the number of items.
+    /// Returns whether the application only queries the number of items.
     pub(crate) fn is_count_query(&self) -> bool {
         self.items.is_null()
     }
 
-    /// Writes the items and their number, or only the number.
+    /// Writes the items and their number. For a count query, writes only the number.
     ///
     /// # Errors
     ///
-    /// `BUFFER_TOO_SMALL`, after setting the number; `ARGUMENTS_BAD` if the pointer to the number is null.
+    /// `CKR_BUFFER_TOO_SMALL`, after writing the number. `CKR_ARGUMENTS_BAD` if the pointer to the number is
+    /// null.
     pub(crate) fn fill(&self, items: &[T]) -> Result<()> {
         self.check_not_null()?;
-        // SAFETY: not null, so guaranteed by the constructor's caller.
-        let room = unsafe { self.count.read_unaligned() };
+
+        // SAFETY: `count` isn't null, so `OutList::new` requires it to be readable.
+        let capacity = unsafe { self.count.read_unaligned() };
         let count = narrow(items.len())?;
-        // SAFETY: as above.
+        // SAFETY: `count` isn't null, so `OutList::new` requires it to be writable.
         unsafe { self.count.write_unaligned(count) };
-        if self.items.is_null() {
-            Ok(())
-        } else if room < count {
-            Err(ReturnCode::BUFFER_TOO_SMALL.into())
-        } else {
-            self.items.put_all(items)
+
+        if self.is_count_query() {
+            return Ok(());
         }
+        if capacity < count {
+            return Err(ReturnCode::BUFFER_TOO_SMALL.into());
+        }
+        self.items.put_all(items)
     }
 }
 
@@ -310,7 +344,7 @@ mod tests {
         let start = memory.as_mut_ptr();
         for (at, is_apart) in [(0, true), (1, false), (10, false), (19, false), (20, true)] {
             let mut len = 10;
-            // SAFETY: both ranges are within `memory`, and nothing is written to them.
+            // SAFETY: Both ranges are within `memory`, and nothing is written to them.
             let (out, input) = unsafe {
                 (OutBytes::new(start.add(at), &raw mut len), std::slice::from_raw_parts(start.add(10), 10))
             };
@@ -325,7 +359,7 @@ mod tests {
         let mut room = [0u8; 64];
         let len = misaligned::<CK_ULONG>(&mut room);
         let mut buffer = [0xaa; 4];
-        // SAFETY: `len` points into `room`, the buffer has 4 bytes.
+        // SAFETY: `len` points into `room`, and never claims more than the 4 bytes of `buffer`.
         unsafe {
             let query = OutBytes::new(std::ptr::null_mut(), len);
             query.fill(b"abc").unwrap();
@@ -350,7 +384,7 @@ mod tests {
         let mut room = [0u8; 64];
         let items = misaligned::<CK_ULONG>(&mut room);
         let mut count = 9;
-        // SAFETY: two items behind `items` are inside `room`.
+        // SAFETY: `items` points into `room`, which has space for two items, and `count` is a live local.
         unsafe {
             OutList::<CK_ULONG>::new(std::ptr::null_mut(), &mut count).fill(&[5, 6]).unwrap();
             assert_eq!(count, 2);
@@ -368,7 +402,8 @@ mod tests {
     #[test]
     fn room_is_not_overrun() {
         let mut buffer = [0u8; 4];
-        // SAFETY: the buffer has 4 bytes; null and absurd lengths are never touched.
+        // SAFETY: `buffer` has 4 writable bytes. `OutBuffer` rejects a null pointer or an impossible length
+        // before any access.
         unsafe {
             let room = OutBuffer::new(buffer.as_mut_ptr(), 4);
             room.put(1, b"abc").unwrap();

@@ -1,27 +1,29 @@
-//! The functions for asynchronous operations (PKCS#11 3.2, section 5.21). `C_OpenSession` rejects
-//! `CKF_ASYNC_SESSION`, so no function is ever pending, and these return the errors that the standard has for that.
+//! The functions for asynchronous operations (PKCS#11 3.2, section 5.21).
+//!
+//! `C_OpenSession` rejects `CKF_ASYNC_SESSION`, so no call is ever pending. These functions only validate
+//! their arguments, and return the error that the standard specifies for that case.
 
 use cryptoki_sys::{CK_ULONG, CK_UTF8CHAR};
 use strongroom_model::{Error, Result, ReturnCode};
 
 use crate::abi::{InPtr, OutPtr};
 
-/// `C_AsyncComplete`.
-pub(crate) fn async_complete(function: InPtr<CK_UTF8CHAR>) -> Result<()> {
-    function.get_required()?;
+/// Implements `C_AsyncComplete`, which always finds that no call is pending.
+pub(crate) fn async_complete(function_name: InPtr<CK_UTF8CHAR>) -> Result<()> {
+    function_name.get_required()?;
     Err(none_pending())
 }
 
-/// `C_AsyncGetID`.
-pub(crate) fn async_id(function: InPtr<CK_UTF8CHAR>, id: &OutPtr<CK_ULONG>) -> Result<()> {
-    function.get_required()?;
+/// Implements `C_AsyncGetID`, which always finds that no call is pending.
+pub(crate) fn async_id(function_name: InPtr<CK_UTF8CHAR>, id: &OutPtr<CK_ULONG>) -> Result<()> {
+    function_name.get_required()?;
     id.check_not_null()?;
     Err(none_pending())
 }
 
-/// `C_AsyncJoin`.
-pub(crate) fn async_join(function: InPtr<CK_UTF8CHAR>) -> Result<()> {
-    function.get_required()?;
+/// Implements `C_AsyncJoin`, for which no ID is valid.
+pub(crate) fn async_join(function_name: InPtr<CK_UTF8CHAR>) -> Result<()> {
+    function_name.get_required()?;
     Err(Error::new(
         ReturnCode::SAVED_STATE_INVALID,
         "no operation has an ID, since asynchronous sessions aren't supported",

@@ -1,18 +1,20 @@
-//! Key wrapping with associated data: PKCS#11 3.2, section 5.18, `C_WrapKeyAuthenticated`, and section 6.13, "Authenticated Wrap".
+//! Wraps and unwraps keys with an AEAD cipher and associated data.
+//!
+//! PKCS#11 3.2 has two forms of this: `C_WrapKeyAuthenticated` (section 5.18), which returns the tag
+//! separately, and `C_WrapKey` with special parameters (section 6.13, "Authenticated Wrap"), which appends
+//! the tag.
 
 use strongroom_model::algorithm_sizes::GENERATED_IV;
-use strongroom_model::{
-    Attributes, Blob, Error, Handle, Mechanism, MechanismType, Result, ReturnCode, limits,
-};
+use strongroom_model::{Attributes, Blob, Handle, Mechanism, MechanismType, Result, ReturnCode};
 
-use super::message_cipher::seal;
-use super::nonces::Nonces;
+use super::message_cipher::{append_tag, put_ciphertext_and_tag};
+use super::nonces::NonceGenerator;
 use super::{Nodes, keys};
 use crate::abi::params::message::{Generator, MessageParams, invalid_params};
 use crate::abi::params::{MAX_AAD, ParsedMechanism};
 use crate::abi::{InBytes, OutBytes, RawMechanism};
 
-/// The parameters of `C_WrapKey` and `C_UnwrapKey` for the same ciphers: `CK_GCM_WRAP_PARAMS` or `CK_CCM_WRAP_PARAMS`.
+/// The `CK_GCM_WRAP_PARAMS` or `CK_CCM_WRAP_PARAMS` of a call to `C_WrapKey` or `C_UnwrapKey`.
 pub(super) struct WrapParams {
     kind: MechanismType,
     message: MessageParams,
@@ -20,33 +22,33 @@ pub(super) struct WrapParams {
 }
 
 impl WrapParams {
-    /// Reads the parameters. Returns `None` for a mechanism with other ones.
+    /// Reads the mechanism's parameters. Returns `None` if they are any other structure.
     pub(super) fn read(mechanism: RawMechanism<'_>) -> Result<Option<Self>> {
-        Ok(mechanism.wrap_params()?.map(|(message, associated)| Self {
-            kind: mechanism.kind(),
-            message,
-            associated,
-        }))
+        let Some((message, associated)) = mechanism.wrap_params()? else { return Ok(None) };
+        Ok(Some(Self { kind: mechanism.kind(), message, associated }))
     }
 
-    /// `C_WrapKey`. As [`wrap`], with the tag after the wrapped key.
+    /// Implements `C_WrapKey`, whose output is the wrapped key followed by the tag. `keys` are the wrapping
+    /// key and the key to wrap.
     pub(super) fn wrap(&self, nodes: &dyn Nodes, keys: (Handle, Handle), out: &OutBytes) -> Result<()> {
-        let (nonce, wrapped) = sealed(nodes, self.kind, &self.message, &self.associated, keys)?;
-        if out.negotiate_len(wrapped.len())? {
-            self.message.put_nonce(&nonce)?;
-            out.fill(&wrapped)?;
+        let (nonce, wrapped) = wrap_with_nonce(nodes, self.kind, &self.message, &self.associated, keys)?;
+        if !out.negotiate_len(wrapped.len())? {
+            return Ok(());
         }
-        Ok(())
+
+        self.message.put_nonce(&nonce)?;
+        out.fill(&wrapped)
     }
 
-    /// Returns the mechanism for `C_UnwrapKey`.
-    pub(super) fn to_unwrap(&self) -> Result<ParsedMechanism> {
-        parsed(self.kind, &self.message, self.message.nonce()?, &self.associated, 0)
+    /// Returns the mechanism to send to a node for `C_UnwrapKey`.
+    pub(super) fn to_unwrap_mechanism(&self) -> Result<ParsedMechanism> {
+        node_mechanism(self.kind, &self.message, self.message.nonce()?, &self.associated, 0)
     }
 }
 
-/// `C_WrapKeyAuthenticated`. Wraps the key even if the application asks only for the length, and then returns neither
-/// nonce nor tag.
+/// Implements `C_WrapKeyAuthenticated`. `keys` are the wrapping key and the key to wrap.
+///
+/// A length query also wraps the key, but returns neither the nonce nor the tag.
 pub(super) fn wrap(
     nodes: &dyn Nodes,
     mechanism: RawMechanism<'_>,
@@ -54,20 +56,41 @@ pub(super) fn wrap(
     associated: InBytes<'_>,
     out: &OutBytes,
 ) -> Result<()> {
+    // This rejects a null pointer to the length before any request is sent.
     out.capacity()?;
     let associated = associated.bytes_at_most(MAX_AAD)?;
-    let (kind, message) = (mechanism.kind(), mechanism.message_params()?);
-    let (nonce, wrapped) = sealed(nodes, kind, &message, associated, keys)?;
-    let len = wrapped.len().checked_sub(message.tag_len()).ok_or(ReturnCode::DEVICE_ERROR)?;
-    if !out.negotiate_len(len)? {
+    let message = mechanism.message_params()?;
+
+    let (nonce, wrapped) = wrap_with_nonce(nodes, mechanism.kind(), &message, associated, keys)?;
+    let len_without_tag = wrapped.len().checked_sub(message.tag_len()).ok_or(ReturnCode::DEVICE_ERROR)?;
+    if !out.negotiate_len(len_without_tag)? {
         return Ok(());
     }
+
     message.put_nonce(&nonce)?;
-    seal(&message, &wrapped, out)
+    put_ciphertext_and_tag(&message, &wrapped, out)
 }
 
-/// Wraps a key. Returns the nonce, and the wrapped key with its tag.
-fn sealed(
+/// Implements `C_UnwrapKeyAuthenticated`, and returns the new key's handle.
+pub(super) fn unwrap(
+    nodes: &dyn Nodes,
+    mechanism: RawMechanism<'_>,
+    unwrapping: Handle,
+    [wrapped, associated]: [InBytes<'_>; 2],
+    template: Attributes,
+) -> Result<Handle> {
+    let wrapped = wrapped.bytes()?;
+    let associated = associated.bytes_at_most(MAX_AAD)?;
+    let message = mechanism.message_params()?;
+    keys::check_wrapped_len(wrapped)?;
+
+    let parsed =
+        node_mechanism(mechanism.kind(), &message, message.nonce()?, associated, wrapped.len() as u64)?;
+    keys::unwrap(nodes, parsed, unwrapping, append_tag(wrapped, &message)?, template)
+}
+
+/// Chooses the nonce and wraps a key. Returns the nonce, and the wrapped key followed by its tag.
+fn wrap_with_nonce(
     nodes: &dyn Nodes,
     kind: MechanismType,
     message: &MessageParams,
@@ -78,47 +101,34 @@ fn sealed(
     if matches!(message.generator, Generator::Counter | Generator::CounterXor) {
         return Err(invalid_params("can't use a counter for the nonces of wrapped keys: use random ones"));
     }
-    let whole = message.nonce()?.len() == GENERATED_IV && message.fixed_bits == 0;
-    // Without a nonce, the node generates one and returns it before the wrapped key. The profile `strict` requires that.
-    let by_node = kind == MechanismType::AES_GCM && message.generator == Generator::Random && whole;
-    let nonce = if by_node { Blob::new() } else { Nonces::default().next(nodes, message)? };
-    let wrapped = keys::wrap(nodes, parsed(kind, message, nonce.clone(), associated, 0)?, wrapping, key)?;
-    if !by_node {
+
+    // A fully random 12-byte GCM nonce is left to the node, because the `strict` profile requires that. The
+    // node generates a nonce if the request has none, and returns it in front of the wrapped key.
+    let is_unconstrained = message.nonce()?.len() == GENERATED_IV && message.fixed_bits == 0;
+    let node_generates_nonce =
+        kind == MechanismType::AES_GCM && message.generator == Generator::Random && is_unconstrained;
+    let nonce =
+        if node_generates_nonce { Blob::new() } else { NonceGenerator::default().next(nodes, message)? };
+
+    let parsed = node_mechanism(kind, message, nonce.clone(), associated, 0)?;
+    let wrapped = keys::wrap(nodes, parsed, wrapping, key)?;
+    if !node_generates_nonce {
         return Ok((nonce, wrapped));
     }
+
     let (nonce, wrapped) = wrapped.split_at_checked(GENERATED_IV).ok_or(ReturnCode::DEVICE_ERROR)?;
     Ok((Blob::from(nonce), Blob::from(wrapped)))
 }
 
-/// `C_UnwrapKeyAuthenticated`.
-pub(super) fn unwrap(
-    nodes: &dyn Nodes,
-    mechanism: RawMechanism<'_>,
-    unwrapping: Handle,
-    [wrapped, associated]: [InBytes<'_>; 2],
-    template: Attributes,
-) -> Result<Handle> {
-    let (wrapped, associated) = (wrapped.bytes()?, associated.bytes_at_most(MAX_AAD)?);
-    let (kind, message) = (mechanism.kind(), mechanism.message_params()?);
-    if wrapped.len() > limits::MAX_OBJECT {
-        return Err(ReturnCode::WRAPPED_KEY_LEN_RANGE.into());
-    }
-    let parsed = parsed(kind, &message, message.nonce()?, associated, wrapped.len() as u64)?;
-    let mut sealed = Blob::from(wrapped);
-    sealed.extend(&message.tag()?);
-    keys::unwrap(nodes, parsed, unwrapping, sealed, template)
-}
-
-fn parsed(
+/// Builds the mechanism for a request, with the regular parameters that nodes expect for the cipher.
+fn node_mechanism(
     kind: MechanismType,
     message: &MessageParams,
     nonce: Blob,
     associated: &[u8],
     len: u64,
 ) -> Result<ParsedMechanism> {
-    let spec = kind.spec().ok_or_else(|| Error::from(ReturnCode::MECHANISM_INVALID))?;
-    Ok(ParsedMechanism {
-        mechanism: Mechanism { kind, params: message.to_params(nonce, associated, len) },
-        spec,
-    })
+    let spec = kind.spec().ok_or(ReturnCode::MECHANISM_INVALID)?;
+    let params = message.to_params(nonce, associated, len);
+    Ok(ParsedMechanism { mechanism: Mechanism { kind, params }, spec })
 }

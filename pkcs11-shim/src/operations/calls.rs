@@ -1,5 +1,6 @@
-//! The calls that begin, continue and end the operations of a session. Each one locks its operations.
-//! The entry point names the operation and the step.
+//! Runs the calls that start, continue and end a session's operations, under the lock of those operations.
+//!
+//! The entry point passes a [`Selector`] for the kind of operation, and a closure that does the call's work.
 
 use cryptoki_sys::{CK_FLAGS, CK_OBJECT_HANDLE, CKF_FIND_OBJECTS};
 use strongroom_model::function::Operation;
@@ -15,64 +16,68 @@ use crate::abi::params::ParsedMechanism;
 use crate::session::Session;
 use crate::sync::lock;
 
-/// Runs an `Init` function. `new` creates the operation.
+/// Runs an `Init` function: parses the mechanism, and stores the operation that `new` creates from it.
 pub(crate) fn run_init<T: ActiveOperation>(
     session: &Session,
-    field: Selector<T>,
+    select: Selector<T>,
     mechanism: Option<RawMechanism<'_>>,
     new: impl FnOnce(&dyn Nodes, ParsedMechanism) -> Result<T>,
 ) -> Result<()> {
-    run_unparsed_init(session, field, mechanism, |nodes, mechanism| new(nodes, mechanism.parse()?))
+    run_unparsed_init(session, select, mechanism, |nodes, mechanism| new(nodes, mechanism.parse()?))
 }
 
-/// As [`run_init`], but `new` reads the mechanism's parameters itself, or ignores them.
+/// Like [`run_init`], but leaves it to `new` to read or ignore the mechanism's parameters.
 pub(crate) fn run_unparsed_init<T: ActiveOperation>(
     session: &Session,
-    field: Selector<T>,
+    select: Selector<T>,
     mechanism: Option<RawMechanism<'_>>,
     new: impl FnOnce(&dyn Nodes, RawMechanism<'_>) -> Result<T>,
 ) -> Result<()> {
-    init_operation(field(&mut lock(&session.operations)), session, mechanism, |mechanism| {
+    init_operation(select(&mut lock(&session.operations)), session, mechanism, |mechanism| {
         new(session, mechanism)
     })
 }
 
-/// Runs one step of an operation. Any error except a small buffer ends the operation.
+/// Runs one call of an active operation. Any error but `CKR_BUFFER_TOO_SMALL` terminates the operation.
 pub(crate) fn run_step<T: ActiveOperation>(
     session: &Session,
-    field: Selector<T>,
+    select: Selector<T>,
     call: impl FnOnce(&mut T, &dyn Nodes) -> Result<Progress>,
 ) -> Result<()> {
-    step(field(&mut lock(&session.operations)), session, |running| call(running, session))
+    step(select(&mut lock(&session.operations)), session, |operation| call(operation, session))
 }
 
-/// Runs one step of an operation for messages (PKCS#11 3.2, sections 5.9 to 5.16). An error ends the current message,
-/// but the application can go on with the next one.
+/// Runs one call of a message-based operation (PKCS#11 3.2, sections 5.9 to 5.16). An error drops the current
+/// message, but the operation stays active for the next message.
 pub(crate) fn run_message_step<T>(
     session: &Session,
-    field: Selector<T>,
+    select: Selector<T>,
     call: impl FnOnce(&mut T, &dyn Nodes) -> Result<Progress>,
 ) -> Result<()> {
     let mut operations = lock(&session.operations);
-    let messages = field(&mut operations).as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
-    call(messages, session).map(|_| ())
+    let operation = select(&mut operations).as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
+    call(operation, session).map(drop)
 }
 
-/// Ends an operation for messages, unless a message is incomplete.
+/// Runs a function such as `C_MessageEncryptFinal`, which ends a message-based operation unless `finalize`
+/// fails.
 pub(crate) fn run_message_final<T>(
     session: &Session,
-    field: Selector<T>,
-    last: fn(&mut T) -> Result<Progress>,
+    select: Selector<T>,
+    finalize: fn(&mut T) -> Result<Progress>,
 ) -> Result<()> {
     let mut operations = lock(&session.operations);
-    let messages = field(&mut operations);
-    if let Progress::Finished = last(messages.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?)? {
-        *messages = None;
+    let active = select(&mut operations);
+    let operation = active.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
+
+    if let Progress::Finished = finalize(operation)? {
+        *active = None;
     }
     Ok(())
 }
 
-/// `C_EncryptInit`.
+/// Implements `C_EncryptInit`. Unlike other `Init` functions, it may have to keep the application's IV
+/// buffer.
 pub(crate) fn encrypt_init(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -81,13 +86,13 @@ pub(crate) fn encrypt_init(
     init_operation(&mut lock(&session.operations).encrypt, session, mechanism, |mechanism| {
         let mut parsed = mechanism.parse()?;
         let iv_writeback = IvWriteback::take(session.device(), Operation::Encrypt, &mut parsed, mechanism)?;
-        let ciphering =
-            CipherOperation::new(session, Direction::Encrypt, parsed, session.resolve_handle(key))?;
-        Ok(ciphering.writing_iv_to(iv_writeback))
+        let key = session.resolve_handle(key);
+        Ok(CipherOperation::new(session, Direction::Encrypt, parsed, key)?.with_iv_writeback(iv_writeback))
     })
 }
 
-/// `C_DigestInit`.
+/// Implements `C_DigestInit`. The module computes digests itself, so it must check the cluster's profile
+/// here.
 pub(crate) fn digest_init(session: &Session, mechanism: Option<RawMechanism<'_>>) -> Result<()> {
     run_init(session, Operations::digest, mechanism, |nodes, parsed| {
         if nodes.rejects_mechanism(parsed.mechanism.kind, ck::CKF_DIGEST) {
@@ -98,8 +103,8 @@ pub(crate) fn digest_init(session: &Session, mechanism: Option<RawMechanism<'_>>
     })
 }
 
-/// `C_SessionCancel`: cancels the operations and the search that `flags` name. Flags of operations that aren't
-/// active, or don't exist, have no effect.
+/// Implements `C_SessionCancel`: cancels the operations and the search that `flags` selects. Flags of
+/// inactive or unknown operations have no effect.
 pub(crate) fn cancel(session: &Session, flags: CK_FLAGS) -> Result<()> {
     lock(&session.operations).cancel(session, flags);
     if flags & CKF_FIND_OBJECTS != 0 {

@@ -1,5 +1,7 @@
-//! The checks of an `Init` function with a key. They use the cached information about the key, so a mistake needs no
-//! request. The node checks everything again.
+//! The checks with which an `Init` function validates a key for a mechanism.
+//!
+//! The checks use the cached information about the key, so a valid call needs no request. The node checks
+//! everything again when the key is used.
 
 use std::sync::Arc;
 
@@ -16,14 +18,14 @@ use strongroom_wire::{Operation, StreamKind};
 use super::{Nodes, OperationInfo, size_checks};
 use crate::abi::params::ParsedMechanism;
 
-/// A key with a mechanism that it supports.
+/// A key and a mechanism that have been checked against each other.
 #[derive(Clone, Debug)]
 pub(super) struct CheckedKey {
     pub(super) key: Arc<ObjectInfo>,
     pub(super) mechanism: Mechanism,
 }
 
-/// The use of a key in an operation.
+/// What an operation uses its key for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Encrypt,
@@ -35,12 +37,12 @@ pub(crate) enum Purpose {
 }
 
 impl CheckedKey {
-    /// Checks that the mechanism supports this use, and that the key allows it.
+    /// Checks that the mechanism supports the purpose, and that the key allows both.
     ///
     /// # Errors
     ///
-    /// `CKR_MECHANISM_INVALID`, `CKR_KEY_HANDLE_INVALID`, `CKR_KEY_TYPE_INCONSISTENT`,
-    /// `CKR_KEY_FUNCTION_NOT_PERMITTED`, and those of [`size_checks::check_key`].
+    /// `CKR_MECHANISM_INVALID`, `CKR_KEY_HANDLE_INVALID`, `CKR_KEY_TYPE_INCONSISTENT` or
+    /// `CKR_KEY_FUNCTION_NOT_PERMITTED`, and the errors of [`size_checks::check_key`].
     pub(super) fn new(
         nodes: &dyn Nodes,
         purpose: impl Into<Purpose>,
@@ -49,69 +51,92 @@ impl CheckedKey {
     ) -> Result<Self> {
         let ParsedMechanism { mechanism, spec } = parsed;
         let purpose = purpose.into();
-        let (flag, _, verb) = purpose.row();
-        if !spec.purposes.contains(flag) {
-            return Err(Error::new(ReturnCode::MECHANISM_INVALID, format!("{} can't {verb}", spec.name)));
-        }
+
+        let PurposeRow { flag, verb, .. } = purpose.row();
+        check_mechanism_supports(spec, flag, verb)?;
         if nodes.rejects_mechanism(mechanism.kind, flag) {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
                 format!("the cluster's profile doesn't allow {} for this", spec.name),
             ));
         }
-        let known = nodes.key(key)?;
-        let key = match check_key_usage(purpose, spec, &known) {
-            Ok(()) => known,
-            // The key's attributes may have changed since. Without this request the process would never notice.
-            Err(refusal) => match nodes.fetch_key(key) {
-                Ok(key) => check_key_usage(purpose, spec, &key).map(|()| key)?,
-                Err(gone) if gone.code == ReturnCode::KEY_HANDLE_INVALID => return Err(gone),
-                Err(_) => return Err(refusal),
-            },
-        };
+
+        let key = usable_key(nodes, purpose, spec, key)?;
         size_checks::check_key(purpose, spec, &mechanism.params, &key)?;
         Ok(Self { key, mechanism })
     }
 
-    /// Returns the key if it needs an authentication for each use.
+    /// Returns the key's handle if the key needs a `CKU_CONTEXT_SPECIFIC` login for each use.
     pub(super) fn key_needing_login(&self) -> Option<Handle> {
         self.key.always_authenticate.then_some(self.key.handle)
     }
 
-    /// Checks that the user has authenticated, if the key needs that for each use. Without this, a call that only collects data or
-    /// returns a length would succeed, although each call that uses the key must fail (PKCS#11 3.2, section 4.10).
+    /// Checks that the user has authenticated for this use of the key, if the key has
+    /// `CKA_ALWAYS_AUTHENTICATE`.
+    ///
+    /// Every call that uses such a key must fail without that login (PKCS#11 3.2, section 4.10). The node
+    /// can't enforce this for calls that only collect data or return a length, because they send no request.
     ///
     /// # Errors
     ///
-    /// `CKR_USER_NOT_LOGGED_IN`.
+    /// `CKR_USER_NOT_LOGGED_IN` if the login is missing.
     pub(super) fn check_login(&self, nodes: &dyn Nodes) -> Result<()> {
-        match self.key_needing_login() {
-            Some(key) if !nodes.is_authenticated_for(key) => Err(Error::new(
-                ReturnCode::USER_NOT_LOGGED_IN,
-                format!(
-                    "key {key} needs a login for each use: call C_Login with CKU_CONTEXT_SPECIFIC after the Init function"
-                ),
-            )),
-            _ => Ok(()),
+        if let Some(key) = self.key_needing_login()
+            && !nodes.is_authenticated_for(key)
+        {
+            let message = format!(
+                "key {key} needs a login for each use: call C_Login with CKU_CONTEXT_SPECIFIC after the Init function"
+            );
+            return Err(Error::new(ReturnCode::USER_NOT_LOGGED_IN, message));
         }
+        Ok(())
     }
 
-    /// Returns the mechanism and the key.
     pub(super) fn info(&self) -> OperationInfo {
         OperationInfo { mechanism: self.mechanism.kind, key: Some(self.key.handle), signs_unhashed: false }
     }
 
-    /// Returns the operation for a request. The mechanism's parameters move into it.
-    pub(super) fn operation(&mut self, data: Blob) -> Operation {
-        let emptied = Mechanism::plain(self.mechanism.kind);
-        let mechanism = std::mem::replace(&mut self.mechanism, emptied);
+    /// Builds the operation for a request. To avoid a copy, this moves the mechanism's parameters out of
+    /// `self`.
+    pub(super) fn take_operation(&mut self, data: Blob) -> Operation {
+        let without_params = Mechanism::plain(self.mechanism.kind);
+        let mechanism = std::mem::replace(&mut self.mechanism, without_params);
         Operation { key: self.key.handle, mechanism, data }
     }
 }
 
-/// Checks that a key fits the mechanism and allows this use.
+/// Returns a key's information, after checking that the key allows the purpose and the mechanism.
+fn usable_key(
+    nodes: &dyn Nodes,
+    purpose: Purpose,
+    spec: &MechanismSpec,
+    handle: Handle,
+) -> Result<Arc<ObjectInfo>> {
+    let cached = nodes.key(handle)?;
+    let Err(rejection) = check_key_usage(purpose, spec, &cached) else { return Ok(cached) };
+
+    // The key's attributes may have changed since they were cached. A rejected call sends no other request,
+    // so without this request, the process would never notice the change.
+    match nodes.fetch_key(handle) {
+        Ok(current) => {
+            check_key_usage(purpose, spec, &current)?;
+            Ok(current)
+        }
+        Err(error) if error.code == ReturnCode::KEY_HANDLE_INVALID => Err(error),
+        Err(_) => Err(rejection),
+    }
+}
+
+/// Checks that a mechanism has `flag`, such as `CKF_WRAP`. `verb` names that use in the error message.
+pub(super) fn check_mechanism_supports(spec: &MechanismSpec, flag: u64, verb: &str) -> Result<()> {
+    if !spec.purposes.contains(flag) {
+        return Err(Error::new(ReturnCode::MECHANISM_INVALID, format!("{} can't {verb}", spec.name)));
+    }
+    Ok(())
+}
+
+/// Checks that a key has the right type for the mechanism, and that its attributes allow the purpose.
 pub(crate) fn check_key_usage(purpose: Purpose, spec: &MechanismSpec, key: &ObjectInfo) -> Result<()> {
-    let (_, usage, verb) = purpose.row();
     if !key.class.is_key() {
         return Err(ReturnCode::KEY_HANDLE_INVALID.into());
     }
@@ -121,12 +146,15 @@ pub(crate) fn check_key_usage(purpose: Purpose, spec: &MechanismSpec, key: &Obje
             format!("{} doesn't support keys of the type of key {}", spec.name, key.handle),
         ));
     }
+
+    let PurposeRow { usage, verb, .. } = purpose.row();
     if !key.usage.allows(usage) || !purpose.allows_class(key.class) {
         return Err(Error::new(
             ReturnCode::KEY_FUNCTION_NOT_PERMITTED,
             format!("key {} can't {verb}: its {usage} isn't true", key.handle),
         ));
     }
+
     let is_exempt = purpose == Purpose::Encrypt && leniency::encrypts_unlisted(spec.kind);
     if !is_exempt && !key.allowed_mechanisms.is_empty() && !key.allowed_mechanisms.contains(&spec.kind.0) {
         return Err(Error::new(
@@ -137,8 +165,18 @@ pub(crate) fn check_key_usage(purpose: Purpose, spec: &MechanismSpec, key: &Obje
     Ok(())
 }
 
+/// What corresponds to a [`Purpose`] in mechanisms, in keys and in messages.
+struct PurposeRow {
+    /// The mechanism flag, such as `CKF_SIGN`.
+    flag: u64,
+    /// The key attribute, such as `CKA_SIGN`.
+    usage: AttributeType,
+    /// The verb for error messages.
+    verb: &'static str,
+}
+
 impl Purpose {
-    /// Returns the use that an `Init` function makes of its key.
+    /// Returns what an `Init` function uses its key for, or `None` for any other function.
     pub(crate) fn started_by(function: Function) -> Option<Self> {
         if function.stage() != Stage::Init {
             return None;
@@ -147,12 +185,11 @@ impl Purpose {
         let flag = function.operation()?.flag();
         let all =
             [Self::Encrypt, Self::Decrypt, Self::Sign, Self::Verify, Self::SignRecover, Self::VerifyRecover];
-        all.into_iter().find(|purpose| purpose.row().0 == flag)
+        all.into_iter().find(|purpose| purpose.row().flag == flag)
     }
 
-    /// Returns the mechanism's flag, the key's attribute, and the verb for messages.
-    const fn row(self) -> (u64, AttributeType, &'static str) {
-        match self {
+    const fn row(self) -> PurposeRow {
+        let (flag, usage, verb) = match self {
             Self::Encrypt => (CKF_ENCRYPT, AttributeType::ENCRYPT, "encrypt"),
             Self::Decrypt => (CKF_DECRYPT, AttributeType::DECRYPT, "decrypt"),
             Self::Sign => (CKF_SIGN, AttributeType::SIGN, "sign"),
@@ -161,10 +198,11 @@ impl Purpose {
             Self::VerifyRecover => {
                 (CKF_VERIFY_RECOVER, AttributeType::VERIFY_RECOVER, "verify with recovery")
             }
-        }
+        };
+        PurposeRow { flag, usage, verb }
     }
 
-    /// Returns the kind of multi-part operation for this use, if there is one.
+    /// Returns the kind of stream for this purpose. Signatures with recovery have no multi-part form.
     pub(crate) const fn stream_kind(self) -> Option<StreamKind> {
         match self {
             Self::Encrypt => Some(StreamKind::Encrypt),
@@ -175,7 +213,7 @@ impl Purpose {
         }
     }
 
-    /// Reports whether keys of this class can have this use: some need the public key, others the private one.
+    /// Returns whether a key of this class can serve the purpose. Each purpose needs one half of a key pair.
     fn allows_class(self, class: ObjectClass) -> bool {
         match self {
             Self::Sign | Self::Decrypt | Self::SignRecover => class != ObjectClass::PublicKey,

@@ -1,61 +1,59 @@
-//! Encryption and decryption.
+//! Single-part and multi-part encryption and decryption.
 //!
-//! If the length of the result is known before, the module sends no request until the application's buffer is large
-//! enough. The length of decrypted data with padding isn't known before. The module then keeps the result if the
-//! buffer is too small, and doesn't decrypt it twice.
+//! If the output's length is known in advance, the module sends no request until the application's buffer is
+//! large enough. The length of a padded plaintext isn't known in advance. If the buffer turns out to be too
+//! small for such a plaintext, the module keeps the plaintext for the next call, and doesn't decrypt twice.
 
 use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
-use strongroom_wire::{Destination, LONG, Request, StreamKind};
+use strongroom_wire::{Destination, LONG, Request};
 
 use super::checked_key::CheckedKey;
 use super::generated_iv::IvWriteback;
-use super::lengths::{CipherLengths, Direction};
-use super::stream::{MAX_CHUNK, Stream, bytes, split};
+use super::lengths::{CipherLengths, Direction, OutputLen};
+use super::stream::{MAX_BUFFERED, MAX_CHUNK, Stream, response_bytes, split_data};
 use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route};
 use crate::abi::params::ParsedMechanism;
 use crate::abi::{InBytes, OutBytes, to_usize};
 
-/// The most bytes that the module collects from several parts. It sends a longer message to a node in parts, or
-/// rejects it if the mechanism doesn't support parts.
-const HELD: usize = 64 * 1024;
-
-/// The encryption or decryption of a message.
+/// An active encryption or decryption of one message.
 #[derive(Clone)]
 pub(crate) struct CipherOperation {
     direction: Direction,
     checked_key: CheckedKey,
-    cipher: CipherLengths,
-    /// Where to write the initialisation vector if the cluster generates it.
+    lengths: CipherLengths,
+    /// The application's buffer for the IV, if the cluster generates the IV.
     iv_writeback: Option<IvWriteback>,
-    /// True if the cluster accepts the data in one part only.
-    single_part: bool,
+    /// Whether the cluster accepts the data only in a single part.
+    is_single_part: bool,
     state: State,
 }
 
 #[derive(Clone)]
 enum State {
-    Fresh,
-    /// Parts without output before the last one.
-    Held(Blob),
-    /// Parts that were sent to a node, `total` bytes so far.
+    /// The operation has received no data.
+    Initial,
+    /// The module is collecting the parts, because the cipher produces no output before the last part.
+    Buffering(Blob),
+    /// The parts go to a node as they arrive. `total` is the number of bytes sent so far.
     Streaming {
         stream: Stream,
         total: u64,
     },
-    /// A result for which the buffer was too small. `of` is its input, or `None` for the last of several parts.
-    Done {
-        of: Option<Blob>,
-        result: Blob,
+    /// The output is complete, but the application hasn't received it yet. `input` is the data of a
+    /// single-part call, or `None` for the end of a multi-part operation.
+    OutputPending {
+        input: Option<Blob>,
+        output: Blob,
     },
     Finished,
 }
 
 impl CipherOperation {
-    /// `C_EncryptInit` and `C_DecryptInit`.
+    /// Starts the operation for `C_EncryptInit` or `C_DecryptInit`.
     ///
     /// # Errors
     ///
-    /// As [`CheckedKey::new`].
+    /// Fails if the key can't be used with the mechanism; see [`CheckedKey::new`].
     pub(crate) fn new(
         nodes: &dyn Nodes,
         direction: Direction,
@@ -63,22 +61,35 @@ impl CipherOperation {
         key: Handle,
     ) -> Result<Self> {
         let algorithm = parsed.spec.algorithm;
-        Self::with(direction, CheckedKey::new(nodes, kind(direction), parsed, key)?, algorithm)
+        let checked_key = CheckedKey::new(nodes, direction.stream_kind(), parsed, key)?;
+        Self::with_checked_key(direction, checked_key, algorithm)
     }
 
-    /// Creates the operation with a checked key.
-    pub(super) fn with(direction: Direction, checked_key: CheckedKey, algorithm: Algorithm) -> Result<Self> {
-        let cipher = CipherLengths::new(&checked_key.mechanism, algorithm, &checked_key.key)?;
-        let single_part = cipher.is_single_part();
-        Ok(Self { direction, checked_key, cipher, iv_writeback: None, single_part, state: State::Fresh })
+    /// Starts an operation with a key that has already been checked.
+    pub(super) fn with_checked_key(
+        direction: Direction,
+        checked_key: CheckedKey,
+        algorithm: Algorithm,
+    ) -> Result<Self> {
+        let lengths = CipherLengths::new(&checked_key.mechanism, algorithm, &checked_key.key)?;
+        let is_single_part = lengths.is_single_part();
+        Ok(Self {
+            direction,
+            checked_key,
+            lengths,
+            iv_writeback: None,
+            is_single_part,
+            state: State::Initial,
+        })
     }
 
-    /// Sets where a generated IV goes. With one, the data must come in one part.
-    pub(super) fn writing_iv_to(self, iv_writeback: Option<IvWriteback>) -> Self {
-        Self { iv_writeback, single_part: self.single_part || iv_writeback.is_some(), ..self }
+    /// Sets the buffer for an IV that the cluster generates. With such an IV, the data must come in a single
+    /// part.
+    pub(super) fn with_iv_writeback(self, iv_writeback: Option<IvWriteback>) -> Self {
+        Self { iv_writeback, is_single_part: self.is_single_part || iv_writeback.is_some(), ..self }
     }
 
-    /// `C_Encrypt` and `C_Decrypt`: PKCS#11 3.2, sections 5.8 and 5.10.
+    /// Implements `C_Encrypt` and `C_Decrypt` (PKCS#11 3.2, sections 5.8 and 5.10).
     pub(crate) fn single_part(
         &mut self,
         nodes: &dyn Nodes,
@@ -87,169 +98,213 @@ impl CipherOperation {
     ) -> Result<Progress> {
         let data = data.bytes()?;
         match &self.state {
-            State::Fresh => {}
-            State::Done { of: Some(before), .. } if before.as_slice() == data => return self.deliver(out),
-            State::Done { of: Some(_), .. } => self.state = State::Fresh,
+            State::Initial => {}
+            // The application is retrying after `CKR_BUFFER_TOO_SMALL`, usually with the same data.
+            State::OutputPending { input: Some(previous), .. } => {
+                if previous.as_slice() == data {
+                    return self.deliver_pending(out);
+                }
+                self.state = State::Initial;
+            }
             _ => return Err(ReturnCode::OPERATION_ACTIVE.into()),
         }
+
         self.check_login(nodes)?;
-        let size = self.cipher.single_part_len(self.direction, data.len())?;
-        if (out.is_length_query()? || size.exact) && !out.negotiate_len(size.max)? {
+        if !is_ready_for_output(out, self.lengths.single_part_len(self.direction, data.len())?)? {
             return Ok(Progress::Continues);
         }
-        let result = if (LONG..=MAX_CHUNK).contains(&data.len()) && self.iv_writeback.is_none() {
+
+        // For long data, the client can write the output directly to the application's buffer.
+        let can_skip_copy = (LONG..=MAX_CHUNK).contains(&data.len()) && self.iv_writeback.is_none();
+        let output = if can_skip_copy {
             let destination = out.destination(data)?;
-            let result = self.one_shot(nodes, Blob::new(), data, destination.as_ref())?;
+            let output = self.send_in_one_request(nodes, Blob::new(), data, destination.as_ref())?;
             if destination.is_some_and(|destination| out.accept(&destination)) {
                 return Ok(Progress::Finished);
             }
-            result
+            output
         } else {
-            self.run(nodes, data)?
+            self.process_message(nodes, data)?
         };
-        if out.capacity()?.is_some_and(|room| to_usize(room) < result.len()) {
-            self.state = State::Done { of: Some(Blob::from(data)), result };
-            return self.deliver(out);
+
+        if out.capacity()?.is_some_and(|capacity| to_usize(capacity) < output.len()) {
+            self.state = State::OutputPending { input: Some(Blob::from(data)), output };
+            return self.deliver_pending(out);
         }
-        out.fill(&result)?;
+        out.fill(&output)?;
         Ok(Progress::Finished)
     }
 
-    /// Encrypts or decrypts a complete message.
-    pub(super) fn run(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
+    /// Encrypts or decrypts a complete message. A message that is too long for one request is streamed.
+    pub(super) fn process_message(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
         if data.len() <= MAX_CHUNK {
-            let (data, long_data) = split(data);
-            return self.one_shot(nodes, data, long_data, None);
+            let (data, long_data) = split_data(data);
+            return self.send_in_one_request(nodes, data, long_data, None);
         }
+
+        // Opening the stream consumes the parameters, which a retry with other data would need again.
         let mechanism = self.checked_key.mechanism.clone();
-        let (stream, mut result) = self.open(nodes, Blob::new(), data)?;
-        result.extend(&stream.finish(nodes, Blob::new())?);
+        let (stream, mut output) = self.open_stream(nodes, Blob::new(), data)?;
+        output.extend(&stream.finish(nodes, Blob::new())?);
         self.checked_key.mechanism = mechanism;
-        Ok(result)
+        Ok(output)
     }
 
-    /// `C_EncryptUpdate` and `C_DecryptUpdate`.
+    /// Implements `C_EncryptUpdate` and `C_DecryptUpdate`.
     pub(crate) fn update(
         &mut self,
         nodes: &dyn Nodes,
         data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Progress> {
-        if let Some(result) = self.next(nodes, data, out)? {
-            out.fill(&result)?;
+        if let Some(output) = self.process_part(nodes, data, out)? {
+            out.fill(&output)?;
         }
         Ok(Progress::Continues)
     }
 
-    /// Returns the output for the next part. Returns `None` if the application asks only for the length, and ignores
-    /// the part then.
-    pub(super) fn next(
+    /// Processes the next part and returns its output, without writing the output to `out`. For a length
+    /// query, ignores the part and returns `None`.
+    pub(super) fn process_part(
         &mut self,
         nodes: &dyn Nodes,
         data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Option<Blob>> {
         let data = data.bytes()?;
-        if self.single_part {
+        if self.is_single_part {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
                 "the mechanism doesn't support multi-part operations",
             ));
         }
-        let total = self.total()?;
+
+        let total = self.total_input_len()?;
         self.check_login(nodes)?;
-        if !out.negotiate_len(self.cipher.update_len(self.direction, total, data.len()))? {
+        if !out.negotiate_len(self.lengths.update_len(self.direction, total, data.len()))? {
             return Ok(None);
         }
         self.feed(nodes, data).map(Some)
     }
 
-    /// As [`CheckedKey::check_login`]. A node that gets the message in parts has used the login already.
-    fn check_login(&self, nodes: &dyn Nodes) -> Result<()> {
-        if matches!(self.state, State::Streaming { .. }) {
-            Ok(())
-        } else {
-            self.checked_key.check_login(nodes)
+    /// Implements `C_EncryptFinal` and `C_DecryptFinal`.
+    pub(crate) fn finalize(&mut self, nodes: &dyn Nodes, out: &OutBytes) -> Result<Progress> {
+        if matches!(self.state, State::OutputPending { input: None, .. }) {
+            return self.deliver_pending(out);
         }
-    }
 
-    /// Returns the number of bytes so far.
-    fn total(&self) -> Result<u64> {
-        match &self.state {
-            State::Fresh => Ok(0),
-            State::Held(held) => Ok(held.len() as u64),
-            State::Streaming { total, .. } => Ok(*total),
-            State::Done { .. } | State::Finished => Err(ReturnCode::OPERATION_ACTIVE.into()),
+        let total = self.total_input_len()?;
+        self.check_login(nodes)?;
+        let output_len = self.lengths.final_len(self.direction, total)?;
+        if !is_ready_for_output(out, output_len)? {
+            return Ok(Progress::Continues);
         }
+
+        let has_nothing_to_do = self.has_no_data() && output_len.max == 0;
+        let result = if has_nothing_to_do { Ok(Blob::new()) } else { self.finish(nodes) };
+        let output = match result {
+            // A garbage collector may finalize an operation after the application has destroyed the key. That
+            // succeeds if the last step doesn't need the key.
+            Err(error) if error.code == ReturnCode::KEY_HANDLE_INVALID && self.lengths.ends_without_key() => {
+                Blob::new()
+            }
+            result => result?,
+        };
+
+        self.state = State::OutputPending { input: None, output };
+        self.deliver_pending(out)
     }
 
-    /// Reports whether there was no data yet.
-    pub(super) fn is_fresh(&self) -> bool {
-        matches!(self.state, State::Fresh)
+    /// Returns whether the operation hasn't received any data yet.
+    pub(super) fn has_no_data(&self) -> bool {
+        matches!(self.state, State::Initial)
     }
 
-    /// Returns the length of the output for the next `len` bytes. With `last`, includes the output at the end of the
-    /// message.
+    /// Returns the maximum length of all remaining output, if the message ends after `len` more bytes.
     ///
     /// # Errors
     ///
     /// `CKR_DATA_LEN_RANGE` or `CKR_ENCRYPTED_DATA_LEN_RANGE` if the message can't end there.
-    pub(super) fn size_of_next(&self, len: usize, last: bool) -> Result<usize> {
-        let total = self.total()?;
-        let part = self.cipher.update_len(self.direction, total, len);
-        let end = if last {
-            self.cipher.final_len(self.direction, total.saturating_add(len as u64))?.max
-        } else {
-            0
-        };
-        Ok(part.saturating_add(end))
+    pub(super) fn remaining_output_len(&self, len: usize) -> Result<usize> {
+        let total = self.total_input_len()?;
+        let update_len = self.lengths.update_len(self.direction, total, len);
+        let final_len = self.lengths.final_len(self.direction, total.saturating_add(len as u64))?;
+        Ok(update_len.saturating_add(final_len.max))
     }
 
-    /// Ends the message and returns the rest of the output.
+    /// Adds a part to the message, and returns the output for that part. The part is buffered if the cipher
+    /// has no output before the end, and streamed to a node otherwise.
+    pub(super) fn feed(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
+        if data.is_empty() {
+            return Ok(Blob::new());
+        }
+
+        // If a request fails, the state stays `Finished`, because the node has then ended the stream.
+        let buffered = match std::mem::replace(&mut self.state, State::Finished) {
+            State::Streaming { stream, total } => {
+                let output = stream.update(nodes, data)?;
+                self.state = State::Streaming { stream, total: total.saturating_add(data.len() as u64) };
+                return Ok(output);
+            }
+            State::Buffering(mut buffered) if buffered.len() + data.len() <= MAX_BUFFERED => {
+                buffered.extend(data);
+                self.state = State::Buffering(buffered);
+                return Ok(Blob::new());
+            }
+            State::Buffering(buffered) => buffered,
+            _ if self.lengths.holds_back(self.direction) && data.len() <= MAX_BUFFERED => {
+                self.state = State::Buffering(Blob::from(data));
+                return Ok(Blob::new());
+            }
+            _ => Blob::new(),
+        };
+
+        let total = (buffered.len() + data.len()) as u64;
+        let (stream, output) = self.open_stream(nodes, buffered, data)?;
+        self.state = State::Streaming { stream, total };
+        Ok(output)
+    }
+
+    /// Ends a multi-part message, and returns the rest of the output.
     pub(super) fn finish(&mut self, nodes: &dyn Nodes) -> Result<Blob> {
         match std::mem::replace(&mut self.state, State::Finished) {
-            State::Held(held) => self.one_shot(nodes, held, &[], None),
+            State::Buffering(buffered) => self.send_in_one_request(nodes, buffered, &[], None),
             State::Streaming { stream, .. } => stream.finish(nodes, Blob::new()),
-            _ => self.one_shot(nodes, Blob::new(), &[], None),
+            _ => self.send_in_one_request(nodes, Blob::new(), &[], None),
         }
     }
 
-    /// `C_EncryptFinal` and `C_DecryptFinal`.
-    pub(crate) fn finalize(&mut self, nodes: &dyn Nodes, out: &OutBytes) -> Result<Progress> {
-        if matches!(self.state, State::Done { of: None, .. }) {
-            return self.deliver(out);
+    /// Checks the key's `CKU_CONTEXT_SPECIFIC` login, unless opening the stream has already consumed that
+    /// login.
+    fn check_login(&self, nodes: &dyn Nodes) -> Result<()> {
+        if matches!(self.state, State::Streaming { .. }) {
+            return Ok(());
         }
-        let total = self.total()?;
-        self.check_login(nodes)?;
-        let size = self.cipher.final_len(self.direction, total)?;
-        if (out.is_length_query()? || size.exact) && !out.negotiate_len(size.max)? {
-            return Ok(Progress::Continues);
-        }
-
-        let result = if self.is_fresh() && size.max == 0 { Ok(Blob::new()) } else { self.finish(nodes) };
-        let result = match result {
-            // A garbage collector can end an operation after the application has destroyed the key.
-            Err(error) if error.code == ReturnCode::KEY_HANDLE_INVALID && self.cipher.ends_without_key() => {
-                Blob::new()
-            }
-            other => other?,
-        };
-        self.state = State::Done { of: None, result };
-        self.deliver(out)
+        self.checked_key.check_login(nodes)
     }
 
-    /// Returns a result that was kept.
-    fn deliver(&mut self, out: &OutBytes) -> Result<Progress> {
-        let State::Done { result, .. } = &self.state else {
+    /// Returns the number of bytes in all parts so far. Fails if the operation can't take more parts.
+    fn total_input_len(&self) -> Result<u64> {
+        match &self.state {
+            State::Initial => Ok(0),
+            State::Buffering(buffered) => Ok(buffered.len() as u64),
+            State::Streaming { total, .. } => Ok(*total),
+            State::OutputPending { .. } | State::Finished => Err(ReturnCode::OPERATION_ACTIVE.into()),
+        }
+    }
+
+    /// Writes the pending output to the application's buffer, or only its length for a length query.
+    fn deliver_pending(&self, out: &OutBytes) -> Result<Progress> {
+        let State::OutputPending { output, .. } = &self.state else {
             return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into());
         };
-        out.fill(result)?;
+
+        out.fill(output)?;
         Ok(if out.is_length_query()? { Progress::Continues } else { Progress::Finished })
     }
 
-    /// Encrypts or decrypts a message with one request. Keeps the mechanism: if the buffer is too small, the
-    /// application may come back with another message.
-    fn one_shot(
+    /// Encrypts or decrypts a message with one request. The message is either `data` or `long_data`.
+    fn send_in_one_request(
         &mut self,
         nodes: &dyn Nodes,
         data: Blob,
@@ -257,61 +312,37 @@ impl CipherOperation {
         destination: Option<&Destination<'_>>,
     ) -> Result<Blob> {
         let route = Route::Of(self.checked_key.key.handle);
-        let operation = self.checked_key.operation(data);
+        let operation = self.checked_key.take_operation(data);
         let request = match self.direction {
             Direction::Encrypt => Request::Encrypt(operation),
             Direction::Decrypt => Request::Decrypt(operation),
         };
-        let response = nodes.send(route, &request, long_data, destination).map(|answer| answer.response);
+        let response = nodes.send(route, &request, long_data, destination).map(|reply| reply.response);
+
+        // The parameters move back, because after `CKR_BUFFER_TOO_SMALL` the application may retry with other
+        // data.
         if let Request::Encrypt(operation) | Request::Decrypt(operation) = request {
             self.checked_key.mechanism = operation.mechanism;
         }
-        let result = bytes(response?)?;
+
+        let output = response_bytes(response?)?;
         match self.iv_writeback {
-            Some(iv_writeback) => iv_writeback.deliver(&result),
-            None => Ok(result),
+            Some(iv_writeback) => iv_writeback.deliver(&output),
+            None => Ok(output),
         }
     }
 
-    /// Processes a part and returns its output.
-    pub(super) fn feed(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
-        if data.is_empty() {
-            return Ok(Blob::new());
-        }
-        let held = match std::mem::replace(&mut self.state, State::Finished) {
-            State::Streaming { stream, total } => {
-                let result = stream.update(nodes, data)?;
-                self.state = State::Streaming { stream, total: total.saturating_add(data.len() as u64) };
-                return Ok(result);
-            }
-            State::Held(mut held) if held.len() + data.len() <= HELD => {
-                held.extend(data);
-                self.state = State::Held(held);
-                return Ok(Blob::new());
-            }
-            State::Held(held) => held,
-            _ if self.cipher.holds_back(self.direction) && data.len() <= HELD => {
-                self.state = State::Held(Blob::from(data));
-                return Ok(Blob::new());
-            }
-            _ => Blob::new(),
-        };
-        let total = (held.len() + data.len()) as u64;
-        let (stream, result) = self.open(nodes, held, data)?;
-        self.state = State::Streaming { stream, total };
-        Ok(result)
-    }
-
-    /// Begins a multi-part operation on a node with the collected data and the rest.
-    fn open(&mut self, nodes: &dyn Nodes, held: Blob, rest: &[u8]) -> Result<(Stream, Blob)> {
-        if self.single_part || !self.cipher.streams() {
+    /// Opens a stream on a node, and sends the buffered data followed by `rest`.
+    fn open_stream(&mut self, nodes: &dyn Nodes, buffered: Blob, rest: &[u8]) -> Result<(Stream, Blob)> {
+        if self.is_single_part || !self.lengths.can_stream() {
             return Err(Error::new(
                 self.direction.length_error(),
                 "the mechanism doesn't support data that is longer than the key",
             ));
         }
-        let operation = self.checked_key.operation(held);
-        Stream::open(nodes, kind(self.direction), operation, rest)
+
+        let operation = self.checked_key.take_operation(buffered);
+        Stream::open(nodes, self.direction.stream_kind(), operation, rest)
     }
 }
 
@@ -335,10 +366,10 @@ impl ActiveOperation for CipherOperation {
     }
 }
 
-/// Returns the kind of the multi-part operation.
-pub(super) fn kind(direction: Direction) -> StreamKind {
-    match direction {
-        Direction::Encrypt => StreamKind::Encrypt,
-        Direction::Decrypt => StreamKind::Decrypt,
-    }
+/// Returns true if the request for an output of `len` should be sent, and false after handling a length
+/// query.
+///
+/// If `len` is only an upper bound, any buffer is accepted, since the actual output may still fit.
+fn is_ready_for_output(out: &OutBytes, len: OutputLen) -> Result<bool> {
+    if out.is_length_query()? || len.exact { out.negotiate_len(len.max) } else { Ok(true) }
 }

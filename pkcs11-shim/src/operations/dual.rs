@@ -1,5 +1,8 @@
-//! Two operations on the same data: PKCS#11 3.2, section 5.17. If the cipher returns no output, because of an error,
-//! a small buffer or a query for the length, the other operation gets no data either.
+//! The dual functions, such as `C_DigestEncryptUpdate`, which pass one part to two operations (PKCS#11 3.2,
+//! section 5.17).
+//!
+//! The cipher runs first. If it produces no output because of an error, a small buffer or a length query, the
+//! second operation receives no data either.
 
 use strongroom_model::{Blob, Result, ReturnCode};
 
@@ -10,44 +13,49 @@ use crate::abi::{InBytes, OutBytes};
 use crate::session::Session;
 use crate::sync::lock;
 
-/// Encrypts or decrypts a part. Then `call` passes its plaintext to the other operation.
+/// Encrypts or decrypts a part, and then has `update_second` pass the plaintext to the second operation.
 pub(crate) fn run_dual<T: ActiveOperation>(
     session: &Session,
     direction: Direction,
     part: InBytes<'_>,
     out: OutBytes,
-    other: Selector<T>,
-    call: impl FnOnce(&mut T, &dyn Nodes, InBytes<'_>) -> Result<Progress>,
+    select_second: Selector<T>,
+    update_second: impl FnOnce(&mut T, &dyn Nodes, InBytes<'_>) -> Result<Progress>,
 ) -> Result<()> {
     let mut operations = lock(&session.operations);
-    if other(&mut operations).is_none() {
+    if select_second(&mut operations).is_none() {
         return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into());
     }
+
     let cipher = match direction {
         Direction::Encrypt => &mut operations.encrypt,
         Direction::Decrypt => &mut operations.decrypt,
     };
-    let Some(result) = run_cipher(cipher, session, part, &out)? else { return Ok(()) };
-    // Copied before the output is written, since both may be in the same buffer.
-    let plain = match direction {
+    let Some(output) = run_cipher(cipher, session, part, &out)? else { return Ok(()) };
+
+    // The plaintext is copied before the output is written, since the application may encrypt in place.
+    let plaintext = match direction {
         Direction::Encrypt => Blob::from(part.bytes()?),
-        Direction::Decrypt => result.clone(),
+        Direction::Decrypt => output.clone(),
     };
-    step(other(&mut operations), session, |running| call(running, session, InBytes::from_slice(&plain)))?;
-    out.fill(&result)
+    step(select_second(&mut operations), session, |second| {
+        update_second(second, session, InBytes::from_slice(&plaintext))
+    })?;
+
+    out.fill(&output)
 }
 
-/// Returns the cipher's output, or `None` if the application asked only for its length.
+/// Passes a part to the cipher and returns the output, or `None` if the application only queries the length.
 fn run_cipher(
     cipher: &mut Option<CipherOperation>,
     nodes: &dyn Nodes,
     part: InBytes<'_>,
     out: &OutBytes,
 ) -> Result<Option<Blob>> {
-    let mut result = None;
-    step(cipher, nodes, |running| {
-        result = running.next(nodes, part, out)?;
+    let mut output = None;
+    step(cipher, nodes, |operation| {
+        output = operation.process_part(nodes, part, out)?;
         Ok(Progress::Continues)
     })?;
-    Ok(result)
+    Ok(output)
 }

@@ -1,7 +1,9 @@
-//! Initialisation vectors that the cluster generates for `CKM_AES_GCM`, as AWS CloudHSM does. The module writes them
-//! to `pIv`, over the application's own (AWS CloudHSM User Guide, "Supported mechanisms for the PKCS #11 library",
-//! "Mechanism annotations": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-mechanisms.html>). An
-//! application then can't repeat one, which would reveal the authentication key (docs/reference/attacks.md, A25).
+//! Returns the IV of `CKM_AES_GCM` to the application, for devices that generate the IV themselves.
+//!
+//! AWS CloudHSM generates the IV, and its library overwrites the application's `pIv` with it (AWS CloudHSM
+//! User Guide, "Supported mechanisms for the PKCS #11 library", "Mechanism annotations":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-mechanisms.html>). An application then can't
+//! reuse an IV, which would reveal the authentication key (`docs/reference/attacks.md`, A25).
 
 use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::function::Operation;
@@ -11,21 +13,22 @@ use crate::abi::params::ParsedMechanism;
 use crate::abi::{OutBuffer, RawMechanism};
 use crate::device::Device;
 
-/// The application's `pIv`. Like AWS CloudHSM's library, the module writes to it when it has the result, so the
-/// application must keep it valid until then.
+/// The application's `pIv` buffer. Like AWS CloudHSM's library, the module writes the IV only once it has the
+/// ciphertext, so the application must keep the buffer valid until then.
 #[derive(Clone, Copy)]
 pub(super) struct IvWriteback(OutBuffer);
 
-// SAFETY: it points to the application's memory, which isn't tied to a thread. The session's lock keeps two threads
-// from using it at the same time.
+// SAFETY: The pointer leads to the application's memory, which isn't tied to a thread. The lock on the
+// session's operations keeps two threads from writing through the pointer at the same time.
 unsafe impl Send for IvWriteback {}
 
 impl IvWriteback {
-    /// Removes the application's initialisation vector from the parameters if the cluster generates one.
+    /// If the device generates the IV, removes the application's IV from `parsed` and returns the IV's
+    /// buffer.
     ///
     /// # Errors
     ///
-    /// `CKR_MECHANISM_PARAM_INVALID` if `pIv` has fewer than 12 bytes.
+    /// `CKR_MECHANISM_PARAM_INVALID` if `pIv` doesn't have exactly 12 bytes.
     pub(super) fn take(
         device: &dyn Device,
         operation: Operation,
@@ -42,28 +45,31 @@ impl IvWriteback {
             ));
         }
 
-        // SAFETY: such a device requires that the application keep `pIv` writable until the operation ends.
+        // SAFETY: A device that generates the IV requires the application to keep `pIv` writable until the
+        // operation ends, and the result doesn't outlive the operation.
         Ok(Some(Self(unsafe { mechanism.gcm_iv_buffer()? })))
     }
 
-    /// Writes the initialisation vector to `pIv`, and returns the rest of the result.
-    pub(super) fn deliver(self, result: &[u8]) -> Result<Blob> {
-        let (iv, rest) = result.split_at_checked(GENERATED_IV).ok_or(ReturnCode::DEVICE_ERROR)?;
+    /// Writes the IV at the start of a node's output to `pIv`, and returns the rest of the output.
+    pub(super) fn deliver(self, output: &[u8]) -> Result<Blob> {
+        let (iv, rest) = output.split_at_checked(GENERATED_IV).ok_or(ReturnCode::DEVICE_ERROR)?;
         self.0.put(0, iv)?;
         Ok(Blob::from(rest))
     }
 }
 
-/// Takes the application's IV out of a mechanism if the device generates one, which the node then does.
+/// If the device generates the AES-GCM IV for this operation, removes and returns the application's IV. A
+/// node generates an IV when the request has none.
 pub(crate) fn take_iv_if_generated(
     device: &dyn Device,
     operation: Operation,
     mechanism: &mut Mechanism,
 ) -> Option<Blob> {
-    match (mechanism.kind, &mut mechanism.params) {
-        (MechanismType::AES_GCM, Params::Gcm { iv, .. }) if device.generates_iv(operation) => {
-            Some(std::mem::take(iv))
-        }
-        _ => None,
+    if mechanism.kind == MechanismType::AES_GCM
+        && let Params::Gcm { iv, .. } = &mut mechanism.params
+        && device.generates_iv(operation)
+    {
+        return Some(std::mem::take(iv));
     }
+    None
 }

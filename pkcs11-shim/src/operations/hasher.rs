@@ -1,18 +1,19 @@
-//! Hash functions. They need no key, so the module computes them itself.
+//! The hash functions. They need no key, so the module computes them itself instead of sending the data to a
+//! node.
 
 use sha2::digest::Digest;
 use sha2::digest::common::hazmat::{SerializableState, SerializedState};
 use strongroom_model::{Blob, Hash};
 
-/// The length in bytes from which *ring* saves more time than wiping its stack costs.
-const MIN_FOR_RING: usize = 256;
-/// More stack than *ring* uses for a digest, in bytes.
-const RING_STACK: usize = 4096;
+/// The message length in bytes from which *ring* saves more time than wiping its stack costs.
+const MIN_LEN_FOR_RING: usize = 256;
+/// An upper bound on the stack that *ring* uses for a digest, in bytes.
+const RING_STACK_SIZE: usize = 4096;
 
-/// Defines the hasher from one row for each hash: its name in [`Hash`] and its implementation.
+/// Defines [`Hasher`] from a table with a row for each hash: its variant in [`Hash`], and its implementation.
 macro_rules! hashers {
     ($($hash:ident = $state:ty;)*) => {
-        /// The computation of a hash.
+        /// The state of a hash computation.
         #[derive(Clone)]
         pub(super) enum Hasher {
             $($hash($state),)*
@@ -44,14 +45,15 @@ macro_rules! hashers {
                 }
             }
 
-            /// Returns the state, for continuing later.
+            /// Serializes the state for `C_GetOperationState`.
             pub(super) fn save(&self) -> Blob {
                 match self {
                     $(Self::$hash(state) => Blob::from(&state.serialize()[..]),)*
                 }
             }
 
-            /// Continues from a state that [`Self::save`] returned. Returns `None` for any other data.
+            /// Deserializes a state from [`Self::save`]. Returns `None` if `saved` isn't a valid state for
+            /// `hash`.
             pub(super) fn restore(hash: Hash, saved: &[u8]) -> Option<Self> {
                 match hash {
                     $(Hash::$hash => {
@@ -80,23 +82,25 @@ hashers! {
 }
 
 impl Hasher {
-    /// Returns the digest of a whole message. The hasher must not have had any data.
+    /// Returns the digest of a whole message. The hasher must not have received any data.
     pub(super) fn digest(&self, message: &[u8]) -> Blob {
-        // Without SHA instructions, *ring* is faster. But it can't save its state, and doesn't wipe it.
-        if matches!(self, Self::Sha256(_)) && message.len() >= MIN_FOR_RING {
-            let digest = sha256(message);
-            zeroize::zeroize_stack::<RING_STACK>();
+        // On CPUs without SHA instructions, *ring* is faster. It's used only for whole messages, because it
+        // can't save its state. It doesn't wipe that state either, so the stack is wiped here.
+        if matches!(self, Self::Sha256(_)) && message.len() >= MIN_LEN_FOR_RING {
+            let digest = ring_sha256(message);
+            zeroize::zeroize_stack::<RING_STACK_SIZE>();
             return digest;
         }
+
         let mut hasher = self.clone();
         hasher.update(message);
         hasher.finish()
     }
 }
 
-/// Computes SHA-256 in a stack frame of its own, which the caller can wipe.
+/// Computes SHA-256 with *ring*. It's never inlined, so that the caller can wipe its stack frame.
 #[inline(never)]
-fn sha256(message: &[u8]) -> Blob {
+fn ring_sha256(message: &[u8]) -> Blob {
     Blob::from(ring::digest::digest(&ring::digest::SHA256, message).as_ref())
 }
 
@@ -136,7 +140,7 @@ mod tests {
     #[test]
     fn whole_message_has_the_digest_of_its_parts() {
         for hash in Hash::ALL {
-            for len in [0, MIN_FOR_RING - 1, MIN_FOR_RING, 1000] {
+            for len in [0, MIN_LEN_FOR_RING - 1, MIN_LEN_FOR_RING, 1000] {
                 let mut hasher = Hasher::new(hash);
                 let whole = hasher.digest(&vec![7; len]);
                 hasher.update(&vec![7; len]);

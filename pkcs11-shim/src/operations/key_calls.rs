@@ -1,4 +1,6 @@
-//! The functions behind the entry points that create keys from mechanisms, and wrap, unwrap and derive them.
+//! The PKCS#11 functions that generate, wrap, unwrap, derive and encapsulate keys.
+//!
+//! This file reads the application's arguments and writes the results. `keys.rs` sends the requests.
 
 use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::algorithm_sizes::GENERATED_IV;
@@ -16,20 +18,21 @@ use crate::abi::{InBytes, OutBytes, OutPtr, RawMechanism, narrow};
 use crate::session::Session;
 use crate::slot::Slot;
 
-/// `C_GenerateKey`.
+/// Implements `C_GenerateKey`.
 pub(crate) fn generate_key(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
     template: Template<'_>,
     key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
-    let slot = session.slot();
     key.check_not_null()?;
-    let (mechanism, outputs) = required(mechanism)?.parse_with_outputs()?;
-    put_keys(slot, &key, &outputs, keys::generate(session, mechanism, template.attributes()?)?)
+    let (mechanism, outputs) = require_mechanism(mechanism)?.parse_with_outputs()?;
+
+    let created = keys::generate(session, mechanism, template.attributes()?)?;
+    put_keys(session.slot(), &key, &outputs, created)
 }
 
-/// `C_GenerateKeyPair`.
+/// Implements `C_GenerateKeyPair`.
 pub(crate) fn generate_key_pair(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -42,7 +45,7 @@ pub(crate) fn generate_key_pair(
     public_key.check_not_null()?;
     private_key.check_not_null()?;
 
-    let mechanism = required(mechanism)?.parse()?;
+    let mechanism = require_mechanism(mechanism)?.parse()?;
     let (public, private) =
         keys::generate_pair(session, mechanism, public.attributes()?, private.attributes()?)?;
 
@@ -50,7 +53,7 @@ pub(crate) fn generate_key_pair(
     private_key.put(slot.application_handle(private)?)
 }
 
-/// `C_WrapKey`.
+/// Implements `C_WrapKey`.
 pub(crate) fn wrap_key(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -59,8 +62,9 @@ pub(crate) fn wrap_key(
     out: OutBytes,
 ) -> Result<()> {
     let slot = session.slot();
+    // This rejects a null pointer to the length before any other check.
     out.capacity()?;
-    let mechanism = required(mechanism)?;
+    let mechanism = require_mechanism(mechanism)?;
     if let Some(params) = WrapParams::read(mechanism)? {
         return params.wrap(session, (slot.resolve_handle(wrapping), slot.resolve_handle(key)), &out);
     }
@@ -68,8 +72,9 @@ pub(crate) fn wrap_key(
     let mut parsed = mechanism.parse()?;
     let iv_writeback = IvWriteback::take(session.device(), Operation::Wrap, &mut parsed, mechanism)?;
     let mut wrapped = keys::wrap(session, parsed, slot.resolve_handle(wrapping), slot.resolve_handle(key))?;
+
     if let Some(iv_writeback) = iv_writeback {
-        // A query for the length leaves the zeros in `pIv`, which the next call needs.
+        // A length query must not write the IV, because the next call needs the zeros in `pIv`.
         if !out.negotiate_len(wrapped.len().saturating_sub(GENERATED_IV))? {
             return Ok(());
         }
@@ -78,7 +83,7 @@ pub(crate) fn wrap_key(
     out.fill(&wrapped)
 }
 
-/// `C_UnwrapKey`.
+/// Implements `C_UnwrapKey`.
 pub(crate) fn unwrap_key(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -89,21 +94,22 @@ pub(crate) fn unwrap_key(
 ) -> Result<()> {
     let slot = session.slot();
     key.check_not_null()?;
-    let mechanism = required(mechanism)?;
+    let mechanism = require_mechanism(mechanism)?;
     let mechanism = match WrapParams::read(mechanism)? {
-        Some(params) => params.to_unwrap()?,
+        Some(params) => params.to_unwrap_mechanism()?,
         None => mechanism.parse()?,
     };
+
     let wrapped = wrapped.bytes()?;
-    if wrapped.len() > limits::MAX_OBJECT {
-        return Err(ReturnCode::WRAPPED_KEY_LEN_RANGE.into());
-    }
-    let (unwrapping, wrapped) = (slot.resolve_handle(unwrapping), Blob::from(wrapped));
-    let created = keys::unwrap(session, mechanism, unwrapping, wrapped, template.attributes()?)?;
+    keys::check_wrapped_len(wrapped)?;
+
+    let unwrapping = slot.resolve_handle(unwrapping);
+    let created = keys::unwrap(session, mechanism, unwrapping, Blob::from(wrapped), template.attributes()?)?;
     key.put(slot.application_handle(created)?)
 }
 
-/// `C_DeriveKey`. If it fails, the outputs in the parameters are set to the values that the standard has for that.
+/// Implements `C_DeriveKey`. If the derivation fails, the handles of additional keys in the parameters are
+/// set to `CK_INVALID_HANDLE`, as the standard requires.
 pub(crate) fn derive_key(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -112,17 +118,19 @@ pub(crate) fn derive_key(
     key: OutPtr<CK_OBJECT_HANDLE>,
 ) -> Result<()> {
     let slot = session.slot();
-    let (mut mechanism, outputs) = required(mechanism)?.parse_with_outputs()?;
-    // Only the parameters of derivations contain handles.
-    for other in mechanism.mechanism.params.keys_mut() {
-        *other = slot.resolve_handle(narrow(other.0)?);
+    let (mut parsed, outputs) = require_mechanism(mechanism)?.parse_with_outputs()?;
+
+    // The parameters of a derivation can refer to further keys, still by the application's handles.
+    for handle in parsed.mechanism.params.keys_mut() {
+        *handle = slot.resolve_handle(narrow(handle.0)?);
     }
     if outputs.returns_key() {
         key.check_not_null()?;
     }
+
     let derived = template
         .attributes()
-        .and_then(|template| keys::derive(session, mechanism, slot.resolve_handle(base), template))
+        .and_then(|template| keys::derive(session, parsed, slot.resolve_handle(base), template))
         .and_then(|created| put_keys(slot, &key, &outputs, created));
     if derived.is_err() {
         outputs.invalidate()?;
@@ -130,8 +138,8 @@ pub(crate) fn derive_key(
     derived
 }
 
-/// Returns the created keys to the application: the first in the function's output argument, the others in the
-/// outputs of the parameters.
+/// Writes the handles of created keys: the first handle to `key` if the mechanism uses that argument, and all
+/// other handles to the outputs in the mechanism's parameters.
 fn put_keys(
     slot: &Slot,
     key: &OutPtr<CK_OBJECT_HANDLE>,
@@ -139,17 +147,16 @@ fn put_keys(
     created: CreatedKeys,
 ) -> Result<()> {
     let handles = created.keys.iter().map(|key| slot.application_handle(*key)).collect::<Result<Vec<_>>>()?;
-    match handles.split_first() {
-        Some((first, further)) if outputs.returns_key() => {
-            outputs.fill(further, &created.written)?;
-            key.put(*first)
-        }
-        None if outputs.returns_key() => Err(UnexpectedResponse.into()),
-        _ => outputs.fill(&handles, &created.written),
+    if !outputs.returns_key() {
+        return outputs.fill(&handles, &created.output_data);
     }
+
+    let (first, additional) = handles.split_first().ok_or(UnexpectedResponse)?;
+    outputs.fill(additional, &created.output_data)?;
+    key.put(*first)
 }
 
-/// `C_WrapKeyAuthenticated`.
+/// Implements `C_WrapKeyAuthenticated`.
 pub(crate) fn wrap_authenticated(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -159,10 +166,10 @@ pub(crate) fn wrap_authenticated(
 ) -> Result<()> {
     let slot = session.slot();
     let keys = (slot.resolve_handle(wrapping), slot.resolve_handle(key));
-    authenticated_wrap::wrap(session, required(mechanism)?, keys, associated, &out)
+    authenticated_wrap::wrap(session, require_mechanism(mechanism)?, keys, associated, &out)
 }
 
-/// `C_UnwrapKeyAuthenticated`.
+/// Implements `C_UnwrapKeyAuthenticated`.
 pub(crate) fn unwrap_authenticated(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -173,14 +180,16 @@ pub(crate) fn unwrap_authenticated(
 ) -> Result<()> {
     let slot = session.slot();
     key.check_not_null()?;
-    let (mechanism, template) = (required(mechanism)?, template.attributes()?);
+    let mechanism = require_mechanism(mechanism)?;
+    let template = template.attributes()?;
+
     let unwrapping = slot.resolve_handle(unwrapping);
     let created =
         authenticated_wrap::unwrap(session, mechanism, unwrapping, wrapped_and_associated, template)?;
     key.put(slot.application_handle(created)?)
 }
 
-/// `C_EncapsulateKey`.
+/// Implements `C_EncapsulateKey`. A length query creates no key, so `key` may then be NULL.
 pub(crate) fn encapsulate(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -193,7 +202,8 @@ pub(crate) fn encapsulate(
     if !ciphertext.is_length_query()? {
         key.check_not_null()?;
     }
-    let mechanism = required(mechanism)?.parse()?;
+
+    let mechanism = require_mechanism(mechanism)?.parse()?;
     let created = keys::encapsulate(
         session,
         mechanism,
@@ -201,10 +211,13 @@ pub(crate) fn encapsulate(
         template.attributes()?,
         &ciphertext,
     )?;
-    created.map_or(Ok(()), |created| key.put(slot.application_handle(created)?))
+    if let Some(created) = created {
+        key.put(slot.application_handle(created)?)?;
+    }
+    Ok(())
 }
 
-/// `C_DecapsulateKey`.
+/// Implements `C_DecapsulateKey`.
 pub(crate) fn decapsulate(
     session: &Session,
     mechanism: Option<RawMechanism<'_>>,
@@ -215,13 +228,14 @@ pub(crate) fn decapsulate(
 ) -> Result<()> {
     let slot = session.slot();
     key.check_not_null()?;
-    let mechanism = required(mechanism)?.parse()?;
-    let (private, ciphertext) =
-        (slot.resolve_handle(private), Blob::from(ciphertext.bytes_at_most(limits::MAX_OBJECT)?));
+    let mechanism = require_mechanism(mechanism)?.parse()?;
+    let private = slot.resolve_handle(private);
+    let ciphertext = Blob::from(ciphertext.bytes_at_most(limits::MAX_OBJECT)?);
+
     let created = keys::decapsulate(session, mechanism, private, ciphertext, template.attributes()?)?;
     key.put(slot.application_handle(created)?)
 }
 
-fn required(mechanism: Option<RawMechanism<'_>>) -> Result<RawMechanism<'_>> {
+fn require_mechanism(mechanism: Option<RawMechanism<'_>>) -> Result<RawMechanism<'_>> {
     mechanism.ok_or_else(|| Error::new(ReturnCode::ARGUMENTS_BAD, "pMechanism must not be NULL"))
 }

@@ -1,5 +1,7 @@
-//! Generates, wraps, unwraps and derives keys. The node checks the request; this module checks what only it knows,
-//! the session.
+//! Sends the requests that generate, wrap, unwrap, derive and encapsulate keys.
+//!
+//! The node validates these requests. The module adds the check that a node can't make: whether the session
+//! may create token objects.
 
 use strongroom_model::algorithm_sizes::ML_KEM_CIPHERTEXTS;
 use strongroom_model::ck::{
@@ -8,63 +10,75 @@ use strongroom_model::ck::{
 };
 use strongroom_model::{
     AttributeType, Attributes, Blob, Error, Handle, KeyType, Mechanism, ObjectInfo, ObjectLocation, Params,
-    Result, ReturnCode,
+    Result, ReturnCode, limits,
 };
 use strongroom_wire::{Request, Response, UnexpectedResponse};
 
-use super::stream::bytes;
+use super::checked_key::check_mechanism_supports;
+use super::stream::response_bytes;
 use super::{Nodes, Route};
 use crate::abi::OutBytes;
 use crate::abi::params::ParsedMechanism;
 
 /// The result of generating or deriving keys.
 pub(super) struct CreatedKeys {
-    /// The keys, in the mechanism's order.
+    /// The new keys, in the order that the mechanism defines.
     pub(super) keys: Vec<Handle>,
-    /// The data for the outputs in the mechanism's parameters.
-    pub(super) written: Blob,
+    /// Data for the outputs in the mechanism's parameters, such as an IV.
+    pub(super) output_data: Blob,
 }
 
-/// `C_GenerateKey`: PKCS#11 3.2, section 5.18.
+/// Generates a secret key or domain parameters for `C_GenerateKey` (PKCS#11 3.2, section 5.18).
 pub(super) fn generate(
     nodes: &dyn Nodes,
     parsed: ParsedMechanism,
     template: Attributes,
 ) -> Result<CreatedKeys> {
-    let mechanism = supporting(parsed, CKF_GENERATE, "generate keys")?;
+    let mechanism = require_support(parsed, CKF_GENERATE, "generate keys")?;
     let request = Request::GenerateKey { mechanism, template: template.clone() };
     created_keys(nodes.create_objects(&[&template], &[], &request)?)
 }
 
-/// `C_GenerateKeyPair`. Returns the public and the private key.
+/// Generates a key pair, and returns the handles of the public key and of the private key.
 pub(super) fn generate_pair(
     nodes: &dyn Nodes,
     parsed: ParsedMechanism,
     public: Attributes,
     private: Attributes,
 ) -> Result<(Handle, Handle)> {
-    let mechanism = supporting(parsed, CKF_GENERATE_KEY_PAIR, "generate key pairs")?;
+    let mechanism = require_support(parsed, CKF_GENERATE_KEY_PAIR, "generate key pairs")?;
     let templates = [public.clone(), private.clone()];
     let request = Request::GeneratePair { mechanism, public, private };
+
     let (public, private) = nodes.create_objects(&templates.each_ref(), &[], &request)?.into_pair()?;
     Ok((public.handle, private.handle))
 }
 
-/// `C_WrapKey`. Wrapping twice does no harm, so the module wraps the key even if the application asks only for the length.
+/// Wraps `key` with the key `wrapping`. Wrapping has no side effects, so length queries also use this
+/// function.
 pub(super) fn wrap(
     nodes: &dyn Nodes,
     parsed: ParsedMechanism,
     wrapping: Handle,
     key: Handle,
 ) -> Result<Blob> {
-    let mechanism = supporting(parsed, CKF_WRAP, "wrap")?;
-    // A session key exists on one node only.
+    let mechanism = require_support(parsed, CKF_WRAP, "wrap")?;
+
+    // A session key exists on only one node, so the request is routed by whichever key may be a session key.
     let route =
         if wrapping.location() == ObjectLocation::Cluster { Route::Of(key) } else { Route::Of(wrapping) };
-    bytes(nodes.call(route, &Request::Wrap { mechanism, wrapping, key })?)
+    response_bytes(nodes.call(route, &Request::Wrap { mechanism, wrapping, key })?)
 }
 
-/// `C_UnwrapKey`.
+/// Rejects a wrapped key that is larger than any object can be.
+pub(super) fn check_wrapped_len(wrapped: &[u8]) -> Result<()> {
+    if wrapped.len() > limits::MAX_OBJECT {
+        return Err(ReturnCode::WRAPPED_KEY_LEN_RANGE.into());
+    }
+    Ok(())
+}
+
+/// Unwraps a key, and returns the new key's handle.
 pub(super) fn unwrap(
     nodes: &dyn Nodes,
     parsed: ParsedMechanism,
@@ -72,8 +86,8 @@ pub(super) fn unwrap(
     wrapped: Blob,
     template: Attributes,
 ) -> Result<Handle> {
-    let mechanism = supporting(parsed, CKF_UNWRAP, "unwrap")?;
-    make(nodes, &[unwrapping], template, |template| Request::Unwrap {
+    let mechanism = require_support(parsed, CKF_UNWRAP, "unwrap")?;
+    create_key(nodes, &[unwrapping], template, |template| Request::Unwrap {
         mechanism,
         unwrapping,
         wrapped,
@@ -81,36 +95,38 @@ pub(super) fn unwrap(
     })
 }
 
-/// `C_DeriveKey`.
+/// Derives one or more keys from the key `base`.
 pub(super) fn derive(
     nodes: &dyn Nodes,
     parsed: ParsedMechanism,
     base: Handle,
     template: Attributes,
 ) -> Result<CreatedKeys> {
-    let mechanism = supporting(parsed, CKF_DERIVE, "derive keys")?;
-    let further = match &mechanism.params {
+    let mechanism = require_support(parsed, CKF_DERIVE, "derive keys")?;
+    let additional_templates = match &mechanism.params {
         Params::Kbkdf(params) => params.further.clone(),
         _ => Vec::new(),
     };
-    let templates: Vec<_> = std::iter::once(&template).chain(&further).collect();
-    let uses: Vec<_> = std::iter::once(base).chain(mechanism.params.keys()).collect();
+    let templates: Vec<_> = std::iter::once(&template).chain(&additional_templates).collect();
+    let used_keys: Vec<_> = std::iter::once(base).chain(mechanism.params.keys()).collect();
+
     let request = Request::Derive { mechanism, base, template: template.clone() };
-    created_keys(nodes.create_objects(&templates, &uses, &request)?)
+    created_keys(nodes.create_objects(&templates, &used_keys, &request)?)
 }
 
 fn created_keys(response: Response) -> Result<CreatedKeys> {
     match response {
-        Response::Object(info) => Ok(CreatedKeys { keys: vec![info.handle], written: Blob::new() }),
+        Response::Object(info) => Ok(CreatedKeys { keys: vec![info.handle], output_data: Blob::new() }),
         Response::Derived { keys, written } => {
-            Ok(CreatedKeys { keys: keys.iter().map(|key| key.handle).collect(), written })
+            Ok(CreatedKeys { keys: keys.iter().map(|key| key.handle).collect(), output_data: written })
         }
         _ => Err(UnexpectedResponse.into()),
     }
 }
 
-/// `C_EncapsulateKey`. The public key determines the ciphertext's length, so a query for the length creates no key, and
-/// returns `None`.
+/// Creates a shared secret for a public key, writes the ciphertext to `out`, and returns the secret's handle.
+///
+/// The public key determines the ciphertext's length, so a length query creates no key and returns `None`.
 pub(super) fn encapsulate(
     nodes: &dyn Nodes,
     parsed: ParsedMechanism,
@@ -118,15 +134,15 @@ pub(super) fn encapsulate(
     template: Attributes,
     out: &OutBytes,
 ) -> Result<Option<Handle>> {
-    let mechanism = supporting(parsed, CKF_ENCAPSULATE, "encapsulate")?;
-    let may = |key: &ObjectInfo| key.usage.allows(AttributeType::ENCAPSULATE);
-    let mut known = nodes.key(public)?;
-    if !may(&known) {
-        // The key's attributes may have changed since.
-        known = nodes.fetch_key(public)?;
+    let mechanism = require_support(parsed, CKF_ENCAPSULATE, "encapsulate")?;
+    let mut key = nodes.key(public)?;
+    if !key.usage.allows(AttributeType::ENCAPSULATE) {
+        // The key's attributes may have changed since they were cached.
+        key = nodes.fetch_key(public)?;
     }
-    let len = ciphertext_len(&known)?;
-    if !may(&known) {
+
+    let len = ciphertext_len(&key)?;
+    if !key.usage.allows(AttributeType::ENCAPSULATE) {
         return Err(Error::new(
             ReturnCode::KEY_FUNCTION_NOT_PERMITTED,
             format!("key {public} can't encapsulate: its CKA_ENCAPSULATE isn't true"),
@@ -135,15 +151,15 @@ pub(super) fn encapsulate(
     if !out.negotiate_len(len)? {
         return Ok(None);
     }
+
     let request = Request::Encapsulate { mechanism, public, template: template.clone() };
     let (object, ciphertext) =
         nodes.create_objects(&[&template], &[public], &request)?.into_encapsulated()?;
-
     out.fill(&ciphertext)?;
     Ok(Some(object.handle))
 }
 
-/// Returns the ciphertext's length for a public key (FIPS 203, table 3).
+/// Returns the length of the ciphertext for an ML-KEM public key (FIPS 203, table 3).
 fn ciphertext_len(public: &ObjectInfo) -> Result<usize> {
     match (public.key_type, u64::from(public.size)) {
         (Some(KeyType::MlKem), CKP_ML_KEM_512) => Ok(ML_KEM_CIPHERTEXTS[0]),
@@ -156,7 +172,7 @@ fn ciphertext_len(public: &ObjectInfo) -> Result<usize> {
     }
 }
 
-/// `C_DecapsulateKey`.
+/// Recovers the shared secret from a ciphertext with a private key, and returns the secret's handle.
 pub(super) fn decapsulate(
     nodes: &dyn Nodes,
     parsed: ParsedMechanism,
@@ -164,8 +180,8 @@ pub(super) fn decapsulate(
     ciphertext: Blob,
     template: Attributes,
 ) -> Result<Handle> {
-    let mechanism = supporting(parsed, CKF_DECAPSULATE, "decapsulate")?;
-    make(nodes, &[private], template, |template| Request::Decapsulate {
+    let mechanism = require_support(parsed, CKF_DECAPSULATE, "decapsulate")?;
+    create_key(nodes, &[private], template, |template| Request::Decapsulate {
         mechanism,
         private,
         ciphertext,
@@ -173,22 +189,19 @@ pub(super) fn decapsulate(
     })
 }
 
-/// Returns the mechanism if it supports this purpose.
-fn supporting(parsed: ParsedMechanism, purpose: u64, verb: &str) -> Result<Mechanism> {
-    if parsed.spec.purposes.contains(purpose) {
-        Ok(parsed.mechanism)
-    } else {
-        Err(Error::new(ReturnCode::MECHANISM_INVALID, format!("{} can't {verb}", parsed.spec.name)))
-    }
+/// Returns the mechanism if it has `flag`, such as `CKF_WRAP`. `verb` names that use in the error message.
+fn require_support(parsed: ParsedMechanism, flag: u64, verb: &str) -> Result<Mechanism> {
+    check_mechanism_supports(parsed.spec, flag, verb)?;
+    Ok(parsed.mechanism)
 }
 
-/// Creates one key.
-fn make(
+/// Sends a request that creates a single key from `template`, and returns the key's handle.
+fn create_key(
     nodes: &dyn Nodes,
-    uses: &[Handle],
+    used_keys: &[Handle],
     template: Attributes,
     request: impl FnOnce(Attributes) -> Request,
 ) -> Result<Handle> {
-    let info = nodes.create_objects(&[&template.clone()], uses, &request(template))?.into_object()?;
+    let info = nodes.create_objects(&[&template.clone()], used_keys, &request(template))?.into_object()?;
     Ok(info.handle)
 }

@@ -1,86 +1,98 @@
-//! The lengths of results. With these the module answers queries for a length, and notices a small buffer, without a
-//! request. The table of algorithms has the rule for each one ([`ResultLength`]); this file applies it to key, parameters and data.
+//! Computes the lengths of signatures and of cipher output, so that the module can respond to a length query
+//! and detect a small buffer without a request.
+//!
+//! The algorithm table has a rule for each algorithm ([`ResultLength`]). This file applies that rule to the
+//! key, the parameters and the data.
 
 use strongroom_model::algorithm_sizes::{AES_BLOCK, CHACHA20_BLOCK, GENERATED_IV, MAX_DATA_UNIT, SEMIBLOCK};
 use strongroom_model::{
     Algorithm, Mechanism, MechanismType, ObjectInfo, Params, Result, ResultLength, ReturnCode, leniency,
 };
+use strongroom_wire::StreamKind;
 
-/// The longest input for which these calculations can't overflow.
+/// The longest input for which the calculations in this file can't overflow.
 const MAX_LEN: usize = usize::MAX / 4;
 
-/// The direction of a cipher.
+/// The result of [`signature`] for an algorithm whose signatures vary in length.
+pub(super) const VARIABLE_LEN: usize = 0;
+/// The maximum length of a variable-length signature in bytes. It exceeds the signatures of HSS, XMSS and
+/// XMSS^MT (PKCS#11 3.2, sections 6.65 and 6.66).
+pub(super) const MAX_SIGNATURE: usize = 128 * 1024;
+
+/// Whether a cipher encrypts or decrypts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Direction {
     Encrypt,
     Decrypt,
 }
 
-/// The length of a result, as far as it's known before the request.
+/// The length of an output in bytes, as far as it's known before the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OutputLen {
-    /// The maximum.
     pub(super) max: usize,
-    /// True if the result always has the maximum length.
+    /// Whether the output always has `max` bytes. A plaintext with padding may be shorter.
     pub(super) exact: bool,
 }
 
-/// The relation between the lengths of a cipher's input and output.
+/// How the length of a cipher's output follows from the length of its input. All values are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CipherLengths {
-    /// RSA. `overhead` is the length of the padding, 0 for raw RSA.
+    /// RSA. `overhead` is the minimum length of the padding, which is 0 for raw RSA.
     Rsa { modulus: usize, overhead: usize },
-    /// ECB and CBC, with this block size.
+    /// ECB or CBC without padding, with this block size.
     Blocks(usize),
     /// CBC with PKCS#7 padding, with this block size.
     Padded(usize),
-    /// OFB, CFB.
+    /// OFB or CFB, whose output is as long as the input.
     Bytes,
-    /// CTR and ChaCha20, whose counter allows only so many bytes.
+    /// CTR or ChaCha20, whose counter overflows after `max_len` bytes.
     Counted { max_len: u64 },
-    /// CTS and XTS, for at least one block. The cipher keeps at least `held` bytes until more data comes.
+    /// CTS or XTS, which need at least one block. The cipher holds back at least `held` bytes until more data
+    /// arrives.
     Stealing { held: usize },
-    /// GCM.
+    /// GCM, which appends a tag.
     Tagged { tag: usize },
-    /// CCM, whose parameters have the length of the data, and ChaCha20-Poly1305. In both directions, all output comes at the end.
+    /// CCM or ChaCha20-Poly1305, which append a tag and produce all output at the end. CCM's parameters
+    /// declare the plaintext's length.
     Sealed { tag: usize, declared_len: Option<u64> },
-    /// `CKM_CLOUDHSM_AES_GCM`, whose initialisation vector comes before the ciphertext. In one part only.
+    /// `CKM_CLOUDHSM_AES_GCM`, which also puts the IV in front of the ciphertext, and takes only a single
+    /// part.
     Prefixed { tag: usize },
-    /// RFC 3394.
+    /// AES key wrap (RFC 3394).
     KeyWrap,
-    /// RFC 3394 after PKCS#7 padding.
+    /// AES key wrap (RFC 3394) of data with PKCS#7 padding.
     KeyWrapPkcs7,
-    /// RFC 5649.
+    /// AES key wrap with padding (RFC 5649).
     KeyWrapPad,
 }
 
-/// Returns the length of a signature in bytes.
+/// Returns the length of a signature in bytes, or [`VARIABLE_LEN`].
 ///
 /// # Errors
 ///
-/// `CKR_MECHANISM_INVALID` for an algorithm without signatures.
+/// `CKR_MECHANISM_INVALID` for an algorithm that doesn't sign.
 pub(super) fn signature(algorithm: Algorithm, key: &ObjectInfo) -> Result<usize> {
-    let bytes = (key.size as usize).div_ceil(8);
     match algorithm.result_length() {
-        Some(ResultLength::Modulus | ResultLength::RsaBlock { .. }) => Ok(bytes),
-        Some(ResultLength::TwiceOrder) => Ok(2 * bytes),
+        Some(ResultLength::Modulus | ResultLength::RsaBlock { .. }) => Ok(key_len(key)),
+        Some(ResultLength::TwiceOrder) => Ok(2 * key_len(key)),
         Some(ResultLength::TwiceSubprime) => Ok(2 * usize::from(key.subprime_bits).div_ceil(8)),
         Some(ResultLength::PointAndScalar) => Ok(2 * (key.size as usize / 8 + 1)),
-        Some(ResultLength::OfSet(lengths)) => of_set(lengths, key),
-        Some(ResultLength::Variable) => Ok(ANY),
+        Some(ResultLength::OfSet(lengths)) => len_for_parameter_set(lengths, key),
+        Some(ResultLength::Variable) => Ok(VARIABLE_LEN),
         _ => Err(ReturnCode::MECHANISM_INVALID.into()),
     }
 }
 
-/// Stands for signatures of variable length.
-pub(super) const ANY: usize = 0;
-/// The longest such signature in bytes: longer than those of HSS, XMSS and XMSS^MT (PKCS#11 3.2, sections 6.65 and 6.66).
-pub(super) const MAX_SIGNATURE: usize = 128 * 1024;
+/// Returns the length of an RSA key's modulus, or of an EC key's order, in bytes.
+pub(super) fn key_len(key: &ObjectInfo) -> usize {
+    (key.size as usize).div_ceil(8)
+}
 
-/// Returns the length for a key's parameter set. The key's size is the number of the set, and the first set has number 1.
-fn of_set(lengths: &[usize], key: &ObjectInfo) -> Result<usize> {
-    let set = (key.size as usize).checked_sub(1).and_then(|at| lengths.get(at));
-    set.copied().ok_or_else(|| ReturnCode::KEY_TYPE_INCONSISTENT.into())
+/// Looks up the length for a key's parameter set. For such a key, `size` is the number of the set, counted
+/// from 1.
+fn len_for_parameter_set(lengths: &[usize], key: &ObjectInfo) -> Result<usize> {
+    let len = (key.size as usize).checked_sub(1).and_then(|index| lengths.get(index));
+    len.copied().ok_or_else(|| ReturnCode::KEY_TYPE_INCONSISTENT.into())
 }
 
 impl OutputLen {
@@ -94,24 +106,32 @@ impl OutputLen {
 }
 
 impl Direction {
-    /// Returns the error for input of a wrong length.
+    /// Returns the error code for input whose length the cipher doesn't support.
     pub(super) fn length_error(self) -> ReturnCode {
         match self {
             Self::Encrypt => ReturnCode::DATA_LEN_RANGE,
             Self::Decrypt => ReturnCode::ENCRYPTED_DATA_LEN_RANGE,
         }
     }
+
+    pub(super) fn stream_kind(self) -> StreamKind {
+        match self {
+            Self::Encrypt => StreamKind::Encrypt,
+            Self::Decrypt => StreamKind::Decrypt,
+        }
+    }
 }
 
 impl CipherLengths {
-    /// Returns the relation for a mechanism and a key.
+    /// Determines the rule for a mechanism with its parameters and its key.
     ///
     /// # Errors
     ///
-    /// `CKR_MECHANISM_INVALID` for a mechanism without encryption.
+    /// `CKR_MECHANISM_INVALID` for a mechanism that doesn't encrypt.
     pub(super) fn new(mechanism: &Mechanism, algorithm: Algorithm, key: &ObjectInfo) -> Result<Self> {
-        let modulus = (key.size as usize).div_ceil(8);
+        let modulus = key_len(key);
         let rule = algorithm.result_length().ok_or(ReturnCode::MECHANISM_INVALID)?;
+
         match (rule, &mechanism.params) {
             (ResultLength::RsaBlock { overhead }, _) => Ok(Self::Rsa { modulus, overhead }),
             (ResultLength::RsaOaep, Params::Oaep { hash, .. }) => {
@@ -121,13 +141,13 @@ impl CipherLengths {
             (ResultLength::Padded(block), _) => Ok(Self::Padded(block)),
             (ResultLength::Bytes, _) => Ok(Self::Bytes),
             (ResultLength::Ctr, Params::Ctr { bits, block }) => {
-                let last = u128::MAX.checked_shr(128 - u32::from(*bits)).unwrap_or(0);
-                Ok(Self::counted(last, u128::from_be_bytes(*block) & last, AES_BLOCK))
+                let max_counter = u128::MAX.checked_shr(128 - u32::from(*bits)).unwrap_or(0);
+                Ok(Self::counted(u128::from_be_bytes(*block) & max_counter, max_counter, AES_BLOCK))
             }
             (ResultLength::ChaCha20, Params::ChaCha20 { counter, nonce }) => {
-                // RFC 8439: a nonce of 96 bits has a counter of 32.
-                let last = if nonce.len() == 12 { u64::from(u32::MAX) } else { u64::MAX };
-                Ok(Self::counted(last.into(), (*counter).into(), CHACHA20_BLOCK))
+                // With a 96-bit nonce, the counter has 32 bits (RFC 8439).
+                let max_counter = if nonce.len() == 12 { u64::from(u32::MAX) } else { u64::MAX };
+                Ok(Self::counted((*counter).into(), max_counter.into(), CHACHA20_BLOCK))
             }
             (ResultLength::Stealing { held }, _) => Ok(Self::Stealing { held }),
             (ResultLength::Ccm, Params::Ccm { mac_len, data_len, .. }) => {
@@ -146,13 +166,13 @@ impl CipherLengths {
         }
     }
 
-    /// Returns the relation for a counter that begins with `first` and ends with `last`.
-    fn counted(last: u128, first: u128, block: usize) -> Self {
-        let blocks = last.saturating_sub(first).saturating_add(1);
-        Self::Counted { max_len: u64::try_from(blocks.saturating_mul(block as u128)).unwrap_or(u64::MAX) }
+    /// Returns the rule for a block counter that starts at `first_counter` and must not exceed `max_counter`.
+    fn counted(first_counter: u128, max_counter: u128, block_len: usize) -> Self {
+        let blocks = max_counter.saturating_sub(first_counter).saturating_add(1);
+        Self::Counted { max_len: u64::try_from(blocks.saturating_mul(block_len as u128)).unwrap_or(u64::MAX) }
     }
 
-    /// Reports whether all output comes after the last part.
+    /// Returns whether the cipher holds back all output until after the last part.
     pub(super) fn holds_back(self, direction: Direction) -> bool {
         match self {
             Self::Rsa { .. } | Self::KeyWrap | Self::KeyWrapPkcs7 | Self::KeyWrapPad => true,
@@ -163,125 +183,145 @@ impl CipherLengths {
         }
     }
 
-    /// Returns whether the end of a multi-part message has neither output nor a tag or padding to check.
+    /// Returns whether a multi-part message can end without using the key, because its end has no output and
+    /// no tag or padding to check.
     pub(super) fn ends_without_key(self) -> bool {
         matches!(self, Self::Blocks(_) | Self::Bytes | Self::Counted { .. })
     }
 
-    /// Reports whether a node accepts the data in parts.
-    pub(super) fn streams(self) -> bool {
-        let whole = matches!(self, Self::Rsa { .. } | Self::KeyWrap | Self::KeyWrapPkcs7 | Self::KeyWrapPad);
-        !whole && !self.is_single_part()
+    /// Returns whether a node accepts the data as a stream of several requests.
+    pub(super) fn can_stream(self) -> bool {
+        let needs_whole_message =
+            matches!(self, Self::Rsa { .. } | Self::KeyWrap | Self::KeyWrapPkcs7 | Self::KeyWrapPad);
+        !needs_whole_message && !self.is_single_part()
     }
 
-    /// Reports whether the module rejects data in parts, as AWS CloudHSM's library does for `CKM_CLOUDHSM_AES_GCM`.
+    /// Returns whether the module rejects multi-part calls, as AWS's library does for `CKM_CLOUDHSM_AES_GCM`.
     pub(super) fn is_single_part(self) -> bool {
         matches!(self, Self::Prefixed { .. })
     }
 
-    /// Returns the length of the result for `len` bytes in one part.
+    /// Returns the length of the output for a whole message of `len` bytes.
     ///
     /// # Errors
     ///
     /// `CKR_DATA_LEN_RANGE` or `CKR_ENCRYPTED_DATA_LEN_RANGE` if the cipher doesn't support that length.
     pub(super) fn single_part_len(self, direction: Direction, len: usize) -> Result<OutputLen> {
-        let refusal = direction.length_error();
-        if len > MAX_LEN {
-            return Err(refusal.into());
+        match direction {
+            Direction::Encrypt if len <= MAX_LEN && self.can_encrypt(len) => {
+                Ok(OutputLen::exactly(self.ciphertext_len(len)))
+            }
+            Direction::Decrypt if len <= MAX_LEN && self.can_decrypt(len) => Ok(self.plaintext_len(len)),
+            _ => Err(direction.length_error().into()),
         }
-        let size = match (self, direction) {
-            (Self::Rsa { modulus, overhead }, Direction::Encrypt) => {
-                (len + overhead <= modulus).then_some(OutputLen::exactly(modulus))
+    }
+
+    /// Returns whether the cipher can encrypt a plaintext of `len` bytes.
+    fn can_encrypt(self, len: usize) -> bool {
+        match self {
+            Self::Rsa { modulus, overhead } => len + overhead <= modulus,
+            Self::Blocks(block) => len.is_multiple_of(block),
+            // Only XTS holds back exactly one block, and it limits the length of a data unit.
+            Self::Stealing { held: AES_BLOCK } => (AES_BLOCK..=MAX_DATA_UNIT).contains(&len),
+            Self::Stealing { .. } => len >= AES_BLOCK,
+            Self::Counted { max_len } => len as u64 <= max_len,
+            Self::Sealed { declared_len, .. } => declared_len.is_none_or(|declared| declared == len as u64),
+            Self::KeyWrap => len >= 2 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK),
+            Self::KeyWrapPkcs7 => len >= SEMIBLOCK,
+            Self::KeyWrapPad => len > 0,
+            Self::Padded(_) | Self::Bytes | Self::Tagged { .. } | Self::Prefixed { .. } => true,
+        }
+    }
+
+    /// Returns whether a valid ciphertext can have `len` bytes.
+    fn can_decrypt(self, len: usize) -> bool {
+        match self {
+            Self::Rsa { modulus, .. } => len == modulus,
+            Self::Blocks(_) | Self::Bytes | Self::Counted { .. } | Self::Stealing { .. } => {
+                self.can_encrypt(len)
             }
-            (Self::Rsa { modulus, overhead: 0 }, Direction::Decrypt) => {
-                (len == modulus).then_some(OutputLen::exactly(modulus))
+            Self::Padded(block) => len > 0 && len.is_multiple_of(block),
+            Self::Tagged { tag } | Self::Sealed { tag, .. } => len >= tag && self.can_encrypt(len - tag),
+            Self::Prefixed { tag } => len >= GENERATED_IV + tag,
+            Self::KeyWrap | Self::KeyWrapPkcs7 => len >= 3 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK),
+            Self::KeyWrapPad => len >= 2 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK),
+        }
+    }
+
+    /// Returns the length of the ciphertext for a plaintext that [`Self::can_encrypt`] accepts.
+    fn ciphertext_len(self, len: usize) -> usize {
+        match self {
+            Self::Rsa { modulus, .. } => modulus,
+            Self::Blocks(_) | Self::Bytes | Self::Counted { .. } | Self::Stealing { .. } => len,
+            Self::Padded(block) => (len / block + 1) * block,
+            Self::Tagged { tag } | Self::Sealed { tag, .. } => len + tag,
+            Self::Prefixed { tag } => GENERATED_IV + len + tag,
+            Self::KeyWrap => len + SEMIBLOCK,
+            Self::KeyWrapPkcs7 => (len / SEMIBLOCK + 2) * SEMIBLOCK,
+            Self::KeyWrapPad => len.next_multiple_of(SEMIBLOCK) + SEMIBLOCK,
+        }
+    }
+
+    /// Returns the length of the plaintext for a ciphertext that [`Self::can_decrypt`] accepts.
+    fn plaintext_len(self, len: usize) -> OutputLen {
+        match self {
+            Self::Rsa { modulus, overhead: 0 } => OutputLen::exactly(modulus),
+            Self::Rsa { modulus, overhead } => OutputLen::at_most(modulus.saturating_sub(overhead)),
+            Self::Blocks(_) | Self::Bytes | Self::Counted { .. } | Self::Stealing { .. } => {
+                OutputLen::exactly(len)
             }
-            (Self::Rsa { modulus, overhead }, Direction::Decrypt) => {
-                (len == modulus).then_some(OutputLen::at_most(modulus.saturating_sub(overhead)))
+            Self::Padded(_) => OutputLen::at_most(len),
+            Self::Tagged { tag } | Self::Sealed { tag, .. } => OutputLen::exactly(len - tag),
+            Self::Prefixed { tag } => OutputLen::exactly(len - GENERATED_IV - tag),
+            Self::KeyWrap => OutputLen::exactly(len - SEMIBLOCK),
+            Self::KeyWrapPkcs7 | Self::KeyWrapPad => OutputLen::at_most(len - SEMIBLOCK),
+        }
+    }
+
+    /// Returns the length of the output for a part of `len` bytes, after earlier parts of `previous_len`
+    /// bytes.
+    pub(super) fn update_len(self, direction: Direction, previous_len: u64, len: usize) -> usize {
+        let before = self.streamed_output_len(direction, previous_len);
+        let after = self.streamed_output_len(direction, previous_len.saturating_add(len as u64));
+        usize::try_from(after - before).unwrap_or(usize::MAX)
+    }
+
+    /// Returns how much output a multi-part operation has produced after `total` bytes of input.
+    fn streamed_output_len(self, direction: Direction, total: u64) -> u64 {
+        match (self, direction) {
+            // In SoftHSM mode, a complete block is released as soon as one more byte follows it.
+            (Self::Padded(block), Direction::Decrypt) if leniency::is_enabled() => {
+                whole_blocks(total.saturating_sub(1), block)
             }
-            (Self::Blocks(block), _) => len.is_multiple_of(block).then_some(OutputLen::exactly(len)),
-            (Self::Padded(block), Direction::Encrypt) => Some(OutputLen::exactly((len / block + 1) * block)),
+            // The last complete block may contain the padding, so it's held back until the end.
             (Self::Padded(block), Direction::Decrypt) => {
-                (len > 0 && len.is_multiple_of(block)).then_some(OutputLen::at_most(len))
+                whole_blocks(total, block).saturating_sub(block as u64)
             }
-            (Self::Stealing { held: AES_BLOCK }, _) => {
-                (AES_BLOCK..=MAX_DATA_UNIT).contains(&len).then_some(OutputLen::exactly(len))
+            (Self::Padded(block), Direction::Encrypt) | (Self::Blocks(block), _) => {
+                whole_blocks(total, block)
             }
-            (Self::Stealing { .. }, _) => (len >= AES_BLOCK).then_some(OutputLen::exactly(len)),
-            (Self::Bytes, _) => Some(OutputLen::exactly(len)),
-            (Self::Counted { max_len }, _) => (len as u64 <= max_len).then_some(OutputLen::exactly(len)),
-            (Self::Tagged { tag }, Direction::Encrypt) => Some(OutputLen::exactly(len + tag)),
-            (Self::Tagged { tag }, Direction::Decrypt) => len.checked_sub(tag).map(OutputLen::exactly),
-            (Self::Sealed { tag, declared_len }, _) => {
-                let data = if direction == Direction::Encrypt { Some(len) } else { len.checked_sub(tag) };
-                let data =
-                    data.filter(|data| declared_len.is_none_or(|declared_len| declared_len == *data as u64));
-                data.map(|data| {
-                    OutputLen::exactly(if direction == Direction::Encrypt { len + tag } else { data })
-                })
-            }
-            (Self::Prefixed { tag }, Direction::Encrypt) => {
-                Some(OutputLen::exactly(GENERATED_IV + len + tag))
-            }
-            (Self::Prefixed { tag }, Direction::Decrypt) => {
-                len.checked_sub(GENERATED_IV + tag).map(OutputLen::exactly)
-            }
-            (Self::KeyWrapPkcs7, Direction::Encrypt) => {
-                (len >= SEMIBLOCK).then_some(OutputLen::exactly((len / SEMIBLOCK + 2) * SEMIBLOCK))
-            }
-            (Self::KeyWrapPkcs7, Direction::Decrypt) => (len >= 3 * SEMIBLOCK
-                && len.is_multiple_of(SEMIBLOCK))
-            .then_some(OutputLen::at_most(len.saturating_sub(SEMIBLOCK))),
-            (Self::KeyWrap, Direction::Encrypt) => (len >= 2 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK))
-                .then_some(OutputLen::exactly(len + SEMIBLOCK)),
-            (Self::KeyWrap, Direction::Decrypt) => (len >= 3 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK))
-                .then_some(OutputLen::exactly(len.saturating_sub(SEMIBLOCK))),
-            (Self::KeyWrapPad, Direction::Encrypt) => {
-                (len > 0).then_some(OutputLen::exactly(len.next_multiple_of(SEMIBLOCK) + SEMIBLOCK))
-            }
-            (Self::KeyWrapPad, Direction::Decrypt) => (len >= 2 * SEMIBLOCK && len.is_multiple_of(SEMIBLOCK))
-                .then_some(OutputLen::at_most(len.saturating_sub(SEMIBLOCK))),
-        };
-        size.ok_or_else(|| refusal.into())
+            (Self::Stealing { held }, _) => whole_blocks(total.saturating_sub(held as u64), AES_BLOCK),
+            (Self::Bytes | Self::Counted { .. }, _) | (Self::Tagged { .. }, Direction::Encrypt) => total,
+            _ => 0,
+        }
     }
 
-    /// Returns the length of a multi-part operation's output for the next `len` bytes, after `before` bytes.
-    pub(super) fn update_len(self, direction: Direction, before: u64, len: usize) -> usize {
-        let out = |total: u64| {
-            match (self, direction) {
-                (Self::Padded(block), Direction::Decrypt) if leniency::is_enabled() => {
-                    total.saturating_sub(1) / block as u64 * block as u64
-                }
-                // The last complete block may have the padding, so it stays until the end.
-                (Self::Padded(block), Direction::Decrypt) => {
-                    (total / block as u64).saturating_sub(1) * block as u64
-                }
-                (Self::Padded(block), Direction::Encrypt) | (Self::Blocks(block), _) => {
-                    total / block as u64 * block as u64
-                }
-                (Self::Stealing { held }, _) => {
-                    total.saturating_sub(held as u64) / AES_BLOCK as u64 * AES_BLOCK as u64
-                }
-                (Self::Bytes | Self::Counted { .. }, _) | (Self::Tagged { .. }, Direction::Encrypt) => total,
-                _ => 0,
-            }
-        };
-        let more = out(before.saturating_add(len as u64)) - out(before);
-        usize::try_from(more).unwrap_or(usize::MAX)
-    }
-
-    /// Returns the length of a multi-part operation's output at its end, after `total` bytes.
+    /// Returns the length of the output at the end of a multi-part operation whose parts had `total` bytes.
     ///
     /// # Errors
     ///
-    /// As [`Self::single_part_len`].
+    /// `CKR_DATA_LEN_RANGE` or `CKR_ENCRYPTED_DATA_LEN_RANGE` if the cipher doesn't support that length.
     pub(super) fn final_len(self, direction: Direction, total: u64) -> Result<OutputLen> {
-        let refusal = direction.length_error();
-        let total = usize::try_from(total).map_err(|_| refusal)?;
+        let total = usize::try_from(total).map_err(|_| direction.length_error())?;
         let whole = self.single_part_len(direction, total)?;
-        let given = self.update_len(direction, 0, total);
-        Ok(OutputLen { max: whole.max.saturating_sub(given), exact: whole.exact })
+        let already_returned = self.update_len(direction, 0, total);
+        Ok(OutputLen { max: whole.max.saturating_sub(already_returned), exact: whole.exact })
     }
+}
+
+/// Rounds `len` down to a multiple of the block size.
+fn whole_blocks(len: u64, block_len: usize) -> u64 {
+    len - len % block_len as u64
 }
 
 #[cfg(test)]

@@ -1,43 +1,47 @@
-//! Encryption and decryption of several messages with one key: PKCS#11 3.2, sections 5.9 and 5.11. Each message has
+//! Encrypts or decrypts several messages with one key (PKCS#11 3.2, sections 5.9 and 5.11). Each message has
 //! its own nonce, associated data and tag.
 
 use strongroom_model::{Algorithm, Blob, Error, Handle, Mechanism, Result, ReturnCode};
 
 use super::checked_key::CheckedKey;
-use super::cipher::{CipherOperation, kind};
+use super::cipher::CipherOperation;
 use super::lengths::Direction;
-use super::nonces::Nonces;
-use super::{ActiveOperation, Nodes, OperationInfo, Progress};
+use super::nonces::NonceGenerator;
+use super::{
+    ActiveOperation, Nodes, OperationInfo, Progress, check_no_current_message, end_message_if_done, terminate,
+};
 use crate::abi::params::message::{Aead, MessageParams, invalid_params};
 use crate::abi::params::{MAX_AAD, ParsedMechanism};
 use crate::abi::{InBytes, OutBytes, ParamBlock, RawMechanism};
 
-/// The encryption or decryption of several messages with one key.
+/// An active message-based operation that encrypts or decrypts with one key and an AEAD cipher.
 #[derive(Clone)]
 pub(crate) struct MessageCipher {
     direction: Direction,
     checked_key: CheckedKey,
     algorithm: Algorithm,
     aead: Aead,
-    nonces: Nonces,
-    /// The current message, if it comes in parts.
-    current: Option<Current>,
+    nonces: NonceGenerator,
+    /// The multi-part message that is in progress.
+    current: Option<PartialMessage>,
 }
 
-/// A message that comes in parts.
+/// A multi-part message whose last part hasn't arrived yet.
 #[derive(Clone)]
-struct Current {
-    ciphering: CipherOperation,
+struct PartialMessage {
+    cipher: CipherOperation,
+    /// The tag's length as the application has stated it at the start of the message.
     tag_len: usize,
 }
 
 impl MessageCipher {
-    /// `C_MessageEncryptInit` and `C_MessageDecryptInit`. Each message has its own parameters, so those of the
-    /// mechanism are ignored.
+    /// Starts the operation for `C_MessageEncryptInit` or `C_MessageDecryptInit`. The mechanism's parameters
+    /// are ignored, because each message has its own.
     ///
     /// # Errors
     ///
-    /// Those of [`CheckedKey::new`]; `CKR_MECHANISM_INVALID` for a mechanism without parameters for each message.
+    /// `CKR_MECHANISM_INVALID` for a mechanism that isn't an AEAD cipher, and the errors of
+    /// [`CheckedKey::new`].
     pub(crate) fn new(
         nodes: &dyn Nodes,
         direction: Direction,
@@ -47,12 +51,13 @@ impl MessageCipher {
         let aead = mechanism.aead()?;
         let spec = mechanism.kind().spec().ok_or(ReturnCode::MECHANISM_INVALID)?;
         let parsed = ParsedMechanism { mechanism: Mechanism::plain(spec.kind), spec };
-        let checked_key = CheckedKey::new(nodes, kind(direction), parsed, key)?;
+        let checked_key = CheckedKey::new(nodes, direction.stream_kind(), parsed, key)?;
+
         let algorithm = spec.algorithm;
-        Ok(Self { direction, checked_key, algorithm, aead, nonces: Nonces::default(), current: None })
+        Ok(Self { direction, checked_key, algorithm, aead, nonces: NonceGenerator::default(), current: None })
     }
 
-    /// `C_EncryptMessage` and `C_DecryptMessage`.
+    /// Implements `C_EncryptMessage` and `C_DecryptMessage`.
     pub(crate) fn single_part(
         &mut self,
         nodes: &dyn Nodes,
@@ -60,91 +65,93 @@ impl MessageCipher {
         [associated, data]: [InBytes<'_>; 2],
         out: &OutBytes,
     ) -> Result<Progress> {
-        self.check_no_message()?;
+        check_no_current_message(self.current.as_ref())?;
         let message = MessageParams::read(self.aead, parameter)?;
         if self.direction == Direction::Encrypt {
             message.check_generator()?;
         }
-        let (associated, data) = (associated.bytes_at_most(MAX_AAD)?, data.bytes()?);
+
+        let associated = associated.bytes_at_most(MAX_AAD)?;
+        let data = data.bytes()?;
         if !out.negotiate_len(data.len())? {
             return Ok(Progress::Continues);
         }
+
+        let nonce = self.next_nonce(nodes, &message)?;
         match self.direction {
             Direction::Encrypt => {
-                let nonce = self.nonces.next(nodes, &message)?;
-                let mut cipher = self.cipher(&message, nonce.clone(), associated, data.len() as u64)?;
-                let sealed = cipher.run(nodes, data)?;
+                let mut cipher = self.new_cipher(&message, nonce.clone(), associated, data.len() as u64)?;
+                let output = cipher.process_message(nodes, data)?;
                 message.put_nonce(&nonce)?;
-                seal(&message, &sealed, out)?;
+                put_ciphertext_and_tag(&message, &output, out)?;
             }
             Direction::Decrypt => {
-                let mut cipher = self.cipher(&message, message.nonce()?, associated, data.len() as u64)?;
-                let mut sealed = Blob::from(data);
-                sealed.extend(&message.tag()?);
-                out.fill(&cipher.run(nodes, &sealed).map_err(wrong_tag)?)?;
+                let mut cipher = self.new_cipher(&message, nonce, associated, data.len() as u64)?;
+                let input = append_tag(data, &message)?;
+                out.fill(&cipher.process_message(nodes, &input).map_err(to_aead_error)?)?;
             }
         }
         Ok(Progress::Continues)
     }
 
-    /// `C_EncryptMessageBegin` and `C_DecryptMessageBegin`.
-    pub(crate) fn begin(
+    /// Implements `C_EncryptMessageBegin` and `C_DecryptMessageBegin`.
+    pub(crate) fn start_message(
         &mut self,
         nodes: &dyn Nodes,
         parameter: ParamBlock,
         associated: InBytes<'_>,
     ) -> Result<Progress> {
-        self.check_no_message()?;
+        check_no_current_message(self.current.as_ref())?;
         let message = MessageParams::read(self.aead, parameter)?;
         let associated = associated.bytes_at_most(MAX_AAD)?;
-        let nonce = match self.direction {
-            Direction::Encrypt => self.nonces.next(nodes, &message)?,
-            Direction::Decrypt => message.nonce()?,
-        };
-        let ciphering = self.cipher(&message, nonce.clone(), associated, message.declared_len())?;
+
+        let nonce = self.next_nonce(nodes, &message)?;
+        let cipher = self.new_cipher(&message, nonce.clone(), associated, message.declared_len())?;
         if self.direction == Direction::Encrypt {
             message.put_nonce(&nonce)?;
         }
-        self.current = Some(Current { ciphering, tag_len: message.tag_len() });
+
+        self.current = Some(PartialMessage { cipher, tag_len: message.tag_len() });
         Ok(Progress::Continues)
     }
 
-    /// `C_EncryptMessageNext` and `C_DecryptMessageNext`. An error ends this message only.
-    pub(crate) fn next(
+    /// Implements `C_EncryptMessageNext` and `C_DecryptMessageNext`. An error drops only the current message.
+    pub(crate) fn update(
         &mut self,
         nodes: &dyn Nodes,
         parameter: ParamBlock,
         data: InBytes<'_>,
         out: &OutBytes,
-        last: bool,
+        is_last: bool,
     ) -> Result<Progress> {
-        let (direction, aead) = (self.direction, self.aead);
         let current = self.current.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
-        let result = match (direction, last) {
-            (_, false) => current.ciphering.update(nodes, data, out),
-            (Direction::Encrypt, true) => current.seal(nodes, aead, parameter, data, out),
-            (Direction::Decrypt, true) => current.open(nodes, aead, parameter, data, out),
+
+        let result = if !is_last {
+            current.cipher.update(nodes, data, out)
+        } else if self.direction == Direction::Encrypt {
+            current.encrypt_last_part(nodes, self.aead, parameter, data, out)
+        } else {
+            current.decrypt_last_part(nodes, self.aead, parameter, data, out)
         };
-        super::end_message(&mut self.current, nodes, result)
+        end_message_if_done(&mut self.current, nodes, result)
     }
 
-    /// `C_MessageEncryptFinal` and `C_MessageDecryptFinal`.
+    /// Implements `C_MessageEncryptFinal` and `C_MessageDecryptFinal`.
     pub(crate) fn finalize(&mut self) -> Result<Progress> {
-        self.check_no_message().map(|()| Progress::Finished)
+        check_no_current_message(self.current.as_ref())?;
+        Ok(Progress::Finished)
     }
 
-    fn check_no_message(&self) -> Result<()> {
-        match self.current {
-            None => Ok(()),
-            Some(_) => Err(Error::new(
-                ReturnCode::OPERATION_ACTIVE,
-                "another message is incomplete; send its last part first",
-            )),
+    /// Returns the nonce for a new message. Only encryption can generate a nonce.
+    fn next_nonce(&mut self, nodes: &dyn Nodes, message: &MessageParams) -> Result<Blob> {
+        match self.direction {
+            Direction::Encrypt => self.nonces.next(nodes, message),
+            Direction::Decrypt => message.nonce(),
         }
     }
 
-    /// Returns the cipher for one message of `len` bytes.
-    fn cipher(
+    /// Creates the cipher operation for one message of `len` bytes.
+    fn new_cipher(
         &self,
         message: &MessageParams,
         nonce: Blob,
@@ -154,13 +161,12 @@ impl MessageCipher {
         let params = message.to_params(nonce, associated, len);
         let mechanism = Mechanism { kind: self.checked_key.mechanism.kind, params };
         let checked_key = CheckedKey { key: self.checked_key.key.clone(), mechanism };
-        CipherOperation::with(self.direction, checked_key, self.algorithm)
+        CipherOperation::with_checked_key(self.direction, checked_key, self.algorithm)
     }
 }
 
-impl Current {
-    /// Encrypts the last part of a message.
-    fn seal(
+impl PartialMessage {
+    fn encrypt_last_part(
         &mut self,
         nodes: &dyn Nodes,
         aead: Aead,
@@ -168,18 +174,19 @@ impl Current {
         data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Progress> {
-        let message = self.params(aead, parameter)?;
+        let message = self.read_params(aead, parameter)?;
         let data = data.bytes()?;
-        if !out.negotiate_len(self.ciphering.size_of_next(data.len(), true)?.saturating_sub(self.tag_len))? {
+        let len_without_tag = self.cipher.remaining_output_len(data.len())?.saturating_sub(self.tag_len);
+        if !out.negotiate_len(len_without_tag)? {
             return Ok(Progress::Continues);
         }
-        let sealed = self.rest(nodes, data)?;
-        seal(&message, &sealed, out)?;
+
+        let output = self.finish(nodes, data)?;
+        put_ciphertext_and_tag(&message, &output, out)?;
         Ok(Progress::Finished)
     }
 
-    /// Decrypts the last part of a message.
-    fn open(
+    fn decrypt_last_part(
         &mut self,
         nodes: &dyn Nodes,
         aead: Aead,
@@ -187,34 +194,36 @@ impl Current {
         data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Progress> {
-        let message = self.params(aead, parameter)?;
+        let message = self.read_params(aead, parameter)?;
         let data = data.bytes()?;
-        if !out.negotiate_len(self.ciphering.size_of_next(data.len() + self.tag_len, true)?)? {
+        if !out.negotiate_len(self.cipher.remaining_output_len(data.len() + self.tag_len)?)? {
             return Ok(Progress::Continues);
         }
-        let mut sealed = Blob::from(data);
-        sealed.extend(&message.tag()?);
-        out.fill(&self.rest(nodes, &sealed).map_err(wrong_tag)?)?;
+
+        let input = append_tag(data, &message)?;
+        out.fill(&self.finish(nodes, &input).map_err(to_aead_error)?)?;
         Ok(Progress::Finished)
     }
 
-    fn params(&self, aead: Aead, parameter: ParamBlock) -> Result<MessageParams> {
+    /// Reads the parameters of the last part, whose tag must have the same length as at the start of the
+    /// message.
+    fn read_params(&self, aead: Aead, parameter: ParamBlock) -> Result<MessageParams> {
         let message = MessageParams::read(aead, parameter)?;
-        if message.tag_len() == self.tag_len {
-            Ok(message)
-        } else {
-            Err(invalid_params("needs the same tag length for all parts of a message"))
+        if message.tag_len() != self.tag_len {
+            return Err(invalid_params("needs the same tag length for all parts of a message"));
         }
+        Ok(message)
     }
 
-    /// Processes the last part and returns the rest of the output.
-    fn rest(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
-        if self.ciphering.is_fresh() {
-            return self.ciphering.run(nodes, data);
+    /// Processes the last part, and returns the rest of the output.
+    fn finish(&mut self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
+        if self.cipher.has_no_data() {
+            return self.cipher.process_message(nodes, data);
         }
-        let mut result = self.ciphering.feed(nodes, data)?;
-        result.extend(&self.ciphering.finish(nodes)?);
-        Ok(result)
+
+        let mut output = self.cipher.feed(nodes, data)?;
+        output.extend(&self.cipher.finish(nodes)?);
+        Ok(output)
     }
 }
 
@@ -224,39 +233,46 @@ impl ActiveOperation for MessageCipher {
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
-        if let Some(mut current) = self.current.take() {
-            current.ciphering.abandon(nodes);
-        }
+        terminate(&mut self.current, nodes);
     }
 
-    /// Encryption can't continue in a forked child: both processes would use the same nonces.
+    /// Encryption can't continue in a forked child, because parent and child would use the same nonces.
     fn survives_fork(&self) -> bool {
-        let rest_survives = self.current.as_ref().is_none_or(|current| current.ciphering.survives_fork());
-        self.direction == Direction::Decrypt && rest_survives
+        let message_survives = self.current.as_ref().is_none_or(|current| current.cipher.survives_fork());
+        self.direction == Direction::Decrypt && message_survives
     }
 }
 
-impl ActiveOperation for Current {
+impl ActiveOperation for PartialMessage {
     fn info(&self) -> OperationInfo {
-        self.ciphering.info()
+        self.cipher.info()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
-        self.ciphering.abandon(nodes);
+        self.cipher.abandon(nodes);
     }
 }
 
-/// Writes a ciphertext, and the tag after it.
-pub(super) fn seal(message: &MessageParams, sealed: &[u8], out: &OutBytes) -> Result<()> {
-    let (ciphertext, tag) = sealed
-        .split_at_checked(sealed.len().wrapping_sub(message.tag_len()))
-        .ok_or(ReturnCode::DEVICE_ERROR)?;
+/// Splits a node's output into the ciphertext, which goes to `out`, and the tag, which goes to the
+/// parameters.
+pub(super) fn put_ciphertext_and_tag(message: &MessageParams, output: &[u8], out: &OutBytes) -> Result<()> {
+    let ciphertext_len = output.len().checked_sub(message.tag_len()).ok_or(ReturnCode::DEVICE_ERROR)?;
+    let (ciphertext, tag) = output.split_at(ciphertext_len);
+
     message.put_tag(tag)?;
     out.fill(ciphertext)
 }
 
-/// Converts the error for a wrong tag: the functions for messages have their own code.
-fn wrong_tag(error: Error) -> Error {
+/// Returns a ciphertext followed by the tag from the parameters, which is the form that a node decrypts.
+pub(super) fn append_tag(ciphertext: &[u8], message: &MessageParams) -> Result<Blob> {
+    let mut input = Blob::from(ciphertext);
+    input.extend(&message.tag()?);
+    Ok(input)
+}
+
+/// Converts a node's error for a wrong tag to `CKR_AEAD_DECRYPT_FAILED`, which the message-based functions
+/// return.
+fn to_aead_error(error: Error) -> Error {
     match error.code {
         ReturnCode::ENCRYPTED_DATA_INVALID => Error { code: ReturnCode::AEAD_DECRYPT_FAILED, ..error },
         _ => error,

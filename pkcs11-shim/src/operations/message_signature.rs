@@ -1,38 +1,40 @@
-//! Signatures of several messages with one key: PKCS#11 3.2, sections 5.14 and 5.16.
+//! Signs or verifies several messages with one key (PKCS#11 3.2, sections 5.14 and 5.16).
 
 use strongroom_model::{Error, Handle, Result, ReturnCode};
 use strongroom_wire::StreamKind;
 
 use super::signature::SignatureOperation;
-use super::{ActiveOperation, Nodes, OperationInfo, Progress};
+use super::{
+    ActiveOperation, Nodes, OperationInfo, Progress, check_no_current_message, end_message_if_done, terminate,
+};
 use crate::abi::params::ParsedMechanism;
 use crate::abi::{InBytes, OutBytes, ParamBlock};
 
-/// The creation or verification of several signatures with one key and mechanism.
+/// An active message-based operation that creates or verifies signatures with one key and mechanism.
 #[derive(Clone)]
 pub(crate) struct MessageSigner {
-    /// The state at the beginning of each message.
-    fresh: SignatureOperation,
-    /// The current message, if it comes in parts.
+    /// An operation without data, which is cloned for each message.
+    prototype: SignatureOperation,
+    /// The multi-part message that is in progress.
     current: Option<SignatureOperation>,
 }
 
 impl MessageSigner {
-    /// `C_MessageSignInit` and `C_MessageVerifyInit`.
+    /// Starts the operation for `C_MessageSignInit` or `C_MessageVerifyInit`.
     ///
     /// # Errors
     ///
-    /// Those of [`SignatureOperation::new`].
+    /// Fails if the key can't be used with the mechanism; see [`SignatureOperation::new`].
     pub(crate) fn new(
         nodes: &dyn Nodes,
         kind: StreamKind,
         parsed: ParsedMechanism,
         key: Handle,
     ) -> Result<Self> {
-        Ok(Self { fresh: SignatureOperation::new(nodes, kind, parsed, key)?, current: None })
+        Ok(Self { prototype: SignatureOperation::new(nodes, kind, parsed, key)?, current: None })
     }
 
-    /// `C_SignMessage`.
+    /// Implements `C_SignMessage`.
     pub(crate) fn sign(
         &mut self,
         nodes: &dyn Nodes,
@@ -40,10 +42,10 @@ impl MessageSigner {
         data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Progress> {
-        self.one(parameter, |mut one| one.sign(nodes, data, out))
+        self.new_message(parameter)?.sign(nodes, data, out)
     }
 
-    /// `C_VerifyMessage`.
+    /// Implements `C_VerifyMessage`.
     pub(crate) fn verify(
         &mut self,
         nodes: &dyn Nodes,
@@ -51,16 +53,16 @@ impl MessageSigner {
         data: InBytes<'_>,
         signature: InBytes<'_>,
     ) -> Result<Progress> {
-        self.one(parameter, |mut one| one.verify(nodes, data, signature))
+        self.new_message(parameter)?.verify(nodes, data, signature)
     }
 
-    /// `C_SignMessageBegin` and `C_VerifyMessageBegin`.
-    pub(crate) fn begin(&mut self, parameter: ParamBlock) -> Result<Progress> {
-        self.one(parameter, Ok).map(|one| self.current = Some(one))?;
+    /// Implements `C_SignMessageBegin` and `C_VerifyMessageBegin`.
+    pub(crate) fn start_message(&mut self, parameter: ParamBlock) -> Result<Progress> {
+        self.current = Some(self.new_message(parameter)?);
         Ok(Progress::Continues)
     }
 
-    /// `C_SignMessageNext`. It's the last part if the pointer to the signature's length isn't null.
+    /// Implements `C_SignMessageNext`. A non-null pointer to the signature's length marks the last part.
     pub(crate) fn sign_next(
         &mut self,
         nodes: &dyn Nodes,
@@ -68,20 +70,22 @@ impl MessageSigner {
         data: InBytes<'_>,
         out: &OutBytes,
     ) -> Result<Progress> {
-        self.step(nodes, parameter, |current| {
+        self.continue_message(nodes, parameter, |current| {
             if out.has_null_len() {
                 return current.update(nodes, data);
             }
+
             current.check_login(nodes)?;
             if !out.negotiate_len(current.signature_len())? {
                 return Ok(Progress::Continues);
             }
+
             current.update(nodes, data)?;
             current.sign_final(nodes, out)
         })
     }
 
-    /// `C_VerifyMessageNext`. It's the last part if there is a signature.
+    /// Implements `C_VerifyMessageNext`. A non-null signature marks the last part.
     pub(crate) fn verify_next(
         &mut self,
         nodes: &dyn Nodes,
@@ -89,7 +93,7 @@ impl MessageSigner {
         data: InBytes<'_>,
         signature: InBytes<'_>,
     ) -> Result<Progress> {
-        self.step(nodes, parameter, |current| {
+        self.continue_message(nodes, parameter, |current| {
             current.update(nodes, data)?;
             if signature.is_null() {
                 return Ok(Progress::Continues);
@@ -98,25 +102,21 @@ impl MessageSigner {
         })
     }
 
-    /// `C_MessageSignFinal` and `C_MessageVerifyFinal`.
+    /// Implements `C_MessageSignFinal` and `C_MessageVerifyFinal`.
     pub(crate) fn finalize(&mut self) -> Result<Progress> {
-        match self.current {
-            None => Ok(Progress::Finished),
-            Some(_) => Err(incomplete_message()),
-        }
+        check_no_current_message(self.current.as_ref())?;
+        Ok(Progress::Finished)
     }
 
-    /// Processes a new message.
-    fn one<T>(&self, parameter: ParamBlock, call: impl FnOnce(SignatureOperation) -> Result<T>) -> Result<T> {
+    /// Returns the operation for a new message, unless a multi-part message is in progress.
+    fn new_message(&self, parameter: ParamBlock) -> Result<SignatureOperation> {
         check_no_parameter(parameter)?;
-        match self.current {
-            None => call(self.fresh.clone()),
-            Some(_) => Err(incomplete_message()),
-        }
+        check_no_current_message(self.current.as_ref())?;
+        Ok(self.prototype.clone())
     }
 
-    /// Processes a part of the current message. An error ends this message only.
-    fn step(
+    /// Runs `call` on the multi-part message that is in progress. An error drops only that message.
+    fn continue_message(
         &mut self,
         nodes: &dyn Nodes,
         parameter: ParamBlock,
@@ -124,32 +124,30 @@ impl MessageSigner {
     ) -> Result<Progress> {
         let current = self.current.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
         let result = check_no_parameter(parameter).and_then(|()| call(current));
-        super::end_message(&mut self.current, nodes, result)
+        end_message_if_done(&mut self.current, nodes, result)
     }
 }
 
 impl ActiveOperation for MessageSigner {
     fn info(&self) -> OperationInfo {
-        self.fresh.info()
+        self.prototype.info()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
-        if let Some(mut current) = self.current.take() {
-            current.abandon(nodes);
-        }
+        terminate(&mut self.current, nodes);
     }
 
     fn survives_fork(&self) -> bool {
         self.current.as_ref().is_none_or(ActiveOperation::survives_fork)
     }
 
-    /// Each message counts as a use.
+    /// Each message counts as one use of the key, so each message needs its own login.
     fn key_needing_login(&self) -> Option<Handle> {
-        self.fresh.key_needing_login()
+        self.prototype.key_needing_login()
     }
 }
 
-/// Rejects parameters for a message: no signature mechanism has any.
+/// Rejects per-message parameters, which no signature mechanism has.
 fn check_no_parameter(parameter: ParamBlock) -> Result<()> {
     if parameter.len() == 0 {
         return Ok(());
@@ -158,8 +156,4 @@ fn check_no_parameter(parameter: ParamBlock) -> Result<()> {
         ReturnCode::MECHANISM_PARAM_INVALID,
         "the mechanism has no parameters for each message, only those of the Init function",
     ))
-}
-
-fn incomplete_message() -> Error {
-    Error::new(ReturnCode::OPERATION_ACTIVE, "another message is incomplete; send its last part first")
 }

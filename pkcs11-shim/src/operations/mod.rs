@@ -1,7 +1,11 @@
-//! The cryptographic operations of a session, and the functions behind their entry points.
+//! The cryptographic operations of a session, and the PKCS#11 functions that generate, wrap and derive keys.
 //!
-//! An `Init` function checks the key from the module's cache. The module sends one request to a node when it has all
-//! data. It computes hashes itself, and sends long data to one node in parts.
+//! An `Init` function checks the key against the module's cache, without a request. The module computes
+//! hashes itself, and sends a single request to a node once it has all data. Long data is streamed to one
+//! node.
+//!
+//! This file defines what all operations share: [`Operations`], which holds a session's active operations,
+//! and the rules for when an operation ends. Each kind of operation has its own file.
 
 mod asynchronous;
 mod authenticated_wrap;
@@ -34,7 +38,7 @@ use cryptoki_sys::{CK_FLAGS, CK_OBJECT_HANDLE};
 use strongroom_client::{NodeResponse, Route};
 use strongroom_model::function::Stage;
 use strongroom_model::{
-    Attributes, Function, Handle, MechanismType, ObjectInfo, Profile, Result, ReturnCode,
+    Attributes, Error, Function, Handle, MechanismType, ObjectInfo, Profile, Result, ReturnCode,
 };
 use strongroom_wire::{Destination, Request, Response};
 
@@ -60,11 +64,11 @@ pub(crate) use verify_signature::SignatureVerifier;
 
 use digest::DigestOperation;
 
-/// Defines [`Operations`] from each kind of operation, its flag in `C_SessionCancel`, and its `Init`
-/// function.
+/// Defines [`Operations`] from a table with a row for each kind of operation: its field, its type, its flag
+/// in `C_SessionCancel`, and its `Init` function.
 macro_rules! operations {
     ($($kind:ident: $type:ty = $flag:ident, $init:ident;)*) => {
-        /// The active operations of a session: at most one of each kind.
+        /// The active operations of a session, with at most one operation of each kind.
         #[derive(Default)]
         pub(crate) struct Operations {
             $($kind: Option<$type>,)*
@@ -72,13 +76,13 @@ macro_rules! operations {
 
         impl Operations {
             $(
-            /// Returns the place of this kind of operation. Entry points pass the function as a [`Selector`].
+            /// Returns the field for this kind of operation. Entry points pass this method as a [`Selector`].
             pub(crate) fn $kind(&mut self) -> &mut Option<$type> {
                 &mut self.$kind
             }
             )*
 
-            /// Returns the operations that a forked child can continue.
+            /// Drops the operations that a forked child can't continue.
             pub(crate) fn for_forked_child(mut self: Box<Self>) -> Box<Self> {
                 $(
                 if !self.$kind.as_ref().is_none_or(ActiveOperation::survives_fork) {
@@ -88,12 +92,14 @@ macro_rules! operations {
                 self
             }
 
-            /// Returns the first key in use that needs an authentication for each use.
+            /// Returns the first key of an active operation that needs a `CKU_CONTEXT_SPECIFIC` login for
+            /// each use.
             pub(crate) fn key_needing_login(&self) -> Option<Handle> {
-                [$(self.$kind.as_ref().and_then(ActiveOperation::key_needing_login),)*].into_iter().flatten().next()
+                let keys = [$(self.$kind.as_ref().and_then(ActiveOperation::key_needing_login),)*];
+                keys.into_iter().flatten().next()
             }
 
-            /// Describes the active operation that an `Init` function has begun.
+            /// Describes the operation that the function `init` has started, if that operation is active.
             pub(crate) fn started_by(&self, init: Function) -> Option<OperationInfo> {
                 match init {
                     $(Function::$init => self.$kind.as_ref().map(ActiveOperation::info),)*
@@ -101,24 +107,25 @@ macro_rules! operations {
                 }
             }
 
-            /// Ends what an error of `function` ends of the operation that `init` has begun.
+            /// Applies an error of `function` to the operation that `init` has started. See
+            /// [`fail_operation`].
             pub(crate) fn fail(&mut self, nodes: &dyn Nodes, init: Function, function: Function) {
                 match init {
-                    $(Function::$init => fail(&mut self.$kind, nodes, function),)*
+                    $(Function::$init => fail_operation(&mut self.$kind, nodes, function),)*
                     _ => {}
                 }
             }
 
-            /// Reports whether any operation except a digest is active.
+            /// Returns whether any operation other than a digest is active.
             fn uses_a_key(&self) -> bool {
                 $((Function::$init.uses_key() && self.$kind.is_some()))||*
             }
 
-            /// Cancels the operations in `flags`.
+            /// Cancels the operations whose flags, such as `CKF_SIGN`, are set in `flags`.
             fn cancel(&mut self, nodes: &dyn Nodes, flags: CK_FLAGS) {
                 $(
-                if flags & cryptoki_sys::$flag != 0 && let Some(mut running) = self.$kind.take() {
-                    running.abandon(nodes);
+                if flags & cryptoki_sys::$flag != 0 && let Some(mut operation) = self.$kind.take() {
+                    operation.abandon(nodes);
                 }
                 )*
             }
@@ -141,61 +148,62 @@ operations! {
     message_verify: MessageSigner = CKF_MESSAGE_VERIFY, C_MessageVerifyInit;
 }
 
-/// A function that selects one operation of a session, such as [`Operations::sign`].
+/// A function that selects one kind of operation in a session, such as [`Operations::sign`].
 type Selector<T> = fn(&mut Operations) -> &mut Option<T>;
 
 impl Operations {
-    /// Cancels all operations.
-    fn abandon(&mut self, nodes: &dyn Nodes) {
+    fn cancel_all(&mut self, nodes: &dyn Nodes) {
         self.cancel(nodes, CK_FLAGS::MAX);
     }
 }
 
-/// The cluster, as operations use it. [`Session`] implements this, at the end of the file; tests have a substitute.
+/// What an operation needs from the cluster. [`Session`] implements this trait, and tests have a substitute.
 pub(crate) trait Nodes {
-    /// Reports whether an operation goes on after an error that ends it by the standard.
+    /// Returns whether an operation stays active after an error with this code, although the standard says
+    /// that the error terminates the operation.
     fn keeps_operation(&self, _code: ReturnCode, _has_key: bool) -> bool {
         false
     }
 
-    /// Returns the object that the application means by a handle.
+    /// Converts the application's `CK_OBJECT_HANDLE` to a 64-bit handle.
     fn resolve_handle(&self, handle: CK_OBJECT_HANDLE) -> Handle {
         Handle(widen(handle))
     }
 
-    /// Returns a key's information, from the cache if it's there.
+    /// Returns a key's information, from the cache if possible.
     ///
     /// # Errors
     ///
-    /// `CKR_KEY_HANDLE_INVALID` if the key doesn't exist or the user can't see it.
+    /// `CKR_KEY_HANDLE_INVALID` if the key doesn't exist, or if the user can't see it.
     fn key(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
 
-    /// Asks a node for a key's information.
+    /// Requests a key's information from a node, bypassing the cache.
     fn fetch_key(&self, handle: Handle) -> Result<Arc<ObjectInfo>>;
 
-    /// Reports whether the cluster's profile is known to exclude a mechanism for this purpose. A node would reject it
-    /// only when it's used.
+    /// Returns whether the cluster's profile is known to exclude a mechanism for `purpose`, a flag such as
+    /// `CKF_SIGN`. An `Init` function needs this check, because a node sees the mechanism only with the data.
     fn rejects_mechanism(&self, _mechanism: MechanismType, _purpose: u64) -> bool {
         false
     }
 
-    /// Reports whether the user has authenticated for the next use of a key (`CKU_CONTEXT_SPECIFIC`).
+    /// Returns whether the user has authenticated for the next use of a key (`CKU_CONTEXT_SPECIFIC`).
     fn is_authenticated_for(&self, key: Handle) -> bool;
 
-    /// Creates objects with these templates. `uses` are the objects that the request needs.
+    /// Sends a request that creates objects from `templates`. The request goes to a node that has all
+    /// `used_keys`.
     ///
     /// # Errors
     ///
-    /// `CKR_SESSION_READ_ONLY` for a token object in a read-only session; the node's errors.
+    /// `CKR_SESSION_READ_ONLY` for a token object in a read-only session, and the node's errors.
     fn create_objects(
         &self,
         templates: &[&Attributes],
-        uses: &[Handle],
+        used_keys: &[Handle],
         request: &Request,
     ) -> Result<Response>;
 
-    /// Sends a request to a node. `long_data` is its data if the request has none itself ([`stream::split`]).
-    /// The data of the response may go to `destination` instead.
+    /// Sends a request to a node. `long_data` is the request's data if that was too long to copy into the
+    /// request ([`stream::split_data`]). The client may write the response's data directly to `destination`.
     fn send(
         &self,
         route: Route,
@@ -204,123 +212,150 @@ pub(crate) trait Nodes {
         destination: Option<&Destination<'_>>,
     ) -> Result<NodeResponse>;
 
-    /// Sends a request to a node, for callers that don't need to know which one.
+    /// Sends a request, for callers that don't need to know which node has responded.
     fn call(&self, route: Route, request: &Request) -> Result<Response> {
-        self.send(route, request, &[], None).map(|answer| answer.response)
+        self.send(route, request, &[], None).map(|reply| reply.response)
     }
 }
 
-/// The state of an operation after a successful call.
+/// Whether an operation stays active after a successful call.
 pub(crate) enum Progress {
     Continues,
     Finished,
 }
 
-/// An active operation.
+/// The behavior that all kinds of active operations have.
 pub(crate) trait ActiveOperation {
-    /// Reports whether a forked child can continue a copy. An operation that a node has begun stays with the parent.
+    /// Returns whether a forked child can continue its copy of the operation. An operation that is streaming
+    /// to a node stays with the parent.
     fn survives_fork(&self) -> bool {
         true
     }
 
-    /// Cancels what a node has begun.
+    /// Cancels the operation's stream on a node, if it has one.
     fn abandon(&mut self, _nodes: &dyn Nodes) {}
 
-    /// Returns the key if it needs an authentication for each use.
+    /// Returns the operation's key if the key needs a `CKU_CONTEXT_SPECIFIC` login for each use.
     fn key_needing_login(&self) -> Option<Handle> {
         None
     }
 
-    /// Returns what it works with.
+    /// Returns the operation's mechanism and key.
     fn info(&self) -> OperationInfo;
 }
 
-/// What an active operation works with.
+/// A summary of an active operation, for devices and fault plans.
 #[derive(Clone, Copy)]
 pub(crate) struct OperationInfo {
     pub(crate) mechanism: MechanismType,
     pub(crate) key: Option<Handle>,
-    /// True if it signs or verifies its data without hashing that first.
+    /// Whether the operation signs or verifies its data without hashing the data first.
     pub(crate) signs_unhashed: bool,
 }
 
-/// Ends the operation that a call continues, since the call failed before its body began.
+/// Terminates the operation that a call would have continued, after a device or a fault plan has failed the
+/// call without running its body.
 pub(crate) fn end_after_failure(session: &Session, call: &Call<'_>) {
     let function = call.function();
     let init = match function.continues() {
         [init, ..] => *init,
-        // Without a mechanism, an `Init` function cancels its operation.
+        // An `Init` function with a NULL mechanism cancels its own operation.
         [] if call.mechanism().is_none() => function,
         [] => return,
     };
     lock(&session.operations).fail(session, init, function);
 }
 
-/// Ends an operation after an error (PKCS#11 3.2, section 5.2). One for messages goes on, and loses only the message that comes in
-/// parts (section 5.9).
-fn fail<T: ActiveOperation>(slot: &mut Option<T>, nodes: &dyn Nodes, function: Function) {
-    let Some(running) = slot else { return };
+/// Terminates an operation after an error of `function` (PKCS#11 3.2, section 5.2).
+///
+/// A message-based operation survives an error in one of its messages, and loses only the multi-part message
+/// that is in progress (section 5.9).
+fn fail_operation<T: ActiveOperation>(active: &mut Option<T>, nodes: &dyn Nodes, function: Function) {
     if !function.is_for_messages() || matches!(function.stage(), Stage::Init | Stage::Final) {
-        running.abandon(nodes);
-        *slot = None;
-    } else if function.stage() == Stage::Update {
-        running.abandon(nodes);
+        terminate(active, nodes);
+    } else if function.stage() == Stage::Update
+        && let Some(operation) = active
+    {
+        operation.abandon(nodes);
     }
 }
 
-/// Runs an `Init` function. Without a mechanism it cancels the active operation (PKCS#11 3.2, section 5.8.1).
+/// Runs an `Init` function, which stores the result of `new` in `active`. A NULL mechanism cancels the active
+/// operation instead (PKCS#11 3.2, section 5.8.1).
 fn init_operation<T: ActiveOperation>(
-    slot: &mut Option<T>,
+    active: &mut Option<T>,
     nodes: &dyn Nodes,
     mechanism: Option<RawMechanism<'_>>,
     new: impl FnOnce(RawMechanism<'_>) -> Result<T>,
 ) -> Result<()> {
-    match (mechanism, slot.as_mut()) {
-        (Some(mechanism), None) => *slot = Some(new(mechanism)?),
-        (Some(_), Some(_)) => return Err(ReturnCode::OPERATION_ACTIVE.into()),
-        (None, Some(running)) => {
-            running.abandon(nodes);
-            *slot = None;
+    let Some(mechanism) = mechanism else {
+        if active.is_none() {
+            return Err(ReturnCode::ARGUMENTS_BAD.into());
         }
-        (None, None) => return Err(ReturnCode::ARGUMENTS_BAD.into()),
+        terminate(active, nodes);
+        return Ok(());
+    };
+
+    if active.is_some() {
+        return Err(ReturnCode::OPERATION_ACTIVE.into());
     }
+    *active = Some(new(mechanism)?);
     Ok(())
 }
 
-/// Runs a step of an active operation. Any error except a small buffer ends the operation (PKCS#11 3.2, section 5.2).
+/// Runs one call of an active operation, and terminates the operation if the call finishes it or fails.
+/// `CKR_BUFFER_TOO_SMALL` leaves the operation active (PKCS#11 3.2, section 5.2).
 fn step<T: ActiveOperation>(
-    slot: &mut Option<T>,
+    active: &mut Option<T>,
     nodes: &dyn Nodes,
     call: impl FnOnce(&mut T) -> Result<Progress>,
 ) -> Result<()> {
-    let running = slot.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
-    match call(running) {
+    let operation = active.as_mut().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
+    match call(operation) {
         Ok(Progress::Continues) => Ok(()),
         Err(error) if error.code == ReturnCode::BUFFER_TOO_SMALL => Err(error),
-        Err(error) if nodes.keeps_operation(error.code, running.info().key.is_some()) => Err(error),
-        over => {
-            running.abandon(nodes);
-            *slot = None;
-            over.map(|_| ())
+        Err(error) if nodes.keeps_operation(error.code, operation.info().key.is_some()) => Err(error),
+        result => {
+            terminate(active, nodes);
+            result.map(drop)
         }
     }
 }
 
-/// Ends a message in parts after its last part, and after any error except a small buffer.
-fn end_message<T: ActiveOperation>(
+/// Drops the current multi-part message if `result` finishes it, or is any error but `CKR_BUFFER_TOO_SMALL`.
+/// Returns `result`.
+fn end_message_if_done<T: ActiveOperation>(
     current: &mut Option<T>,
     nodes: &dyn Nodes,
     result: Result<Progress>,
 ) -> Result<Progress> {
-    let goes_on = match &result {
+    let continues = match &result {
         Ok(Progress::Continues) => true,
         Ok(Progress::Finished) => false,
         Err(error) => error.code == ReturnCode::BUFFER_TOO_SMALL,
     };
-    if !goes_on && let Some(mut ended) = current.take() {
-        ended.abandon(nodes);
+    if !continues {
+        terminate(current, nodes);
     }
     result
+}
+
+/// Cancels an operation's stream on its node, and drops the operation.
+fn terminate<T: ActiveOperation>(active: &mut Option<T>, nodes: &dyn Nodes) {
+    if let Some(operation) = active {
+        operation.abandon(nodes);
+    }
+    *active = None;
+}
+
+/// Rejects a new message, and the end of a message-based operation, while a multi-part message is in
+/// progress.
+fn check_no_current_message<T>(current: Option<&T>) -> Result<()> {
+    if current.is_some() {
+        let message = "another message is incomplete; send its last part first";
+        return Err(Error::new(ReturnCode::OPERATION_ACTIVE, message));
+    }
+    Ok(())
 }
 
 impl Nodes for Session {
@@ -341,12 +376,13 @@ impl Nodes for Session {
     }
 
     fn rejects_mechanism(&self, mechanism: MechanismType, purpose: u64) -> bool {
-        // `standard` has all mechanisms of this module, so there's no need to ask.
-        self.slot().profile_settings().profile != Profile::Standard
-            && self
-                .slot()
-                .mechanisms()
-                .is_ok_and(|known| self.device().rejects_mechanism(&known, mechanism, purpose))
+        // The `standard` profile has all mechanisms of this module, so its list needn't be requested.
+        if self.slot().profile_settings().profile == Profile::Standard {
+            return false;
+        }
+
+        let Ok(node_mechanisms) = self.slot().mechanisms() else { return false };
+        self.device().rejects_mechanism(&node_mechanisms, mechanism, purpose)
     }
 
     fn is_authenticated_for(&self, key: Handle) -> bool {
@@ -356,11 +392,13 @@ impl Nodes for Session {
     fn create_objects(
         &self,
         templates: &[&Attributes],
-        uses: &[Handle],
+        used_keys: &[Handle],
         request: &Request,
     ) -> Result<Response> {
-        templates.iter().try_for_each(|template| self.check_can_create(template))?;
-        Session::call(self, Route::of_all(uses), request)
+        for template in templates {
+            self.check_can_create(template)?;
+        }
+        Session::call(self, Route::of_all(used_keys), request)
     }
 
     fn send(

@@ -1,4 +1,4 @@
-//! Random numbers. They come from a node, for short ones several at a time ([`RandomBlock`]).
+//! Random numbers. They come from a node, and short requests are served from a prefetched [`RandomBlock`].
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -12,55 +12,69 @@ use crate::abi::{InBytes, OutBuffer};
 use crate::session::Session;
 use crate::sync::lock;
 
-/// The bytes in a block. A node can still answer a request for so many in a batch.
-const BLOCK: usize = 4 * 1024;
-/// The most bytes that a call takes from a block.
-const SHORT: usize = BLOCK / 8;
-/// How long a block may be used. An application that calls after a node has failed, or after `strongroom fault` has
-/// returned, must notice the failure.
-const LIFETIME: Duration = Duration::from_millis(1);
+/// The size of a prefetched block in bytes. A request of this size can still be batched with other requests.
+const BLOCK_LEN: usize = 4 * 1024;
+/// The longest output that is served from a prefetched block, in bytes.
+const MAX_SHORT_LEN: usize = BLOCK_LEN / 8;
+/// How long a prefetched block stays usable. The time is short, because a call after a node's failure, or
+/// after `strongroom fault` has returned, must notice the failure.
+const BLOCK_LIFETIME: Duration = Duration::from_millis(1);
 
-/// `C_SeedRandom`: accepts the seed and ignores it, since nodes take random numbers from their operating system. An
-/// error would make some applications use a weaker generator of their own.
+/// Implements `C_SeedRandom`, which accepts the seed and ignores it.
+///
+/// Nodes take their random numbers from the operating system. Returning an error instead would make some
+/// applications fall back to a weaker generator of their own.
 pub(crate) fn seed_random(seed: InBytes<'_>) -> Result<()> {
-    seed.bytes().map(|_| ())
+    seed.bytes().map(drop)
 }
 
-/// `C_GenerateRandom`.
-pub(crate) fn generate_random(session: &Session, room: OutBuffer) -> Result<()> {
-    random(session, &session.random, &room)
+/// Implements `C_GenerateRandom`.
+pub(crate) fn generate_random(session: &Session, buffer: OutBuffer) -> Result<()> {
+    fill_random(session, &session.random, &buffer)
 }
 
-fn random(nodes: &dyn Nodes, block: &Mutex<RandomBlock>, room: &OutBuffer) -> Result<()> {
-    let len = room.len()?;
-    if (1..=SHORT).contains(&len) {
-        let Some(wanted) = lock(block).fill(room, len, Instant::now())? else { return Ok(()) };
-        // Other threads don't wait for this request: the block isn't locked meanwhile.
-        let mut received =
-            RandomBlock { bytes: random_bytes(nodes, wanted)?, received: Some(Instant::now()) };
-        received.give(room, len)?;
-        *lock(block) = received;
-        return Ok(());
+fn fill_random(nodes: &dyn Nodes, block: &Mutex<RandomBlock>, buffer: &OutBuffer) -> Result<()> {
+    let len = buffer.len()?;
+    if (1..=MAX_SHORT_LEN).contains(&len) {
+        return fill_from_block(nodes, block, buffer, len);
     }
-    let mut done = 0;
-    while done < len {
-        let part = (len - done).min(limits::MAX_RANDOM);
-        room.put(done, &random_bytes(nodes, part)?)?;
-        done += part;
+
+    for offset in (0..len).step_by(limits::MAX_RANDOM) {
+        let part_len = (len - offset).min(limits::MAX_RANDOM);
+        buffer.put(offset, &random_bytes(nodes, part_len)?)?;
     }
     Ok(())
 }
 
-/// Returns random bytes from a node, at most [`limits::MAX_RANDOM`].
+/// Fills a short buffer of `len` bytes from the session's block, and replaces the block if it can't serve
+/// them.
+fn fill_from_block(
+    nodes: &dyn Nodes,
+    block: &Mutex<RandomBlock>,
+    buffer: &OutBuffer,
+    len: usize,
+) -> Result<()> {
+    let Some(fetch_len) = lock(block).try_fill(buffer, len, Instant::now())? else { return Ok(()) };
+
+    // The block isn't locked during the request, so other threads don't wait for the response.
+    let mut new_block =
+        RandomBlock { bytes: random_bytes(nodes, fetch_len)?, received: Some(Instant::now()) };
+    new_block.move_to(buffer, len)?;
+    *lock(block) = new_block;
+    Ok(())
+}
+
+/// Requests `len` random bytes from a node. `len` must not exceed [`limits::MAX_RANDOM`].
 pub(super) fn random_bytes(nodes: &dyn Nodes, len: usize) -> Result<Blob> {
-    let bytes = stream::bytes(nodes.call(Route::Any, &Request::Random { len: len as u32 })?)?;
+    let bytes = stream::response_bytes(nodes.call(Route::Any, &Request::Random { len: len as u32 })?)?;
     if bytes.len() == len { Ok(bytes) } else { Err(UnexpectedResponse.into()) }
 }
 
-/// Random bytes that a node sent before the application asked for them.
+/// Random bytes that were prefetched from a node.
 ///
-/// Each session has its own, so threads with different sessions don't wait for each other. Each byte is wiped as soon
-/// as the application has it. A forked child begins without a block, so it never returns the same bytes as its parent.
+/// Each session has its own block, so threads with different sessions don't wait for each other. Each byte is
+/// wiped as soon as the application has it. A forked child starts with empty blocks, so it never returns the
+/// same bytes as its parent.
 #[derive(Default)]
 pub(crate) struct RandomBlock {
     bytes: Blob,
@@ -69,24 +83,30 @@ pub(crate) struct RandomBlock {
 }
 
 impl RandomBlock {
-    /// Fills the application's buffer of `len` bytes. If the block has too few, returns how many to ask a node for: a
-    /// whole block only if the application has just asked for some, and so will probably go on.
-    fn fill(&mut self, room: &OutBuffer, len: usize, now: Instant) -> Result<Option<usize>> {
-        if self.received.is_none_or(|received| now.saturating_duration_since(received) >= LIFETIME) {
+    /// Fills the application's buffer of `len` bytes and returns `None`, or returns how many bytes to fetch.
+    ///
+    /// A whole block is fetched only if the previous fetch was recent, which suggests that more calls will
+    /// follow.
+    fn try_fill(&mut self, buffer: &OutBuffer, len: usize, now: Instant) -> Result<Option<usize>> {
+        let is_expired =
+            self.received.is_none_or(|received| now.saturating_duration_since(received) >= BLOCK_LIFETIME);
+        if is_expired {
             self.bytes.truncate(0);
             return Ok(Some(len));
         }
         if self.bytes.len() < len {
-            return Ok(Some(BLOCK));
+            return Ok(Some(BLOCK_LEN));
         }
-        self.give(room, len).map(|()| None)
+
+        self.move_to(buffer, len)?;
+        Ok(None)
     }
 
-    /// Moves the last `len` bytes to the application's buffer.
-    fn give(&mut self, room: &OutBuffer, len: usize) -> Result<()> {
-        let left = self.bytes.len() - len;
-        room.put(0, &self.bytes[left..])?;
-        self.bytes.truncate(left);
+    /// Copies the block's last `len` bytes to the application's buffer, and wipes them from the block.
+    fn move_to(&mut self, buffer: &OutBuffer, len: usize) -> Result<()> {
+        let remaining = self.bytes.len() - len;
+        buffer.put(0, &self.bytes[remaining..])?;
+        self.bytes.truncate(remaining);
         Ok(())
     }
 }
@@ -104,12 +124,13 @@ mod tests {
     use super::*;
 
     fn room(buffer: &mut [u8]) -> OutBuffer {
-        // SAFETY: the tests use it only while the buffer exists.
+        // SAFETY: The pointer and the length are those of `buffer`, which the tests keep alive while they use
+        // the result.
         unsafe { OutBuffer::new(buffer.as_mut_ptr(), crate::abi::ulong(buffer.len())) }
     }
 
     fn block(begun: Instant) -> RandomBlock {
-        let bytes: Vec<u8> = (0..BLOCK).map(|at| (at / 32) as u8 + 1).collect();
+        let bytes: Vec<u8> = (0..BLOCK_LEN).map(|at| (at / 32) as u8 + 1).collect();
         RandomBlock { bytes: Blob::from(bytes), received: Some(begun) }
     }
 
@@ -118,13 +139,13 @@ mod tests {
         let begun = Instant::now();
         let mut block = block(begun);
         let mut seen = HashSet::new();
-        for call in 1..=BLOCK / 32 {
+        for call in 1..=BLOCK_LEN / 32 {
             let mut buffer = [0; 32];
-            assert_eq!(block.fill(&room(&mut buffer), 32, begun).unwrap(), None);
+            assert_eq!(block.try_fill(&room(&mut buffer), 32, begun).unwrap(), None);
             assert!(buffer[0] != 0 && seen.insert(buffer), "call {call}");
-            assert_eq!(block.bytes.len(), BLOCK - 32 * call);
+            assert_eq!(block.bytes.len(), BLOCK_LEN - 32 * call);
         }
-        assert_eq!(block.fill(&room(&mut [0; 32]), 32, begun).unwrap(), Some(BLOCK));
+        assert_eq!(block.try_fill(&room(&mut [0; 32]), 32, begun).unwrap(), Some(BLOCK_LEN));
     }
 
     #[test]
@@ -132,9 +153,9 @@ mod tests {
         let begun = Instant::now();
         let mut block = block(begun);
         let mut buffer = [0; 32];
-        let just_before = begun + LIFETIME - Duration::from_nanos(1);
-        assert_eq!(block.fill(&room(&mut buffer), 32, just_before).unwrap(), None);
-        assert_eq!(block.fill(&room(&mut buffer), 32, begun + LIFETIME).unwrap(), Some(32));
+        let just_before = begun + BLOCK_LIFETIME - Duration::from_nanos(1);
+        assert_eq!(block.try_fill(&room(&mut buffer), 32, just_before).unwrap(), None);
+        assert_eq!(block.try_fill(&room(&mut buffer), 32, begun + BLOCK_LIFETIME).unwrap(), Some(32));
         assert!(block.bytes.is_empty());
     }
 
@@ -182,16 +203,16 @@ mod tests {
     #[test]
     fn single_calls_ask_a_node_for_their_own_bytes_and_see_its_failure() {
         let (nodes, block) = (Fallible::default(), Mutex::default());
-        for len in [32, SHORT, SHORT + 1, 100_000] {
+        for len in [32, MAX_SHORT_LEN, MAX_SHORT_LEN + 1, 100_000] {
             let mut buffer = vec![0; len];
-            random(&nodes, &block, &room(&mut buffer)).unwrap();
+            fill_random(&nodes, &block, &room(&mut buffer)).unwrap();
             assert_ne!(buffer[len - 16..], [0; 16]);
-            std::thread::sleep(LIFETIME);
+            std::thread::sleep(BLOCK_LIFETIME);
         }
-        assert_eq!(*lock(&nodes.asked), [32, SHORT as u32, SHORT as u32 + 1, 100_000]);
+        assert_eq!(*lock(&nodes.asked), [32, MAX_SHORT_LEN as u32, MAX_SHORT_LEN as u32 + 1, 100_000]);
         nodes.fails.store(true, Ordering::Relaxed);
-        let refused = random(&nodes, &block, &room(&mut [0; 32])).unwrap_err();
+        let refused = fill_random(&nodes, &block, &room(&mut [0; 32])).unwrap_err();
         assert_eq!(refused.code, ReturnCode::DEVICE_ERROR);
-        assert_eq!(random(&nodes, &block, &room(&mut [])), Ok(()));
+        assert_eq!(fill_random(&nodes, &block, &room(&mut [])), Ok(()));
     }
 }

@@ -1,31 +1,33 @@
-//! Signatures with data recovery: PKCS#11 3.2, sections 5.13 and 5.15.
+//! Signatures from which the signed data can be recovered (PKCS#11 3.2, sections 5.13 and 5.15).
 
-use strongroom_model::{Algorithm, Blob, Error, Handle, Result, ReturnCode};
+use strongroom_model::{Algorithm, Blob, Handle, Result};
 use strongroom_wire::Request;
 
 use super::checked_key::{CheckedKey, Purpose};
-use super::stream::bytes;
-use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route, size_checks};
+use super::signature::wrong_signature_len;
+use super::stream::response_bytes;
+use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route, lengths, size_checks};
 use crate::abi::params::ParsedMechanism;
 use crate::abi::{InBytes, OutBytes};
 
-/// The creation or verification of a signature that contains the signed data.
+/// An active operation that creates or verifies a signature with data recovery.
 #[derive(Clone)]
 pub(crate) struct RecoveryOperation {
     checked_key: CheckedKey,
     algorithm: Algorithm,
     /// The signature's length in bytes.
-    len: usize,
-    /// A signature and its data, for which the buffer was too small.
+    signature_len: usize,
+    /// The last verified signature and its data, kept so that a retry after `CKR_BUFFER_TOO_SMALL` needs no
+    /// request.
     recovered: Option<(Blob, Blob)>,
 }
 
 impl RecoveryOperation {
-    /// `C_SignRecoverInit` and `C_VerifyRecoverInit`.
+    /// Starts the operation for `C_SignRecoverInit` or `C_VerifyRecoverInit`.
     ///
     /// # Errors
     ///
-    /// As [`CheckedKey::new`].
+    /// Fails if the key can't be used with the mechanism; see [`CheckedKey::new`].
     pub(crate) fn new(
         nodes: &dyn Nodes,
         purpose: Purpose,
@@ -34,27 +36,29 @@ impl RecoveryOperation {
     ) -> Result<Self> {
         let algorithm = parsed.spec.algorithm;
         let checked_key = CheckedKey::new(nodes, purpose, parsed, key)?;
-        // Only RSA supports this.
-        let len = (checked_key.key.size as usize).div_ceil(8);
-        Ok(Self { checked_key, algorithm, len, recovered: None })
+
+        // Only RSA supports recovery, so a signature is as long as the modulus.
+        let signature_len = lengths::key_len(&checked_key.key);
+        Ok(Self { checked_key, algorithm, signature_len, recovered: None })
     }
 
-    /// `C_SignRecover`.
+    /// Implements `C_SignRecover`.
     pub(crate) fn sign(&mut self, nodes: &dyn Nodes, data: InBytes<'_>, out: &OutBytes) -> Result<Progress> {
         self.checked_key.check_login(nodes)?;
         let data = data.bytes()?;
         let CheckedKey { key, mechanism } = &self.checked_key;
-        size_checks::check_signed(self.algorithm, &mechanism.params, key, data.len())?;
-        if !out.negotiate_len(self.len)? {
+        size_checks::check_unhashed_data(self.algorithm, &mechanism.params, key, data.len())?;
+        if !out.negotiate_len(self.signature_len)? {
             return Ok(Progress::Continues);
         }
-        let operation = self.checked_key.operation(Blob::from(data));
-        let route = Route::Of(operation.key);
-        out.fill(&bytes(nodes.call(route, &Request::SignRecover(operation))?)?)?;
+
+        let operation = self.checked_key.take_operation(Blob::from(data));
+        let response = nodes.call(Route::Of(operation.key), &Request::SignRecover(operation))?;
+        out.fill(&response_bytes(response)?)?;
         Ok(Progress::Finished)
     }
 
-    /// `C_VerifyRecover`. A wrong signature is reported before a small buffer.
+    /// Implements `C_VerifyRecover`. An invalid signature takes precedence over a buffer that is too small.
     pub(crate) fn verify(
         &mut self,
         nodes: &dyn Nodes,
@@ -62,29 +66,30 @@ impl RecoveryOperation {
         out: &OutBytes,
     ) -> Result<Progress> {
         let signature = signature.bytes()?;
-        if signature.len() != self.len {
-            return Err(Error::new(
-                ReturnCode::SIGNATURE_LEN_RANGE,
-                format!("a signature has {} bytes with this key, not {}", self.len, signature.len()),
-            ));
+        if signature.len() != self.signature_len {
+            return Err(wrong_signature_len(self.signature_len, signature.len()));
         }
         if out.is_length_query()? {
-            out.negotiate_len(self.len)?;
+            // The recovered data is never longer than the signature.
+            out.negotiate_len(self.signature_len)?;
             return Ok(Progress::Continues);
         }
-        let before = self.recovered.take().filter(|(of, _)| of.as_slice() == signature);
-        let recovered = match before {
-            Some((_, recovered)) => recovered,
-            None => {
-                let mechanism = self.checked_key.mechanism.clone();
-                let operation = self.checked_key.operation(Blob::from(signature));
-                self.checked_key.mechanism = mechanism;
-                bytes(nodes.call(Route::Of(operation.key), &Request::VerifyRecover(operation))?)?
-            }
+
+        let data = match self.recovered.take() {
+            Some((previous_signature, data)) if previous_signature.as_slice() == signature => data,
+            _ => self.recover(nodes, signature)?,
         };
-        let result = out.fill(&recovered);
-        self.recovered = Some((Blob::from(signature), recovered));
+
+        let result = out.fill(&data);
+        self.recovered = Some((Blob::from(signature), data));
         result.map(|()| Progress::Finished)
+    }
+
+    /// Has a node verify the signature, and returns the data in it.
+    fn recover(&self, nodes: &dyn Nodes, signature: &[u8]) -> Result<Blob> {
+        // The key and the parameters are cloned, because the application may retry with another signature.
+        let operation = self.checked_key.clone().take_operation(Blob::from(signature));
+        response_bytes(nodes.call(Route::Of(operation.key), &Request::VerifyRecover(operation))?)
     }
 }
 

@@ -1,6 +1,7 @@
-//! Saving and restoring the state of a session's operations: PKCS#11 3.2, section 5.6, `C_GetOperationState`.
+//! `C_GetOperationState` and `C_SetOperationState` (PKCS#11 3.2, section 5.6).
 //!
-//! Only the state of a digest can be saved. It needs no key, so its state reveals nothing that the application doesn't know.
+//! Only a digest can be saved. A digest has no key, so its state reveals nothing that the application doesn't
+//! already know.
 
 use cryptoki_sys::CK_OBJECT_HANDLE;
 use strongroom_model::{Blob, Error, Hash, MechanismType, Result, ReturnCode};
@@ -11,74 +12,83 @@ use crate::abi::{InBytes, OutBytes};
 use crate::session::Session;
 use crate::sync::lock;
 
-/// The beginning of each saved state. The digit is the version.
+/// The prefix of every saved state. The digit is the format's version.
 const MAGIC: &[u8] = b"strongroom state 1";
-/// The length of the checksum at the end, in bytes.
-const CHECKSUM: usize = 8;
-/// The most bytes in a saved state.
-const MAX_STATE: usize = 4096;
+/// The length of the checksum at the end of a saved state, in bytes.
+const CHECKSUM_LEN: usize = 8;
+/// The maximum length of a saved state in bytes.
+const MAX_STATE_LEN: usize = 4096;
 
-/// `C_GetOperationState`.
+/// Implements `C_GetOperationState`.
 pub(crate) fn get_state(session: &Session, out: OutBytes) -> Result<()> {
     let operations = lock(&session.operations);
     if operations.uses_a_key() {
         let message = "only the state of a digest can be saved, and an operation with a key is active";
         return Err(Error::new(ReturnCode::STATE_UNSAVEABLE, message));
     }
+
     let digest = operations.digest.as_ref().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
     out.fill(&save(digest))
 }
 
-/// `C_SetOperationState`. Cancels the session's active operations and its search.
+/// Implements `C_SetOperationState`, which also cancels the session's active operations and its search.
 pub(crate) fn set_state(
     session: &Session,
     state: InBytes<'_>,
-    encryption: CK_OBJECT_HANDLE,
-    authentication: CK_OBJECT_HANDLE,
+    encryption_key: CK_OBJECT_HANDLE,
+    authentication_key: CK_OBJECT_HANDLE,
 ) -> Result<()> {
     if state.is_null() {
         return Err(Error::new(ReturnCode::ARGUMENTS_BAD, "pOperationState must not be NULL"));
     }
-    let digest = state.bytes_at_most(MAX_STATE).ok().and_then(restore).ok_or_else(|| {
+
+    let digest = state.bytes_at_most(MAX_STATE_LEN).ok().and_then(restore).ok_or_else(|| {
         Error::new(ReturnCode::SAVED_STATE_INVALID, "the data isn't from C_GetOperationState")
     })?;
-    if encryption != 0 || authentication != 0 {
+    if encryption_key != 0 || authentication_key != 0 {
         return Err(Error::new(ReturnCode::KEY_NOT_NEEDED, "restoring a digest needs no keys"));
     }
 
     *lock(&session.search) = None;
     let mut operations = lock(&session.operations);
-    operations.abandon(session);
+    operations.cancel_all(session);
     operations.digest = Some(digest);
     Ok(())
 }
 
+/// Serializes a digest as [`MAGIC`], the mechanism, the `has_parts` flag, the hasher's state, and a checksum.
 fn save(digest: &DigestOperation) -> Blob {
     let mut state = Blob::from(MAGIC);
-    state.extend(&digest.kind().0.to_le_bytes());
-    state.extend(&[u8::from(digest.has_begun())]);
-    state.extend(&digest.hasher().save());
+    state.extend(&digest.kind.0.to_le_bytes());
+    state.extend(&[u8::from(digest.has_parts)]);
+    state.extend(&digest.hasher.save());
+
     let sum = checksum(&state);
     state.extend(&sum);
     state
 }
 
+/// Parses the output of [`save`]. Returns `None` for any other data.
 fn restore(state: &[u8]) -> Option<DigestOperation> {
-    let (state, sum) = state.split_at_checked(state.len().checked_sub(CHECKSUM)?)?;
-    let rest = state.strip_prefix(MAGIC).filter(|_| sum == &checksum(state)[..])?;
-    let (kind, rest) = rest.split_first_chunk()?;
+    let (content, sum) = state.split_last_chunk::<CHECKSUM_LEN>()?;
+    let fields = content.strip_prefix(MAGIC)?;
+    if sum[..] != checksum(content)[..] {
+        return None;
+    }
+
+    let (kind, fields) = fields.split_first_chunk()?;
     let kind = MechanismType(u64::from_le_bytes(*kind));
-    let (begun, saved) = rest.split_first()?;
-    let hasher = Hasher::restore(Hash::from_mechanism(kind)?, saved)?;
-    Some(DigestOperation::resumed(kind, hasher, *begun != 0))
+    let (has_parts, hasher_state) = fields.split_first()?;
+    let hasher = Hasher::restore(Hash::from_mechanism(kind)?, hasher_state)?;
+    Some(DigestOperation { kind, hasher, has_parts: *has_parts != 0 })
 }
 
-/// Protects against accidental changes only. An attacker who changes the state gets the digest of other data, which
-/// anybody can compute.
+/// Computes a checksum that detects only accidental changes. That suffices, because an attacker who forges a
+/// state merely obtains the digest of other data, which anyone can compute.
 fn checksum(state: &[u8]) -> Blob {
     let mut hasher = Hasher::new(Hash::Sha256);
     hasher.update(state);
     let mut sum = hasher.finish();
-    sum.truncate(CHECKSUM);
+    sum.truncate(CHECKSUM_LEN);
     sum
 }

@@ -1,76 +1,62 @@
-//! Signatures and MACs. If the mechanism hashes the data, the module does that, and sends only the digest to a node.
+//! Creates and verifies signatures and MACs. If the mechanism hashes the data, the module computes the hash,
+//! and sends only the digest to a node.
 
-use strongroom_model::{Algorithm, Blob, Error, Handle, Hash, KeyType, Params, Result, ReturnCode};
+use strongroom_model::{
+    Algorithm, Blob, Error, Handle, Hash, KeyType, MechanismSpec, Params, Result, ReturnCode,
+};
 use strongroom_wire::{Request, StreamKind};
 
 use super::checked_key::CheckedKey;
 use super::hasher::Hasher;
-use super::stream::{MAX_CHUNK, Stream, bytes};
+use super::stream::{MAX_BUFFERED, MAX_CHUNK, Stream, response_bytes};
 use super::{ActiveOperation, Nodes, OperationInfo, Progress, Route, lengths, size_checks};
 use crate::abi::params::ParsedMechanism;
 use crate::abi::{InBytes, OutBytes};
 
-/// The most bytes that the module collects from several parts. It sends a longer message to a node in parts, or
-/// rejects it if the mechanism doesn't support parts.
-const HELD: usize = 64 * 1024;
-
-/// The creation or verification of a signature or MAC.
+/// An active operation that creates or verifies one signature or MAC.
 #[derive(Clone)]
 pub(crate) struct SignatureOperation {
     kind: StreamKind,
     checked_key: CheckedKey,
-    takes: Takes,
-    /// True if the mechanism or its parameters hash the data before it's signed.
+    node_input: NodeInput,
+    /// Whether the mechanism or its parameters specify that the data is hashed before it's signed.
     prehashes: bool,
     algorithm: Algorithm,
-    /// The signature's length in bytes.
-    len: usize,
+    /// The signature's length in bytes, or [`lengths::VARIABLE_LEN`].
+    signature_len: usize,
     state: State,
 }
 
-/// The data that the node gets.
+/// What the module sends to the node for signing or verification.
 #[derive(Clone, Copy)]
-enum Takes {
-    /// The message's digest.
+enum NodeInput {
+    /// The message's digest, which the module computes.
     Digest(Hash),
-    /// The application's digest, in one request.
-    Whole,
-    /// The complete message, in parts if it's long.
-    Parts,
+    /// The application's data, which is short, typically a digest, and must fit in one request.
+    ShortData,
+    /// The whole message, which is streamed if it's long.
+    Message,
 }
 
 #[derive(Clone)]
 enum State {
-    Fresh,
+    /// The operation has received no data.
+    Initial,
+    /// The module is hashing the data.
     Hashing(Hasher),
-    Held(Blob),
+    /// The module is collecting the data for a single request.
+    Buffering(Blob),
+    /// The data goes to a node as it arrives.
     Streaming(Stream),
     Finished,
 }
 
-impl SignatureOperation {
-    /// `C_SignInit` and `C_VerifyInit`.
-    ///
-    /// # Errors
-    ///
-    /// As [`CheckedKey::new`].
-    pub(crate) fn new(
-        nodes: &dyn Nodes,
-        kind: StreamKind,
-        parsed: ParsedMechanism,
-        key: Handle,
-    ) -> Result<Self> {
-        let spec = parsed.spec;
-        let checked_key = CheckedKey::new(nodes, kind, parsed, key)?;
-        let mac = spec.mac_len(&checked_key.mechanism.params);
-        let len = match mac {
-            Some(len) => len,
-            None => lengths::signature(spec.algorithm, &checked_key.key)?,
-        };
-        let takes = match (spec.algorithm, spec.hash) {
-            _ if mac.is_some() => Takes::Parts,
-            (Algorithm::Eddsa, _) => Takes::Parts,
-            (_, Some(hash)) => Takes::Digest(hash),
+impl NodeInput {
+    /// Chooses the input for a mechanism that computes a signature rather than a MAC.
+    fn for_signature(spec: &MechanismSpec) -> Self {
+        match (spec.algorithm, spec.hash) {
+            (Algorithm::Eddsa, _) => Self::Message,
+            (_, Some(hash)) => Self::Digest(hash),
             (
                 Algorithm::MlDsa
                 | Algorithm::HashMlDsa
@@ -80,162 +66,211 @@ impl SignatureOperation {
                 | Algorithm::Xmss
                 | Algorithm::XmssMt,
                 None,
-            ) => Takes::Parts,
-            (_, None) => Takes::Whole,
+            ) => Self::Message,
+            (_, None) => Self::ShortData,
+        }
+    }
+}
+
+impl SignatureOperation {
+    /// Starts the operation for `C_SignInit` or `C_VerifyInit`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the key can't be used with the mechanism; see [`CheckedKey::new`].
+    pub(crate) fn new(
+        nodes: &dyn Nodes,
+        kind: StreamKind,
+        parsed: ParsedMechanism,
+        key: Handle,
+    ) -> Result<Self> {
+        let spec = parsed.spec;
+        let checked_key = CheckedKey::new(nodes, kind, parsed, key)?;
+        let params = &checked_key.mechanism.params;
+
+        let (signature_len, node_input) = match spec.mac_len(params) {
+            Some(mac_len) => (mac_len, NodeInput::Message),
+            None => (lengths::signature(spec.algorithm, &checked_key.key)?, NodeInput::for_signature(spec)),
         };
-        let prehashes = spec.hash.is_some()
-            || matches!(checked_key.mechanism.params, Params::Eddsa { prehash: true, .. });
-        Ok(Self { kind, checked_key, takes, prehashes, algorithm: spec.algorithm, len, state: State::Fresh })
+        let prehashes = spec.hash.is_some() || matches!(params, Params::Eddsa { prehash: true, .. });
+
+        let algorithm = spec.algorithm;
+        Ok(Self { kind, checked_key, node_input, prehashes, algorithm, signature_len, state: State::Initial })
     }
 
-    /// `C_Sign`: PKCS#11 3.2, section 5.13.
+    /// Implements `C_Sign` (PKCS#11 3.2, section 5.13).
     pub(crate) fn sign(&mut self, nodes: &dyn Nodes, data: InBytes<'_>, out: &OutBytes) -> Result<Progress> {
-        self.check_fresh()?;
+        self.check_no_parts()?;
         self.check_login(nodes)?;
         let data = data.bytes()?;
-        // Some applications ask for the length without data.
-        if matches!(self.takes, Takes::Whole) && !data.is_empty() {
+
+        // Empty data isn't checked, because some applications query the signature's length without passing
+        // data.
+        if matches!(self.node_input, NodeInput::ShortData) && !data.is_empty() {
             let CheckedKey { key, mechanism } = &self.checked_key;
-            size_checks::check_signed(self.algorithm, &mechanism.params, key, data.len())?;
+            size_checks::check_unhashed_data(self.algorithm, &mechanism.params, key, data.len())?;
         }
-        if !out.negotiate_len(self.len)? {
+        if !out.negotiate_len(self.signature_len)? {
             return Ok(Progress::Continues);
         }
+
         self.feed(nodes, data, MAX_CHUNK)?;
         out.fill(&self.finish(nodes, Blob::new())?)?;
         Ok(Progress::Finished)
     }
 
-    /// `C_SignUpdate` and `C_VerifyUpdate`.
+    /// Implements `C_SignUpdate` and `C_VerifyUpdate`.
     pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: InBytes<'_>) -> Result<Progress> {
-        // PKCS#11 3.2, sections 6.67 and 6.69.
+        // The ML-DSA and SLH-DSA mechanisms that sign a digest are single-part only (PKCS#11 3.2, sections
+        // 6.67 and 6.69).
         if matches!(self.algorithm, Algorithm::MlDsaOfDigest | Algorithm::SlhDsaOfDigest) {
             return Err(Error::new(
                 ReturnCode::MECHANISM_INVALID,
                 format!("{} takes its data in one part", self.checked_key.mechanism.kind),
             ));
         }
+
         self.check_login(nodes)?;
-        self.feed(nodes, data.bytes()?, HELD)?;
+        self.feed(nodes, data.bytes()?, MAX_BUFFERED)?;
         Ok(Progress::Continues)
     }
 
-    /// `C_SignFinal`.
+    /// Implements `C_SignFinal`.
     pub(crate) fn sign_final(&mut self, nodes: &dyn Nodes, out: &OutBytes) -> Result<Progress> {
         self.check_login(nodes)?;
-        if !out.negotiate_len(self.len)? {
+        if !out.negotiate_len(self.signature_len)? {
             return Ok(Progress::Continues);
         }
+
         out.fill(&self.finish(nodes, Blob::new())?)?;
         Ok(Progress::Finished)
     }
 
-    /// `C_Verify`: PKCS#11 3.2, section 5.15.
+    /// Implements `C_Verify` (PKCS#11 3.2, section 5.15).
     pub(crate) fn verify(
         &mut self,
         nodes: &dyn Nodes,
         data: InBytes<'_>,
         signature: InBytes<'_>,
     ) -> Result<Progress> {
-        self.check_fresh()?;
-        let signature = self.checked(signature)?;
+        self.check_no_parts()?;
+        let signature = self.read_signature(signature)?;
+
         self.feed(nodes, data.bytes()?, MAX_CHUNK)?;
         self.finish(nodes, signature)?;
         Ok(Progress::Finished)
     }
 
-    /// `C_VerifyFinal`.
+    /// Implements `C_VerifyFinal`.
     pub(crate) fn verify_final(&mut self, nodes: &dyn Nodes, signature: InBytes<'_>) -> Result<Progress> {
-        let signature = self.checked(signature)?;
+        let signature = self.read_signature(signature)?;
         self.finish(nodes, signature)?;
         Ok(Progress::Finished)
     }
 
     /// Returns the signature's length in bytes.
     pub(super) fn signature_len(&self) -> usize {
-        self.len
+        self.signature_len
     }
 
-    /// As [`CheckedKey::check_login`]. A node that gets the message in parts has used the login already.
+    /// Checks the key's `CKU_CONTEXT_SPECIFIC` login, unless opening the stream has already consumed that
+    /// login.
     pub(super) fn check_login(&self, nodes: &dyn Nodes) -> Result<()> {
-        if matches!(self.state, State::Streaming(_)) { Ok(()) } else { self.checked_key.check_login(nodes) }
-    }
-
-    /// Rejects a message in one part if another has begun in several.
-    fn check_fresh(&self) -> Result<()> {
-        if matches!(self.state, State::Fresh) { Ok(()) } else { Err(ReturnCode::OPERATION_ACTIVE.into()) }
-    }
-
-    /// Reads a signature and checks its length.
-    fn checked(&self, signature: InBytes<'_>) -> Result<Blob> {
-        let signature = signature.bytes()?;
-        // Java and others omit leading zeros that both halves of an ECDSA signature have. That's still a valid
-        // signature (PKCS#11 3.2, section 6.3.1).
-        let in_halves = self.checked_key.key.key_type == Some(KeyType::Ec);
-        let may_be_shorter = in_halves && !signature.is_empty() && signature.len() % 2 == 0;
-        let may_be_any = self.len == lengths::ANY && signature.len() <= lengths::MAX_SIGNATURE;
-        if may_be_any || signature.len() == self.len || (may_be_shorter && signature.len() < self.len) {
-            Ok(Blob::from(signature))
-        } else {
-            Err(Error::new(
-                ReturnCode::SIGNATURE_LEN_RANGE,
-                format!("a signature has {} bytes with this key, not {}", self.len, signature.len()),
-            ))
+        if matches!(self.state, State::Streaming(_)) {
+            return Ok(());
         }
+        self.checked_key.check_login(nodes)
     }
 
-    /// Processes a part of the message. Collects at most `held` bytes in the module.
-    fn feed(&mut self, nodes: &dyn Nodes, data: &[u8], held: usize) -> Result<()> {
-        if matches!(self.state, State::Fresh) {
-            self.state = match self.takes {
-                Takes::Digest(hash) => State::Hashing(Hasher::new(hash)),
-                Takes::Whole | Takes::Parts => State::Held(Blob::new()),
+    /// Rejects a single-part call after the application has started to pass the message in parts.
+    fn check_no_parts(&self) -> Result<()> {
+        if matches!(self.state, State::Initial) { Ok(()) } else { Err(ReturnCode::OPERATION_ACTIVE.into()) }
+    }
+
+    /// Copies a signature from the application, after checking its length.
+    fn read_signature(&self, signature: InBytes<'_>) -> Result<Blob> {
+        let signature = signature.bytes()?;
+        if !self.is_valid_signature_len(signature.len()) {
+            return Err(wrong_signature_len(self.signature_len, signature.len()));
+        }
+        Ok(Blob::from(signature))
+    }
+
+    fn is_valid_signature_len(&self, len: usize) -> bool {
+        if self.signature_len == lengths::VARIABLE_LEN {
+            return len <= lengths::MAX_SIGNATURE;
+        }
+
+        // An ECDSA signature may omit the leading zeros that both of its halves have (PKCS#11 3.2, section
+        // 6.3.1). Java and other clients make use of that.
+        let is_ecdsa = self.checked_key.key.key_type == Some(KeyType::Ec);
+        let is_shortened_ecdsa = is_ecdsa && (1..self.signature_len).contains(&len) && len.is_multiple_of(2);
+        len == self.signature_len || is_shortened_ecdsa
+    }
+
+    /// Adds a part to the message. Once more than `max_buffered` bytes have accumulated, they're streamed to
+    /// a node.
+    fn feed(&mut self, nodes: &dyn Nodes, data: &[u8], max_buffered: usize) -> Result<()> {
+        if matches!(self.state, State::Initial) {
+            self.state = match self.node_input {
+                NodeInput::Digest(hash) => State::Hashing(Hasher::new(hash)),
+                NodeInput::ShortData | NodeInput::Message => State::Buffering(Blob::new()),
             };
         }
+
         match &mut self.state {
             State::Hashing(hasher) => hasher.update(data),
-            State::Held(before) if before.is_empty() && data.len() <= held => *before = Blob::from(data),
-            State::Held(before) if before.len() + data.len() <= held => before.extend(data),
-            State::Held(before) => {
-                if matches!(self.takes, Takes::Whole) {
-                    return Err(Error::new(
-                        ReturnCode::DATA_LEN_RANGE,
-                        "the mechanism signs a digest, and this data is too long for one",
-                    ));
-                }
-                let operation = self.checked_key.operation(std::mem::take(before));
+            State::Buffering(buffered) if buffered.is_empty() && data.len() <= max_buffered => {
+                *buffered = Blob::from(data);
+            }
+            State::Buffering(buffered) if buffered.len() + data.len() <= max_buffered => {
+                buffered.extend(data)
+            }
+            State::Buffering(_) if matches!(self.node_input, NodeInput::ShortData) => {
+                return Err(Error::new(
+                    ReturnCode::DATA_LEN_RANGE,
+                    "the mechanism signs a digest, and this data is too long for one",
+                ));
+            }
+            State::Buffering(buffered) => {
+                let operation = self.checked_key.take_operation(std::mem::take(buffered));
                 let (stream, _) = Stream::open(nodes, self.kind, operation, data)?;
                 self.state = State::Streaming(stream);
             }
-            State::Streaming(stream) => {
-                let stream = *stream;
+            &mut State::Streaming(stream) => {
+                // If the request fails, the state stays `Finished`, because the node has then ended the
+                // stream.
                 self.state = State::Finished;
                 stream.update(nodes, data)?;
                 self.state = State::Streaming(stream);
             }
-            State::Fresh | State::Finished => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
+            State::Initial | State::Finished => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
         }
         Ok(())
     }
 
-    /// Creates the signature, or verifies `signature`.
+    /// Ends the message. When signing, `signature` is empty and the new signature is returned. When
+    /// verifying, the node checks `signature` and the result is empty.
     fn finish(&mut self, nodes: &dyn Nodes, signature: Blob) -> Result<Blob> {
-        if matches!(self.state, State::Fresh) {
-            self.feed(nodes, &[], HELD)?;
+        // An empty message may have had no part at all.
+        if matches!(self.state, State::Initial) {
+            self.feed(nodes, &[], MAX_BUFFERED)?;
         }
+
         let (data, digested) = match std::mem::replace(&mut self.state, State::Finished) {
             State::Hashing(hasher) => (hasher.finish(), true),
-            State::Held(message) => (message, false),
+            State::Buffering(message) => (message, false),
             State::Streaming(stream) => return stream.finish(nodes, signature),
-            State::Fresh | State::Finished => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
+            State::Initial | State::Finished => return Err(ReturnCode::OPERATION_NOT_INITIALIZED.into()),
         };
+
         let route = Route::Of(self.checked_key.key.handle);
-        let operation = self.checked_key.operation(data);
+        let operation = self.checked_key.take_operation(data);
         let request = match self.kind {
             StreamKind::Verify => Request::Verify { operation, digested, signature },
             _ => Request::Sign { operation, digested },
         };
-        bytes(nodes.call(route, &request)?)
+        response_bytes(nodes.call(route, &request)?)
     }
 }
 
@@ -257,4 +292,10 @@ impl ActiveOperation for SignatureOperation {
     fn survives_fork(&self) -> bool {
         !matches!(self.state, State::Streaming(_))
     }
+}
+
+/// Returns the error for a signature whose length doesn't fit the key.
+pub(super) fn wrong_signature_len(expected: usize, actual: usize) -> Error {
+    let message = format!("a signature has {expected} bytes with this key, not {actual}");
+    Error::new(ReturnCode::SIGNATURE_LEN_RANGE, message)
 }

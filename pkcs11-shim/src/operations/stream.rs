@@ -1,4 +1,5 @@
-//! Multi-part operations on a node.
+//! Streams: multi-part operations whose state is on a node, for data that the module doesn't send in one
+//! request.
 
 use strongroom_client::NodeResponse;
 use strongroom_model::{Blob, NodeId, Result};
@@ -6,10 +7,13 @@ use strongroom_wire::{LONG, Operation, Request, Response, StreamKind, Unexpected
 
 use super::{Nodes, Route};
 
-/// The most data in one message of a stream, in bytes.
+/// The maximum amount of data in one request, in bytes.
 pub(super) const MAX_CHUNK: usize = 4 * 1024 * 1024;
+/// The maximum amount of data that the module collects from several parts, in bytes. A longer message is
+/// streamed to a node, or is rejected if its mechanism can't be streamed.
+pub(super) const MAX_BUFFERED: usize = 64 * 1024;
 
-/// An operation that a node has begun. Its number is valid on that node only, and the operation ends with the node.
+/// A multi-part operation on a node. Its number is valid only on that node, and it's lost if the node stops.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stream {
     node: NodeId,
@@ -17,27 +21,32 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    /// Begins an operation with its first part, and then sends the rest of the data. Returns the output.
+    /// Opens a stream, sends `operation.data` followed by `rest`, and returns the stream with the output so
+    /// far.
     ///
     /// # Errors
     ///
-    /// Those of the node and the connection. The operation has then ended.
+    /// The errors of the node and of the connection. After an error, the stream no longer exists.
     pub(super) fn open(
         nodes: &dyn Nodes,
         kind: StreamKind,
         mut operation: Operation,
         mut rest: &[u8],
     ) -> Result<(Self, Blob)> {
-        let route = Route::Of(operation.key);
+        // If the operation has no data of its own, the first chunk travels with the request that opens the
+        // stream.
         let mut long_data: &[u8] = &[];
         if operation.data.is_empty() {
-            let (first, more) = rest.split_at(rest.len().min(MAX_CHUNK));
-            (operation.data, long_data) = split(first);
-            rest = more;
+            let (first_chunk, remainder) = rest.split_at(rest.len().min(MAX_CHUNK));
+            (operation.data, long_data) = split_data(first_chunk);
+            rest = remainder;
         }
+
+        let route = Route::Of(operation.key);
         let request = Request::Open { kind, operation };
         let NodeResponse { node, response } = nodes.send(route, &request, long_data, None)?;
         let (number, mut output) = response.into_stream()?;
+
         let stream = Self { node, number };
         if !rest.is_empty() {
             output.extend(&stream.update(nodes, rest)?);
@@ -45,51 +54,57 @@ impl Stream {
         Ok((stream, output))
     }
 
-    /// Sends more data, and returns the output.
+    /// Sends more data in chunks, and returns the output for that data.
     ///
     /// # Errors
     ///
-    /// As [`Self::open`].
+    /// The errors of the node and of the connection. After an error, the stream no longer exists.
     pub(super) fn update(self, nodes: &dyn Nodes, data: &[u8]) -> Result<Blob> {
         let mut output = Blob::new();
-        for part in data.chunks(MAX_CHUNK) {
-            let (data, long_data) = split(part);
+        for chunk in data.chunks(MAX_CHUNK) {
+            let (data, long_data) = split_data(chunk);
             let request = Request::Update { stream: self.number, data };
-            let given = bytes(nodes.send(Route::Node(self.node), &request, long_data, None)?.response)?;
+            let reply = nodes.send(Route::Node(self.node), &request, long_data, None)?;
+
+            // The output of the first chunk is moved rather than copied, since most data has only one chunk.
+            let chunk_output = response_bytes(reply.response)?;
             if output.is_empty() {
-                output = given;
+                output = chunk_output;
             } else {
-                output.extend(&given);
+                output.extend(&chunk_output);
             }
         }
         Ok(output)
     }
 
-    /// Ends the operation. Returns the rest of the output or the signature; nothing after a verification.
+    /// Closes the stream, and returns the rest of the output or the new signature. A verification checks
+    /// `signature` and returns nothing.
     ///
     /// # Errors
     ///
-    /// As [`Self::open`]; `CKR_SIGNATURE_INVALID` for a wrong `signature`.
+    /// `CKR_SIGNATURE_INVALID` for a wrong `signature`, and the errors of the node and of the connection.
     pub(super) fn finish(self, nodes: &dyn Nodes, signature: Blob) -> Result<Blob> {
-        bytes(nodes.call(Route::Node(self.node), &Request::Finish { stream: self.number, signature })?)
+        response_bytes(
+            nodes.call(Route::Node(self.node), &Request::Finish { stream: self.number, signature })?,
+        )
     }
 
-    /// Cancels the operation. If the node can't be reached, the operation ends with the session.
+    /// Cancels the stream. Errors are ignored, because a node also drops a stream when its session closes.
     pub(super) fn abandon(self, nodes: &dyn Nodes) {
         let _ = nodes.call(Route::Node(self.node), &Request::Abandon { stream: self.number });
     }
 }
 
-/// Returns the data for a request, and the data to send with the request from the application's memory: one of both is
-/// empty. Copying long data takes as long as encrypting it.
-pub(super) fn split(data: &[u8]) -> (Blob, &[u8]) {
+/// Returns short data as a copy for the request, and long data as a slice to send alongside the request. The
+/// other value is empty. Long data isn't copied, because copying it takes as long as encrypting it.
+pub(super) fn split_data(data: &[u8]) -> (Blob, &[u8]) {
     if data.len() < LONG { (Blob::from(data), &[]) } else { (Blob::new(), data) }
 }
 
-/// Returns the bytes of an answer; none if the answer only reports success.
-pub(super) fn bytes(response: Response) -> Result<Blob> {
+/// Returns the bytes in a response. A response that only reports success yields an empty blob.
+pub(super) fn response_bytes(response: Response) -> Result<Blob> {
     match response {
-        Response::Bytes(bytes) => Ok(bytes),
+        Response::Bytes(data) => Ok(data),
         Response::Done => Ok(Blob::new()),
         _ => Err(UnexpectedResponse.into()),
     }

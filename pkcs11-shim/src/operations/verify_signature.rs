@@ -1,4 +1,5 @@
-//! Verification with the signature before the data: PKCS#11 3.2, section 5.15, `C_VerifySignatureInit`.
+//! Verification that receives the signature before the data: `C_VerifySignatureInit` and the functions that
+//! continue it (PKCS#11 3.2, section 5.15).
 
 use strongroom_model::{Blob, Handle, Result, limits};
 use strongroom_wire::StreamKind;
@@ -8,19 +9,20 @@ use super::{ActiveOperation, Nodes, OperationInfo, Progress};
 use crate::abi::InBytes;
 use crate::abi::params::ParsedMechanism;
 
-/// The verification of a message against a signature.
+/// An active verification that holds the signature until the application has passed all data.
 #[derive(Clone)]
 pub(crate) struct SignatureVerifier {
-    signing: SignatureOperation,
+    operation: SignatureOperation,
     signature: Blob,
 }
 
 impl SignatureVerifier {
-    /// `C_VerifySignatureInit`.
+    /// Starts the operation for `C_VerifySignatureInit`.
     ///
     /// # Errors
     ///
-    /// Those of [`SignatureOperation::new`], and `CKR_ARGUMENTS_BAD` for a missing signature.
+    /// `CKR_ARGUMENTS_BAD` for an unreadable or oversized signature, and the errors of
+    /// [`SignatureOperation::new`].
     pub(crate) fn new(
         nodes: &dyn Nodes,
         parsed: ParsedMechanism,
@@ -28,35 +30,35 @@ impl SignatureVerifier {
         signature: InBytes<'_>,
     ) -> Result<Self> {
         let signature = Blob::from(signature.bytes_at_most(limits::MAX_OBJECT)?);
-        Ok(Self { signing: SignatureOperation::new(nodes, StreamKind::Verify, parsed, key)?, signature })
+        Ok(Self { operation: SignatureOperation::new(nodes, StreamKind::Verify, parsed, key)?, signature })
     }
 
-    /// `C_VerifySignature`.
+    /// Implements `C_VerifySignature`.
     pub(crate) fn single_part(&mut self, nodes: &dyn Nodes, data: InBytes<'_>) -> Result<Progress> {
-        self.signing.verify(nodes, data, InBytes::from_slice(&self.signature))
+        self.operation.verify(nodes, data, InBytes::from_slice(&self.signature))
     }
 
-    /// `C_VerifySignatureUpdate`.
+    /// Implements `C_VerifySignatureUpdate`.
     pub(crate) fn update(&mut self, nodes: &dyn Nodes, data: InBytes<'_>) -> Result<Progress> {
-        self.signing.update(nodes, data)
+        self.operation.update(nodes, data)
     }
 
-    /// `C_VerifySignatureFinal`.
+    /// Implements `C_VerifySignatureFinal`.
     pub(crate) fn finalize(&mut self, nodes: &dyn Nodes) -> Result<Progress> {
-        self.signing.verify_final(nodes, InBytes::from_slice(&self.signature))
+        self.operation.verify_final(nodes, InBytes::from_slice(&self.signature))
     }
 }
 
 impl ActiveOperation for SignatureVerifier {
     fn info(&self) -> OperationInfo {
-        self.signing.info()
+        self.operation.info()
     }
 
     fn abandon(&mut self, nodes: &dyn Nodes) {
-        self.signing.abandon(nodes);
+        self.operation.abandon(nodes);
     }
 
     fn survives_fork(&self) -> bool {
-        self.signing.survives_fork()
+        self.operation.survives_fork()
     }
 }

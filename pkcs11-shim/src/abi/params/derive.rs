@@ -1,118 +1,147 @@
-//! Parameters of key derivation mechanisms without a file of their own.
-
-use std::mem::size_of;
+//! Parses the parameters of HKDF, Diffie-Hellman, and the simple key derivations such as concatenation.
 
 use cryptoki_sys::*;
 use strongroom_model::algorithm_sizes::MAX_DH_NUMBER;
 use strongroom_model::{AgreementKdf, Blob, Handle, Hash, Hkdf, MechanismType, Params, Prf, Result, Salt};
 
-use super::{MAX_LABEL, Parameter, bytes};
-use crate::abi::{InPtr, to_usize, widen};
+use super::{MAX_DERIVATION_INPUT, MAX_LABEL, Parameter, copy_bytes};
+use crate::abi::widen;
 
-/// The most bytes in one input of a derivation.
-pub(super) const MAX_DERIVATION_INPUT: usize = 64 * 1024;
-
-/// # Safety
-///
-/// As for all of [`Parameter`].
 impl Parameter {
-    /// PKCS#11 3.2, section 6.62.
+    /// Reads `CK_HKDF_PARAMS` (PKCS#11 3.2, section 6.62). The salt is read only for the extract step, and
+    /// the info only for the expand step.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its `pSalt` and its `pInfo` must each be null or readable for their length.
     pub(super) unsafe fn hkdf(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_HKDF_PARAMS = unsafe { self.structure()? };
-        let (extract, expand) = (ck.bExtract != CK_FALSE, ck.bExpand != CK_FALSE);
+        let extract = ck.bExtract != CK_FALSE;
+        let expand = ck.bExpand != CK_FALSE;
         if !extract && !expand {
             return Err(self.invalid("extracts, expands, or does both"));
         }
-        let hash = self.hash_of_prf(ck.prfHashMechanism)?;
+
+        let hash = self.hkdf_hash(ck.prfHashMechanism)?;
         let salt = match ck.ulSaltType {
             _ if !extract => Salt::None,
             CKF_HKDF_SALT_NULL => Salt::None,
-            // SAFETY: see the type.
-            CKF_HKDF_SALT_DATA => Salt::Data(unsafe { bytes(ck.pSalt, ck.ulSaltLen, MAX_DERIVATION_INPUT)? }),
+            CKF_HKDF_SALT_DATA => {
+                // SAFETY: The caller guarantees that `pSalt` is null or readable for `ulSaltLen` bytes.
+                Salt::Data(unsafe { copy_bytes(ck.pSalt, ck.ulSaltLen, MAX_DERIVATION_INPUT)? })
+            }
             CKF_HKDF_SALT_KEY => Salt::Key(Handle(widen(ck.hSaltKey))),
             _ => return Err(self.invalid("takes a salt that is absent, data or a key")),
         };
-        // SAFETY: see the type.
+
         let info = if expand {
-            unsafe { bytes(ck.pInfo, ck.ulInfoLen, MAX_DERIVATION_INPUT)? }
+            // SAFETY: The caller guarantees that `pInfo` is null or readable for `ulInfoLen` bytes.
+            unsafe { copy_bytes(ck.pInfo, ck.ulInfoLen, MAX_DERIVATION_INPUT)? }
         } else {
             Blob::new()
         };
         Ok(Params::Hkdf(Hkdf { extract, expand, hash, salt, info }))
     }
 
-    /// `CK_KEY_DERIVATION_STRING_DATA`.
+    /// Reads `CK_KEY_DERIVATION_STRING_DATA`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and its `pData` must each be null or readable for their length.
     pub(super) unsafe fn string_data(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_KEY_DERIVATION_STRING_DATA = unsafe { self.structure()? };
-        // SAFETY: see the type.
-        unsafe { bytes(ck.pData, ck.ulLen, MAX_DERIVATION_INPUT).map(Params::Data) }
+        // SAFETY: The caller guarantees that `pData` is null or readable for `ulLen` bytes.
+        let data = unsafe { copy_bytes(ck.pData, ck.ulLen, MAX_DERIVATION_INPUT)? };
+        Ok(Params::Data(data))
     }
 
-    /// `CK_AES_CBC_ENCRYPT_DATA_PARAMS`, `CK_DES_CBC_ENCRYPT_DATA_PARAMS`, or `CK_KEY_DERIVATION_STRING_DATA` for ECB.
+    /// Reads the parameters of a mechanism that derives a key by encrypting data: an IV and the data for CBC,
+    /// and only the data for ECB.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, and the `pData` in the structure that `kind` takes, must each be null or readable for
+    /// their length.
     pub(super) unsafe fn encrypt_data(self, kind: CK_MECHANISM_TYPE) -> Result<Params> {
         let (iv, data, len) = match kind {
             CKM_AES_CBC_ENCRYPT_DATA => {
-                // SAFETY: see the type.
+                // SAFETY: The caller guarantees that the parameter is null or readable for its length.
                 let ck: CK_AES_CBC_ENCRYPT_DATA_PARAMS = unsafe { self.structure()? };
                 (Blob::from(ck.iv), ck.pData, ck.length)
             }
             CKM_DES_CBC_ENCRYPT_DATA | CKM_DES3_CBC_ENCRYPT_DATA => {
-                // SAFETY: see the type.
+                // SAFETY: The caller guarantees that the parameter is null or readable for its length.
                 let ck: CK_DES_CBC_ENCRYPT_DATA_PARAMS = unsafe { self.structure()? };
                 (Blob::from(ck.iv), ck.pData, ck.length)
             }
-            // SAFETY: see the type.
+            // SAFETY: The remaining mechanisms use ECB and take `CK_KEY_DERIVATION_STRING_DATA`. The caller
+            // guarantees that the structure and its `pData` are null or readable.
             _ => return unsafe { self.string_data() },
         };
-        // SAFETY: see the type.
-        let data = unsafe { bytes(data, len, MAX_DERIVATION_INPUT)? };
+
+        // SAFETY: `data` and `len` are the structure's `pData` and `length`, which the caller guarantees to
+        // be null or readable.
+        let data = unsafe { copy_bytes(data, len, MAX_DERIVATION_INPUT)? };
         Ok(Params::IvAndData { iv, data })
     }
 
-    /// `CK_EXTRACT_PARAMS`.
-    pub(super) unsafe fn position(self) -> Result<Params> {
-        // SAFETY: see the type.
-        unsafe { self.structure::<CK_EXTRACT_PARAMS>().map(widen).map(Params::Position) }
+    /// Reads `CK_EXTRACT_PARAMS`, the position of the first bit to extract from the base key.
+    ///
+    /// # Safety
+    ///
+    /// The parameter must be null or readable for its length.
+    pub(super) unsafe fn bit_position(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let position: CK_EXTRACT_PARAMS = unsafe { self.structure()? };
+        Ok(Params::Position(widen(position)))
     }
 
-    /// The handle of another key.
-    pub(super) unsafe fn other_key(self) -> Result<Params> {
-        // SAFETY: see the type.
-        unsafe { self.structure::<CK_OBJECT_HANDLE>().map(|handle| Params::Key(Handle(widen(handle)))) }
+    /// Reads the handle of the second key of `CKM_CONCATENATE_BASE_AND_KEY`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter must be null or readable for its length.
+    pub(super) unsafe fn key_handle(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let handle: CK_OBJECT_HANDLE = unsafe { self.structure()? };
+        Ok(Params::Key(Handle(widen(handle))))
     }
 
-    /// The other side's public value.
-    pub(super) unsafe fn public_value(self) -> Result<Params> {
-        // SAFETY: see the type.
-        let public = unsafe { bytes(self.pointer, self.len, MAX_DH_NUMBER)? };
+    /// Reads the peer's Diffie-Hellman public value, which is the whole parameter.
+    ///
+    /// # Safety
+    ///
+    /// The parameter must be null or readable for its length.
+    pub(super) unsafe fn dh_public_value(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let public = unsafe { copy_bytes(self.pointer, self.len, MAX_DH_NUMBER)? };
         if public.is_empty() {
             return Err(self.invalid("takes the peer's public value"));
         }
         Ok(Params::Data(public))
     }
 
-    /// PKCS#11 3.2, section 6.4.
+    /// Reads `CK_X9_42_DH1_DERIVE_PARAMS` (PKCS#11 3.2, section 6.4).
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its `pOtherInfo` and its `pPublicData` must each be null or readable for their length.
     pub(super) unsafe fn x942(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_X9_42_DH1_DERIVE_PARAMS = unsafe { self.structure()? };
         let kdf = match ck.kdf {
-            CKD_NULL => None,
             CKD_SHA1_KDF_ASN1 => Some(AgreementKdf::X942Asn1),
             CKD_SHA1_KDF_CONCATENATE => Some(AgreementKdf::X963(Hash::Sha1)),
-            kdf => Some(
-                AgreementKdf::from_ck(widen(kdf))
-                    .ok_or_else(|| self.invalid("takes a supported key derivation function"))?,
-            ),
+            kdf => self.agreement_kdf(kdf)?,
         };
-        // SAFETY: see the type.
-        let (shared, public) = unsafe {
-            (
-                bytes(ck.pOtherInfo, ck.ulOtherInfoLen, MAX_LABEL)?,
-                bytes(ck.pPublicData, ck.ulPublicDataLen, MAX_DH_NUMBER)?,
-            )
-        };
+
+        // SAFETY: The caller guarantees that `pOtherInfo` is null or readable for `ulOtherInfoLen` bytes.
+        let shared = unsafe { copy_bytes(ck.pOtherInfo, ck.ulOtherInfoLen, MAX_LABEL)? };
+        // SAFETY: The caller guarantees that `pPublicData` is null or readable for `ulPublicDataLen` bytes.
+        let public = unsafe { copy_bytes(ck.pPublicData, ck.ulPublicDataLen, MAX_DH_NUMBER)? };
+
         if kdf.is_none() && !shared.is_empty() {
             return Err(self.invalid("takes no other info with CKD_NULL"));
         }
@@ -122,9 +151,14 @@ impl Parameter {
         Ok(Params::X942 { kdf, shared, public })
     }
 
-    /// PKCS#11 3.2, section 6.2. `ulSeedLen` is the length of the buffer for the seed. Other mechanisms use the index.
+    /// Reads `CK_DSA_PARAMETER_GEN_PARAM` (PKCS#11 3.2, section 6.2). `ulSeedLen` is the size of the output
+    /// buffer for the seed. `ulIndex` is ignored, because only other mechanisms use it.
+    ///
+    /// # Safety
+    ///
+    /// The parameter must be null or readable for its length.
     pub(super) unsafe fn parameter_seed(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_DSA_PARAMETER_GEN_PARAM = unsafe { self.structure()? };
         match u8::try_from(ck.ulSeedLen) {
             Ok(len @ 20..=64) => Ok(Params::ParameterSeed { hash: self.hash(ck.hash)?, len }),
@@ -132,42 +166,32 @@ impl Parameter {
         }
     }
 
-    /// Copies an array of structures.
-    pub(super) unsafe fn array<T: Copy>(
-        self,
-        start: *const T,
-        count: CK_ULONG,
-        limit: usize,
-    ) -> Result<Vec<T>> {
-        let count = to_usize(count);
-        if count > limit || (start.is_null() && count > 0) {
-            return Err(self.invalid(&format!("takes a list of at most {limit} structures, not NULL")));
+    /// Converts the `CKD_*` constant of a key agreement to its KDF, or to `None` for `CKD_NULL`.
+    pub(super) fn agreement_kdf(self, kdf: CK_ULONG) -> Result<Option<AgreementKdf>> {
+        if kdf == CKD_NULL {
+            return Ok(None);
         }
-        debug_assert!(size_of::<T>() > 0, "only structures are listed");
-        let at = |index: usize| {
-            // SAFETY: `count` structures are readable, see the type.
-            let item = unsafe { InPtr::new(start.wrapping_add(index)) };
-            item.get().ok_or_else(|| self.invalid("takes a list, not NULL"))
-        };
-        (0..count).map(at).collect()
+
+        let kdf = AgreementKdf::from_ck(widen(kdf));
+        kdf.map(Some).ok_or_else(|| self.invalid("takes a supported key derivation function"))
     }
 
-    /// Returns the hash of a digest mechanism.
-    pub(super) fn hash(self, kind: CK_MECHANISM_TYPE) -> Result<Hash> {
-        Hash::from_mechanism(MechanismType(widen(kind))).ok_or_else(|| self.invalid("takes a supported hash"))
-    }
-
-    /// Returns the hash of an HMAC. The standard has the digest mechanism here; Java's provider passes the HMAC mechanism.
-    fn hash_of_prf(self, kind: CK_MECHANISM_TYPE) -> Result<Hash> {
-        Hash::from_hmac(MechanismType(widen(kind))).map_or_else(|| self.hash(kind), Ok)
-    }
-
-    /// Returns the pseudorandom function of a MAC mechanism.
+    /// Converts a MAC mechanism in the parameter to the pseudorandom function of a key derivation.
     pub(super) fn prf(self, kind: CK_MECHANISM_TYPE) -> Result<Prf> {
         if kind == CKM_AES_CMAC {
             return Ok(Prf::Cmac);
         }
-        let hmac = Hash::from_hmac(MechanismType(widen(kind)));
-        hmac.map(Prf::Hmac).ok_or_else(|| self.invalid("takes an HMAC or AES-CMAC as its PRF"))
+
+        let hash = Hash::from_hmac(MechanismType(widen(kind)));
+        hash.map(Prf::Hmac).ok_or_else(|| self.invalid("takes an HMAC or AES-CMAC as its PRF"))
+    }
+
+    /// Converts HKDF's `prfHashMechanism` to a hash. The standard specifies a digest mechanism there, and an
+    /// HMAC mechanism is accepted too, because Java's provider passes one.
+    fn hkdf_hash(self, kind: CK_MECHANISM_TYPE) -> Result<Hash> {
+        match Hash::from_hmac(MechanismType(widen(kind))) {
+            Some(hash) => Ok(hash),
+            None => self.hash(kind),
+        }
     }
 }

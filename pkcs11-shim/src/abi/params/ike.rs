@@ -1,71 +1,97 @@
-//! Parameters of the key derivation functions of IKE.
+//! Parses the parameters of the IKE key derivation mechanisms (PKCS#11 3.2, section 6.64).
 
 use cryptoki_sys::*;
 use strongroom_model::{Blob, Handle, Ike, Params, Result};
 
-use super::derive::MAX_DERIVATION_INPUT;
-use super::{Parameter, bytes};
+use super::{MAX_DERIVATION_INPUT, Parameter, copy_bytes};
 use crate::abi::widen;
 
-/// # Safety
-///
-/// As for all of [`Parameter`].
 impl Parameter {
-    /// PKCS#11 3.2, section 6.64.
-    pub(super) unsafe fn ike(self, kind: CK_MECHANISM_TYPE) -> Result<Params> {
-        let optional = |there: CK_BBOOL, handle| (there != CK_FALSE).then_some(Handle(widen(handle)));
-        // SAFETY: see the type.
-        let params = unsafe {
-            match kind {
-                CKM_IKE2_PRF_PLUS_DERIVE => {
-                    let ck: CK_IKE2_PRF_PLUS_DERIVE_PARAMS = self.structure()?;
-                    Ike::PrfPlus {
-                        prf: self.prf(ck.prfMechanism)?,
-                        seed_key: optional(ck.bHasSeedKey, ck.hSeedKey),
-                        seed: bytes(ck.pSeedData, ck.ulSeedDataLen, MAX_DERIVATION_INPUT)?,
-                    }
-                }
-                CKM_IKE_PRF_DERIVE => {
-                    let ck: CK_IKE_PRF_DERIVE_PARAMS = self.structure()?;
-                    Ike::Prf {
-                        prf: self.prf(ck.prfMechanism)?,
-                        data_as_key: ck.bDataAsKey != CK_FALSE,
-                        new_key: optional(ck.bRekey, ck.hNewKey),
-                        nonces: joined(
-                            &bytes(ck.pNi, ck.ulNiLen, MAX_DERIVATION_INPUT)?,
-                            &bytes(ck.pNr, ck.ulNrLen, MAX_DERIVATION_INPUT)?,
-                        ),
-                    }
-                }
-                CKM_IKE1_PRF_DERIVE => {
-                    let ck: CK_IKE1_PRF_DERIVE_PARAMS = self.structure()?;
-                    Ike::Ike1Prf {
-                        prf: self.prf(ck.prfMechanism)?,
-                        gxy: Handle(widen(ck.hKeygxy)),
-                        previous: optional(ck.bHasPrevKey, ck.hPrevKey),
-                        cookies: joined(
-                            &bytes(ck.pCKYi, ck.ulCKYiLen, MAX_DERIVATION_INPUT)?,
-                            &bytes(ck.pCKYr, ck.ulCKYrLen, MAX_DERIVATION_INPUT)?,
-                        ),
-                        number: ck.keyNumber,
-                    }
-                }
-                _ => {
-                    let ck: CK_IKE1_EXTENDED_DERIVE_PARAMS = self.structure()?;
-                    Ike::Ike1Extended {
-                        prf: self.prf(ck.prfMechanism)?,
-                        gxy: optional(ck.bHasKeygxy, ck.hKeygxy),
-                        extra: bytes(ck.pExtraData, ck.ulExtraDataLen, MAX_DERIVATION_INPUT)?,
-                    }
-                }
-            }
-        };
-        Ok(Params::Ike(params))
+    /// Reads `CK_IKE2_PRF_PLUS_DERIVE_PARAMS`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and its `pSeedData` must each be null or readable for their length.
+    pub(super) unsafe fn ike2_prf_plus(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_IKE2_PRF_PLUS_DERIVE_PARAMS = unsafe { self.structure()? };
+        let prf = self.prf(ck.prfMechanism)?;
+        // SAFETY: The caller guarantees that `pSeedData` is null or readable for `ulSeedDataLen` bytes.
+        let seed = unsafe { copy_bytes(ck.pSeedData, ck.ulSeedDataLen, MAX_DERIVATION_INPUT)? };
+
+        Ok(Params::Ike(Ike::PrfPlus { prf, seed_key: optional_key(ck.bHasSeedKey, ck.hSeedKey), seed }))
+    }
+
+    /// Reads `CK_IKE_PRF_DERIVE_PARAMS`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and its nonces `pNi` and `pNr` must each be null or readable for their length.
+    pub(super) unsafe fn ike_prf(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_IKE_PRF_DERIVE_PARAMS = unsafe { self.structure()? };
+        let prf = self.prf(ck.prfMechanism)?;
+
+        // SAFETY: The caller guarantees that `pNi` is null or readable for `ulNiLen` bytes.
+        let initiator_nonce = unsafe { copy_bytes(ck.pNi, ck.ulNiLen, MAX_DERIVATION_INPUT)? };
+        // SAFETY: The caller guarantees that `pNr` is null or readable for `ulNrLen` bytes.
+        let responder_nonce = unsafe { copy_bytes(ck.pNr, ck.ulNrLen, MAX_DERIVATION_INPUT)? };
+
+        Ok(Params::Ike(Ike::Prf {
+            prf,
+            data_as_key: ck.bDataAsKey != CK_FALSE,
+            new_key: optional_key(ck.bRekey, ck.hNewKey),
+            nonces: concat(&initiator_nonce, &responder_nonce),
+        }))
+    }
+
+    /// Reads `CK_IKE1_PRF_DERIVE_PARAMS`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and its cookies `pCKYi` and `pCKYr` must each be null or readable for their length.
+    pub(super) unsafe fn ike1_prf(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_IKE1_PRF_DERIVE_PARAMS = unsafe { self.structure()? };
+        let prf = self.prf(ck.prfMechanism)?;
+
+        // SAFETY: The caller guarantees that `pCKYi` is null or readable for `ulCKYiLen` bytes.
+        let initiator_cookie = unsafe { copy_bytes(ck.pCKYi, ck.ulCKYiLen, MAX_DERIVATION_INPUT)? };
+        // SAFETY: The caller guarantees that `pCKYr` is null or readable for `ulCKYrLen` bytes.
+        let responder_cookie = unsafe { copy_bytes(ck.pCKYr, ck.ulCKYrLen, MAX_DERIVATION_INPUT)? };
+
+        Ok(Params::Ike(Ike::Ike1Prf {
+            prf,
+            gxy: Handle(widen(ck.hKeygxy)),
+            previous: optional_key(ck.bHasPrevKey, ck.hPrevKey),
+            cookies: concat(&initiator_cookie, &responder_cookie),
+            number: ck.keyNumber,
+        }))
+    }
+
+    /// Reads `CK_IKE1_EXTENDED_DERIVE_PARAMS`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and its `pExtraData` must each be null or readable for their length.
+    pub(super) unsafe fn ike1_extended(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_IKE1_EXTENDED_DERIVE_PARAMS = unsafe { self.structure()? };
+        let prf = self.prf(ck.prfMechanism)?;
+        // SAFETY: The caller guarantees that `pExtraData` is null or readable for `ulExtraDataLen` bytes.
+        let extra = unsafe { copy_bytes(ck.pExtraData, ck.ulExtraDataLen, MAX_DERIVATION_INPUT)? };
+
+        Ok(Params::Ike(Ike::Ike1Extended { prf, gxy: optional_key(ck.bHasKeygxy, ck.hKeygxy), extra }))
     }
 }
 
-fn joined(first: &[u8], second: &[u8]) -> Blob {
-    let mut all = Blob::from(first);
-    all.extend(second);
-    all
+/// Converts a key handle that is only meaningful if the structure's flag for it is set.
+fn optional_key(is_present: CK_BBOOL, handle: CK_OBJECT_HANDLE) -> Option<Handle> {
+    if is_present == CK_FALSE { None } else { Some(Handle(widen(handle))) }
+}
+
+fn concat(first: &[u8], second: &[u8]) -> Blob {
+    let mut joined = Blob::from(first);
+    joined.extend(second);
+    joined
 }

@@ -1,17 +1,17 @@
-//! Parameters of the key derivation functions of NIST SP 800-108: those of PKCS#11 and those of AWS CloudHSM.
+//! Parses the parameters of the key derivation functions of NIST SP 800-108, in the standard's form
+//! (PKCS#11 3.2, section 6.42) and in AWS CloudHSM's.
 //!
-//! AWS CloudHSM's structures and numbers are in `cloudhsm_pkcs11_vendor_defs.h`
+//! AWS CloudHSM's structures and constants are defined in `cloudhsm_pkcs11_vendor_defs.h`
 //! (<https://github.com/aws-samples/aws-cloudhsm-pkcs11-examples>).
 
 use cryptoki_sys::*;
-use strongroom_model::{Attributes, Blob, Handle, Kbkdf, KbkdfField, NumberFormat, Params, Result, limits};
+use strongroom_model::{Blob, Handle, Kbkdf, KbkdfField, NumberFormat, Params, Result, limits};
 
-use super::derive::MAX_DERIVATION_INPUT;
-use super::{Parameter, bytes};
+use super::{MAX_DERIVATION_INPUT, Parameter, copy_bytes};
 use crate::abi::template::Template;
 use crate::abi::widen;
 
-/// AWS CloudHSM's version of `CK_SP800_108_KDF_PARAMS`, without further keys.
+/// AWS CloudHSM's version of `CK_SP800_108_KDF_PARAMS`, which has no additional derived keys.
 #[repr(C, packed)]
 #[derive(Clone, Copy)]
 struct VendorKdfParams {
@@ -28,8 +28,11 @@ struct VendorLengthFormat {
     bits: CK_ULONG,
 }
 
-/// AWS CloudHSM's types of input fields. The derivation uses the first three in the given order. It always arranges
-/// the others as counter, label, zero byte, context and length.
+/// AWS CloudHSM's types of PRF input fields.
+///
+/// An application either lists iteration variables, lengths and byte arrays, which are used in the given
+/// order, or it passes a counter format, a label, a context and a length format, which have a
+/// [`FixedPosition`].
 mod vendor {
     use cryptoki_sys::CK_ULONG;
 
@@ -43,154 +46,221 @@ mod vendor {
     pub(super) const SP800_108_BYTE_ARRAY: CK_ULONG = 8;
 }
 
-/// # Safety
-///
-/// As for all of [`Parameter`].
+/// The order in which AWS CloudHSM arranges the PRF's input if the application passes its parts by role.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum FixedPosition {
+    Counter,
+    Label,
+    /// A zero byte, which the application doesn't pass.
+    Separator,
+    Context,
+    Length,
+}
+
 impl Parameter {
-    /// PKCS#11 3.2, section 6.42. In counter mode, the iteration variable is the counter.
-    pub(super) unsafe fn kbkdf(self, counter_mode: bool) -> Result<Params> {
-        // SAFETY: see the type.
+    /// Reads `CK_SP800_108_KDF_PARAMS`, for the counter mode or the double pipeline mode.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its two arrays, and the values and templates that their entries point to must each be
+    /// null or readable for their length.
+    pub(super) unsafe fn kbkdf(self, is_counter_mode: bool) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_SP800_108_KDF_PARAMS = unsafe { self.structure()? };
-        // SAFETY: see the type.
-        unsafe {
-            self.kbkdf_of(
-                counter_mode,
-                ck.prfType,
-                (ck.pDataParams, ck.ulNumberOfDataParams),
-                Blob::new(),
-                (ck.pAdditionalDerivedKeys, ck.ulAdditionalDerivedKeys),
-            )
-        }
+        // SAFETY: The caller guarantees that the arrays in `ck`, and what their entries point to, are
+        // readable.
+        unsafe { self.kbkdf_inputs(ck, is_counter_mode, Blob::new()) }
     }
 
-    /// PKCS#11 3.2, section 6.42.
+    /// Reads `CK_SP800_108_FEEDBACK_KDF_PARAMS`, which adds an IV to the structure of the other modes.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its `pIV`, its two arrays, and the values and templates that their entries point to
+    /// must each be null or readable for their length.
     pub(super) unsafe fn kbkdf_feedback(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_SP800_108_FEEDBACK_KDF_PARAMS = unsafe { self.structure()? };
-        // SAFETY: see the type.
-        unsafe {
-            self.kbkdf_of(
-                false,
-                ck.prfType,
-                (ck.pDataParams, ck.ulNumberOfDataParams),
-                bytes(ck.pIV, ck.ulIVLen, MAX_DERIVATION_INPUT)?,
-                (ck.pAdditionalDerivedKeys, ck.ulAdditionalDerivedKeys),
-            )
-        }
+        // SAFETY: The caller guarantees that `pIV` is null or readable for `ulIVLen` bytes.
+        let iv = unsafe { copy_bytes(ck.pIV, ck.ulIVLen, MAX_DERIVATION_INPUT)? };
+
+        let common = CK_SP800_108_KDF_PARAMS {
+            prfType: ck.prfType,
+            ulNumberOfDataParams: ck.ulNumberOfDataParams,
+            pDataParams: ck.pDataParams,
+            ulAdditionalDerivedKeys: ck.ulAdditionalDerivedKeys,
+            pAdditionalDerivedKeys: ck.pAdditionalDerivedKeys,
+        };
+        // SAFETY: `common` has the arrays of `ck`. The caller guarantees that they, and what their entries
+        // point to, are readable.
+        unsafe { self.kbkdf_inputs(common, false, iv) }
     }
 
-    unsafe fn kbkdf_of(
+    /// Reads what all three modes have: the PRF, its input fields, and the templates of additional keys.
+    ///
+    /// # Safety
+    ///
+    /// The two arrays in `ck`, and the values and templates that their entries point to, must each be null or
+    /// readable for their length.
+    unsafe fn kbkdf_inputs(
         self,
-        counter_mode: bool,
-        prf: CK_ULONG,
-        (fields, count): (*const CK_PRF_DATA_PARAM, CK_ULONG),
+        ck: CK_SP800_108_KDF_PARAMS,
+        is_counter_mode: bool,
         iv: Blob,
-        (further, further_count): (*const CK_DERIVED_KEY, CK_ULONG),
     ) -> Result<Params> {
-        // SAFETY: see the type.
-        let (fields, further) = unsafe {
-            (
-                self.array(fields, count, limits::MAX_PRF_FIELDS)?,
-                self.array(further, further_count, limits::MAX_FURTHER_KEYS)?,
-            )
+        // SAFETY: The caller guarantees that `pDataParams` is null or has `ulNumberOfDataParams` readable
+        // entries.
+        let raw_fields =
+            unsafe { self.array(ck.pDataParams, ck.ulNumberOfDataParams, limits::MAX_PRF_FIELDS)? };
+        // SAFETY: The caller guarantees that `pAdditionalDerivedKeys` is null or has
+        // `ulAdditionalDerivedKeys` readable entries.
+        let additional_keys = unsafe {
+            self.array(ck.pAdditionalDerivedKeys, ck.ulAdditionalDerivedKeys, limits::MAX_FURTHER_KEYS)?
         };
-        // SAFETY: see the type.
-        let fields = fields.into_iter().map(|field| unsafe { self.field(counter_mode, field) });
-        let fields = fields.collect::<Result<_>>()?;
-        // SAFETY: see the type.
-        let template =
-            |key: CK_DERIVED_KEY| unsafe { Template::new(key.pTemplate, key.ulAttributeCount).attributes() };
-        let further = further.into_iter().map(template).collect::<Result<Vec<Attributes>>>()?;
-        Ok(Params::Kbkdf(Kbkdf { prf: self.prf(prf)?, fields, iv, further }))
+
+        let mut fields = Vec::new();
+        for field in raw_fields {
+            // SAFETY: The caller guarantees that each field's `pValue` is null or readable for `ulValueLen`
+            // bytes.
+            fields.push(unsafe { self.prf_field(field, is_counter_mode)? });
+        }
+
+        let mut templates = Vec::new();
+        for key in additional_keys {
+            // SAFETY: The caller guarantees that each key's `pTemplate` is null or a readable template of
+            // `ulAttributeCount` attributes.
+            templates.push(unsafe { Template::new(key.pTemplate, key.ulAttributeCount) }.attributes()?);
+        }
+
+        Ok(Params::Kbkdf(Kbkdf { prf: self.prf(ck.prfType)?, fields, iv, further: templates }))
     }
 
-    unsafe fn field(self, counter_mode: bool, field: CK_PRF_DATA_PARAM) -> Result<KbkdfField> {
-        let value = Self { pointer: field.pValue.cast(), len: field.ulValueLen, ..self };
-        let counter = || {
-            // SAFETY: see the type.
-            let ck: CK_SP800_108_COUNTER_FORMAT = unsafe { value.structure()? };
-            self.format(ck.bLittleEndian, ck.ulWidthInBits).map(KbkdfField::Counter)
-        };
-        Ok(match field.type_ {
-            CK_SP800_108_ITERATION_VARIABLE if counter_mode => counter()?,
-            CK_SP800_108_ITERATION_VARIABLE if field.ulValueLen == 0 => KbkdfField::Iteration,
-            CK_SP800_108_COUNTER if !counter_mode => counter()?,
+    /// Reads one field of the PRF's input. In counter mode, the iteration variable is the counter. The other
+    /// modes have a separate, optional counter field.
+    ///
+    /// # Safety
+    ///
+    /// `field.pValue` must be null or readable for `field.ulValueLen` bytes.
+    unsafe fn prf_field(self, field: CK_PRF_DATA_PARAM, is_counter_mode: bool) -> Result<KbkdfField> {
+        let value = self.field_value(field);
+        let counter_type =
+            if is_counter_mode { CK_SP800_108_ITERATION_VARIABLE } else { CK_SP800_108_COUNTER };
+
+        // The structure is packed on Windows, so the guard below can't borrow `field.type_` itself.
+        let field_type = field.type_;
+        match field_type {
+            kind if kind == counter_type => {
+                // SAFETY: The caller guarantees that the field's value is null or readable for its length.
+                let ck: CK_SP800_108_COUNTER_FORMAT = unsafe { value.structure()? };
+                Ok(KbkdfField::Counter(self.number_format(ck.bLittleEndian, ck.ulWidthInBits)?))
+            }
+            CK_SP800_108_ITERATION_VARIABLE if field.ulValueLen == 0 => Ok(KbkdfField::Iteration),
             CK_SP800_108_DKM_LENGTH => {
-                // SAFETY: see the type.
+                // SAFETY: The caller guarantees that the field's value is null or readable for its length.
                 let ck: CK_SP800_108_DKM_LENGTH_FORMAT = unsafe { value.structure()? };
-                KbkdfField::Length {
-                    of_segments: self.of_segments(ck.dkmLengthMethod)?,
-                    format: self.format(ck.bLittleEndian, ck.ulWidthInBits)?,
-                }
+                Ok(KbkdfField::Length {
+                    of_segments: self.is_sum_of_segments(ck.dkmLengthMethod)?,
+                    format: self.number_format(ck.bLittleEndian, ck.ulWidthInBits)?,
+                })
             }
             CK_SP800_108_BYTE_ARRAY => {
-                // SAFETY: see the type.
-                KbkdfField::Bytes(unsafe { bytes(value.pointer, value.len, MAX_DERIVATION_INPUT)? })
+                // SAFETY: The caller guarantees that the field's value is null or readable for its length.
+                let data = unsafe { copy_bytes(value.pointer, value.len, MAX_DERIVATION_INPUT)? };
+                Ok(KbkdfField::Bytes(data))
             }
             CK_SP800_108_KEY_HANDLE => {
-                // SAFETY: see the type.
-                KbkdfField::Key(Handle(widen(unsafe { value.structure::<CK_OBJECT_HANDLE>()? })))
+                // SAFETY: The caller guarantees that the field's value is null or readable for its length.
+                let handle: CK_OBJECT_HANDLE = unsafe { value.structure()? };
+                Ok(KbkdfField::Key(Handle(widen(handle))))
             }
-            _ => return Err(self.invalid("takes data of the types of its mode")),
-        })
+            _ => Err(self.invalid("takes data of the types of its mode")),
+        }
     }
 
-    /// AWS CloudHSM's `CKM_CLOUDHSM_SP800_108_COUNTER_KDF`.
+    /// Reads the parameters of AWS CloudHSM's `CKM_CLOUDHSM_SP800_108_COUNTER_KDF`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its array of fields, and each field's `pValue` must be null or readable for their
+    /// length.
     pub(super) unsafe fn vendor_kbkdf(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: VendorKdfParams = unsafe { self.structure()? };
-        // SAFETY: see the type.
-        let given = unsafe { self.array(ck.fields, ck.count, limits::MAX_PRF_FIELDS)? };
-        let assembled = given.iter().any(|field| {
+        // SAFETY: The caller guarantees that `fields` is null or has `count` readable entries.
+        let raw_fields = unsafe { self.array(ck.fields, ck.count, limits::MAX_PRF_FIELDS)? };
+        let has_fixed_order = raw_fields.iter().any(|field| {
             matches!(
                 field.type_,
                 vendor::COUNTER_FORMAT | vendor::PRF_LABEL | vendor::PRF_CONTEXT | vendor::DKM_FORMAT
             )
         });
-        let mut fields = Vec::with_capacity(given.len() + 1);
-        for field in given {
-            let value = Self { pointer: field.pValue.cast(), len: field.ulValueLen, ..self };
-            let (position, field) = match field.type_ {
-                vendor::ITERATION_VARIABLE | vendor::COUNTER_FORMAT => {
-                    // SAFETY: see the type.
-                    let bits = unsafe { value.structure::<CK_ULONG>()? };
-                    if !matches!(bits, 16 | 32) {
-                        return Err(self.invalid("takes a counter of 16 or 32 bits"));
-                    }
-                    (0, KbkdfField::Counter(self.format(CK_FALSE, bits)?))
-                }
-                vendor::DKM_LENGTH | vendor::DKM_FORMAT => {
-                    // SAFETY: see the type.
-                    let ck: VendorLengthFormat = unsafe { value.structure()? };
-                    if !matches!(ck.bits, 8 | 16 | 32 | 64) || self.of_segments(ck.method)? {
-                        return Err(self.invalid("takes the sum of keys as length, of 8, 16, 32 or 64 bits"));
-                    }
-                    (4, KbkdfField::Length { of_segments: false, format: self.format(CK_FALSE, ck.bits)? })
-                }
-                vendor::BYTE_ARRAY | vendor::SP800_108_BYTE_ARRAY if assembled => {
-                    return Err(self.invalid("takes labels and contexts, or arrays of bytes, but not both"));
-                }
-                kind @ (vendor::BYTE_ARRAY
-                | vendor::SP800_108_BYTE_ARRAY
-                | vendor::PRF_LABEL
-                | vendor::PRF_CONTEXT) => {
-                    // SAFETY: see the type.
-                    let data = unsafe { bytes(value.pointer, value.len, MAX_DERIVATION_INPUT)? };
-                    (if kind == vendor::PRF_CONTEXT { 3 } else { 1 }, KbkdfField::Bytes(data))
-                }
-                _ => return Err(self.invalid("takes data of AWS CloudHSM's types")),
-            };
-            fields.push((position, field));
+
+        let mut fields = Vec::with_capacity(raw_fields.len() + 1);
+        for field in raw_fields {
+            // SAFETY: The caller guarantees that each field's `pValue` is null or readable for `ulValueLen`
+            // bytes.
+            fields.push(unsafe { self.vendor_prf_field(field, has_fixed_order)? });
         }
-        if assembled {
-            fields.push((2, KbkdfField::Bytes(Blob::from([0]))));
+        if has_fixed_order {
+            fields.push((FixedPosition::Separator, KbkdfField::Bytes(Blob::from([0]))));
             fields.sort_by_key(|(position, _)| *position);
         }
+
         let fields = fields.into_iter().map(|(_, field)| field).collect();
         Ok(Params::Kbkdf(Kbkdf { prf: self.prf(ck.prf)?, fields, iv: Blob::new(), further: Vec::new() }))
     }
 
-    fn format(self, little_endian: CK_BBOOL, bits: CK_ULONG) -> Result<NumberFormat> {
+    /// Reads one PRF input field of AWS CloudHSM's mechanism, and returns it with its position in the fixed
+    /// order.
+    ///
+    /// # Safety
+    ///
+    /// `field.pValue` must be null or readable for `field.ulValueLen` bytes.
+    unsafe fn vendor_prf_field(
+        self,
+        field: CK_PRF_DATA_PARAM,
+        has_fixed_order: bool,
+    ) -> Result<(FixedPosition, KbkdfField)> {
+        let value = self.field_value(field);
+        match field.type_ {
+            vendor::ITERATION_VARIABLE | vendor::COUNTER_FORMAT => {
+                // SAFETY: The caller guarantees that the field's value is null or readable for its length.
+                let bits: CK_ULONG = unsafe { value.structure()? };
+                if !matches!(bits, 16 | 32) {
+                    return Err(self.invalid("takes a counter of 16 or 32 bits"));
+                }
+                Ok((FixedPosition::Counter, KbkdfField::Counter(self.number_format(CK_FALSE, bits)?)))
+            }
+            vendor::DKM_LENGTH | vendor::DKM_FORMAT => {
+                // SAFETY: The caller guarantees that the field's value is null or readable for its length.
+                let ck: VendorLengthFormat = unsafe { value.structure()? };
+                if !matches!(ck.bits, 8 | 16 | 32 | 64) || self.is_sum_of_segments(ck.method)? {
+                    return Err(self.invalid("takes the sum of keys as length, of 8, 16, 32 or 64 bits"));
+                }
+                let format = self.number_format(CK_FALSE, ck.bits)?;
+                Ok((FixedPosition::Length, KbkdfField::Length { of_segments: false, format }))
+            }
+            vendor::BYTE_ARRAY | vendor::SP800_108_BYTE_ARRAY if has_fixed_order => {
+                Err(self.invalid("takes labels and contexts, or arrays of bytes, but not both"))
+            }
+            vendor::BYTE_ARRAY | vendor::SP800_108_BYTE_ARRAY | vendor::PRF_LABEL | vendor::PRF_CONTEXT => {
+                // SAFETY: The caller guarantees that the field's value is null or readable for its length.
+                let data = unsafe { copy_bytes(value.pointer, value.len, MAX_DERIVATION_INPUT)? };
+                let is_context = field.type_ == vendor::PRF_CONTEXT;
+                let position = if is_context { FixedPosition::Context } else { FixedPosition::Label };
+                Ok((position, KbkdfField::Bytes(data)))
+            }
+            _ => Err(self.invalid("takes data of AWS CloudHSM's types")),
+        }
+    }
+
+    /// Wraps a field's value, so that it can be read like a mechanism's parameter.
+    fn field_value(self, field: CK_PRF_DATA_PARAM) -> Self {
+        Self { pointer: field.pValue.cast(), len: field.ulValueLen, ..self }
+    }
+
+    /// Validates the encoding of a counter or a length in the PRF's input.
+    fn number_format(self, little_endian: CK_BBOOL, bits: CK_ULONG) -> Result<NumberFormat> {
         match u8::try_from(bits) {
             Ok(bits @ 8..=64) if bits.is_multiple_of(8) => {
                 Ok(NumberFormat { little_endian: little_endian != CK_FALSE, bits })
@@ -199,7 +269,8 @@ impl Parameter {
         }
     }
 
-    fn of_segments(self, method: CK_ULONG) -> Result<bool> {
+    /// Returns whether the length field counts all segments that the PRF outputs, rather than only the keys.
+    fn is_sum_of_segments(self, method: CK_ULONG) -> Result<bool> {
         match method {
             CK_SP800_108_DKM_LENGTH_SUM_OF_KEYS => Ok(false),
             CK_SP800_108_DKM_LENGTH_SUM_OF_SEGMENTS => Ok(true),

@@ -1,63 +1,75 @@
-//! Parameters of one message or one wrapped key, such as `CK_GCM_MESSAGE_PARAMS`. The module writes the generated
-//! nonce and the tag to them.
+//! Parses the AEAD parameters of one message or one wrapped key, such as `CK_GCM_MESSAGE_PARAMS`.
+//!
+//! The parameters are also outputs: the module writes a generated nonce and the tag back through them.
 
 use cryptoki_sys::{
     CK_CCM_MESSAGE_PARAMS, CK_CCM_WRAP_PARAMS, CK_GCM_MESSAGE_PARAMS, CK_GCM_WRAP_PARAMS,
     CK_GENERATOR_FUNCTION, CK_SALSA20_CHACHA20_POLY1305_MSG_PARAMS, CK_ULONG, CKG_GENERATE,
     CKG_GENERATE_COUNTER, CKG_GENERATE_COUNTER_XOR, CKG_GENERATE_RANDOM, CKG_NO_GENERATE,
 };
-use strongroom_model::algorithm_sizes::MAX_IV;
+use strongroom_model::algorithm_sizes::{MAX_IV, POLY1305_TAG};
 use strongroom_model::{Blob, Error, MechanismType, Params, Result, ReturnCode};
 
 use super::MAX_AAD;
-use crate::abi::{IS_NARROW, InBytes, OutBuffer, ParamBlock, to_usize, widen};
+use super::symmetric::{CCM_NONCE_LENS, ccm_mac_len, chacha20_poly1305_nonce_len};
+use crate::abi::{IS_NARROW, InBytes, OutBuffer, ParamBlock, narrow, to_usize, widen};
 
-/// The highest number that counts as a generator function. A higher one is a pointer, or in 32 bits its lower half.
+/// The largest `ivGenerator` that is treated as a generator function. A larger value is a misplaced pointer,
+/// or the lower half of a pointer if `CK_ULONG` has 32 bits.
 const MAX_GENERATOR: u64 = if IS_NARROW { 0xffff } else { 0xffff_ffff };
 
-/// An authenticated cipher with parameters for each message.
+/// An authenticated cipher that supports the message-based functions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Aead {
-    /// AES-GCM: PKCS#11 3.2, section 6.13.3.
+    /// AES-GCM (PKCS#11 3.2, section 6.13.3).
     Gcm,
-    /// AES-CCM: section 6.13.5.
+    /// AES-CCM (PKCS#11 3.2, section 6.13.5).
     Ccm,
-    /// ChaCha20-Poly1305: section 6.61.
+    /// ChaCha20-Poly1305 (PKCS#11 3.2, section 6.61).
     ChaCha20Poly1305,
 }
 
-/// The source of a message's nonce.
+/// Where the nonce of a new message comes from (`CK_GENERATOR_FUNCTION`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Generator {
-    /// The application.
+    /// The application supplies the whole nonce.
     Application,
-    /// Random bytes.
+    /// The bits after the fixed prefix are random.
     Random,
-    /// A counter.
+    /// The bits after the fixed prefix are a message counter.
     Counter,
-    /// A counter, XORed with the application's nonce.
+    /// The bits after the fixed prefix are a message counter, XORed with the application's nonce.
     CounterXor,
-    /// A number that the standard doesn't have. It only matters for new nonces.
+    /// A value that the standard doesn't define. It's an error only when a nonce has to be generated.
     Unknown,
 }
 
-/// The parameters of one message.
+/// The parameters of one message, with the application's buffers for its nonce and its tag.
 #[derive(Clone, Copy)]
 pub(crate) struct MessageParams {
     aead: Aead,
     nonce: OutBuffer,
-    /// The number of bits at the beginning of the nonce that always come from the application.
+    /// The number of leading bits of the nonce that always come from the application.
     pub(crate) fixed_bits: u64,
-    /// The source of the other bits.
+    /// The source of the nonce's remaining bits.
     pub(crate) generator: Generator,
+    /// The buffer for the tag. It's empty for `C_WrapKey` and `C_UnwrapKey`, where the tag follows the key.
     tag: OutBuffer,
     tag_len: usize,
-    /// The length of the message, for ciphers that need it before.
+    /// The total length of the message, which AES-CCM must know before the first part.
     declared_len: u64,
 }
 
+/// The fields of a parameter structure that describe the nonce.
+struct NonceFields {
+    buffer: OutBuffer,
+    fixed_bits: CK_ULONG,
+    generator: CK_GENERATOR_FUNCTION,
+}
+
 impl Aead {
-    /// Returns the cipher of a mechanism, if it's one of these.
+    /// Returns the cipher of a mechanism, or `None` if the mechanism doesn't support the message-based
+    /// functions.
     pub(crate) fn from_mechanism(kind: MechanismType) -> Option<Self> {
         match kind {
             MechanismType::AES_GCM => Some(Self::Gcm),
@@ -69,139 +81,162 @@ impl Aead {
 }
 
 impl MessageParams {
-    /// Reads the cipher's structure. Doesn't check what only concerns new nonces ([`Self::check_generator`]).
+    /// Reads the cipher's structure for one message. Call [`Self::check_generator`] before generating a
+    /// nonce.
     ///
     /// # Errors
     ///
-    /// `CKR_MECHANISM_PARAM_INVALID`.
+    /// `CKR_MECHANISM_PARAM_INVALID` for the wrong structure, or for an invalid nonce or tag.
     pub(crate) fn read(aead: Aead, block: ParamBlock) -> Result<Self> {
         match aead {
-            Aead::Gcm => {
-                // SAFETY: integers and pointers.
-                let ck: CK_GCM_MESSAGE_PARAMS = unsafe { structure(block)? };
-                // CK_GCM_PARAMS has the same size, a pointer here, and a length instead of the pointer to the tag.
-                if widen(ck.ivGenerator) > MAX_GENERATOR {
-                    return Err(invalid_params("takes CK_GCM_MESSAGE_PARAMS, not CK_GCM_PARAMS"));
-                }
-                // SAFETY: guaranteed by the caller that created the block.
-                let (iv, tag) = unsafe {
-                    (OutBuffer::new(ck.pIv, ck.ulIvLen), OutBuffer::new(ck.pTag, ck.ulTagBits / 8))
-                };
-                Self::gcm((iv, ck.ulIvFixedBits, ck.ivGenerator), ck.ulTagBits, Some(tag))
-            }
-            Aead::Ccm => {
-                // SAFETY: integers and pointers.
-                let ck: CK_CCM_MESSAGE_PARAMS = unsafe { structure(block)? };
-                // SAFETY: guaranteed by the caller that created the block.
-                let (nonce, tag) = unsafe {
-                    (OutBuffer::new(ck.pNonce, ck.ulNonceLen), OutBuffer::new(ck.pMAC, ck.ulMACLen))
-                };
-                let nonce = (nonce, ck.ulNonceFixedBits, ck.nonceGenerator);
-                Self::ccm(nonce, ck.ulMACLen, Some(tag), widen(ck.ulDataLen))
-            }
-            Aead::ChaCha20Poly1305 => Self::chacha20_poly1305(block),
+            Aead::Gcm => Self::read_gcm(block),
+            Aead::Ccm => Self::read_ccm(block),
+            Aead::ChaCha20Poly1305 => Self::read_chacha20_poly1305(block),
         }
     }
 
-    /// Reads the structure for `C_WrapKey` and `C_UnwrapKey`, and its additional data. These functions have the tag after the wrapped
-    /// key. Returns `None` for another structure.
+    /// Reads the cipher's structure for `C_WrapKey` and `C_UnwrapKey`, and copies the associated data in it.
+    /// Returns `None` if the block is another structure, such as `CK_GCM_PARAMS`.
     ///
     /// # Errors
     ///
-    /// `CKR_MECHANISM_PARAM_INVALID`.
+    /// `CKR_MECHANISM_PARAM_INVALID` for an invalid nonce, tag length or associated data.
     pub(crate) fn read_for_wrapping(aead: Aead, block: ParamBlock) -> Result<Option<(Self, Blob)>> {
-        // SAFETY: integers and pointers.
-        let (gcm, ccm) = unsafe {
-            match aead {
-                Aead::Gcm => (block.structure::<CK_GCM_WRAP_PARAMS>(), None),
-                Aead::Ccm => (None, block.structure::<CK_CCM_WRAP_PARAMS>()),
-                Aead::ChaCha20Poly1305 => (None, None),
-            }
-        };
-        // SAFETY: guaranteed by the caller that created the block.
-        let (params, associated) = unsafe {
-            match (gcm, ccm) {
-                (Some(ck), _) => {
-                    let nonce = (OutBuffer::new(ck.pIv, ck.ulIvLen), ck.ulIvFixedBits, ck.ivGenerator);
-                    (Self::gcm(nonce, ck.ulTagBits, None)?, InBytes::new(ck.pAAD, ck.ulAADLen))
-                }
-                (None, Some(ck)) => {
-                    let nonce =
-                        (OutBuffer::new(ck.pNonce, ck.ulNonceLen), ck.ulNonceFixedBits, ck.nonceGenerator);
-                    (Self::ccm(nonce, ck.ulMACLen, None, 0)?, InBytes::new(ck.pAAD, ck.ulAADLen))
-                }
-                (None, None) => return Ok(None),
-            }
-        };
-        let associated = associated.bytes_at_most(MAX_AAD).map(Blob::from);
-        let associated =
-            associated.map_err(|_| invalid_params("takes a pointer to the additional data, not NULL"))?;
-        Ok(Some((params, associated)))
+        match aead {
+            Aead::Gcm => Self::read_gcm_wrap(block),
+            Aead::Ccm => Self::read_ccm_wrap(block),
+            Aead::ChaCha20Poly1305 => Ok(None),
+        }
     }
 
-    /// Creates the parameters of AES-GCM. Without a buffer for the tag, the tag is part of the result.
-    fn gcm(
-        (nonce, fixed_bits, generator): (OutBuffer, CK_ULONG, CK_GENERATOR_FUNCTION),
-        tag_bits: CK_ULONG,
-        tag: Option<OutBuffer>,
-    ) -> Result<Self> {
+    fn read_gcm(block: ParamBlock) -> Result<Self> {
+        // SAFETY: `CK_GCM_MESSAGE_PARAMS` has only integers and raw pointers, so any bytes are valid for it.
+        let ck: CK_GCM_MESSAGE_PARAMS = unsafe { block.structure() }.ok_or_else(wrong_structure)?;
+
+        // An application may pass `CK_GCM_PARAMS` by mistake, which has the same size. That structure has a
+        // pointer in place of `ivGenerator`, and a length in place of `pTag`, which must not be dereferenced.
+        if widen(ck.ivGenerator) > MAX_GENERATOR {
+            return Err(invalid_params("takes CK_GCM_MESSAGE_PARAMS, not CK_GCM_PARAMS"));
+        }
+
+        // SAFETY: `ParamBlock::new` requires `pIv` to be null or writable for `ulIvLen` bytes.
+        let buffer = unsafe { OutBuffer::new(ck.pIv, ck.ulIvLen) };
+        // SAFETY: `ParamBlock::new` requires `pTag` to be null or writable for `ulTagBits` bits.
+        let tag = unsafe { OutBuffer::new(ck.pTag, ck.ulTagBits / 8) };
+
+        let nonce = NonceFields { buffer, fixed_bits: ck.ulIvFixedBits, generator: ck.ivGenerator };
+        Self::gcm(nonce, ck.ulTagBits, tag)
+    }
+
+    fn read_ccm(block: ParamBlock) -> Result<Self> {
+        // SAFETY: `CK_CCM_MESSAGE_PARAMS` has only integers and raw pointers, so any bytes are valid for it.
+        let ck: CK_CCM_MESSAGE_PARAMS = unsafe { block.structure() }.ok_or_else(wrong_structure)?;
+        // SAFETY: `ParamBlock::new` requires `pNonce` to be null or writable for `ulNonceLen` bytes.
+        let buffer = unsafe { OutBuffer::new(ck.pNonce, ck.ulNonceLen) };
+        // SAFETY: `ParamBlock::new` requires `pMAC` to be null or writable for `ulMACLen` bytes.
+        let tag = unsafe { OutBuffer::new(ck.pMAC, ck.ulMACLen) };
+
+        let nonce = NonceFields { buffer, fixed_bits: ck.ulNonceFixedBits, generator: ck.nonceGenerator };
+        Self::ccm(nonce, ck.ulMACLen, tag, widen(ck.ulDataLen))
+    }
+
+    fn read_chacha20_poly1305(block: ParamBlock) -> Result<Self> {
+        // SAFETY: The structure has only integers and raw pointers, so any bytes are valid for it.
+        let ck: CK_SALSA20_CHACHA20_POLY1305_MSG_PARAMS =
+            unsafe { block.structure() }.ok_or_else(wrong_structure)?;
+        let nonce_len = chacha20_poly1305_nonce_len(ck.ulNonceLen)
+            .ok_or_else(|| invalid_params("takes a nonce of 96 bits, or of 192 for XChaCha20"))?;
+
+        // SAFETY: `ParamBlock::new` requires `pNonce` to be null or valid for the nonce's length.
+        let buffer = unsafe { OutBuffer::new(ck.pNonce, nonce_len) };
+        // SAFETY: `ParamBlock::new` requires `pTag` to be null or writable for a Poly1305 tag, which has 16
+        // bytes.
+        let tag = unsafe { OutBuffer::new(ck.pTag, narrow(POLY1305_TAG)?) };
+
+        let nonce = NonceFields { buffer, fixed_bits: 0, generator: CKG_NO_GENERATE };
+        Self::new(Aead::ChaCha20Poly1305, nonce, tag, POLY1305_TAG, 0)
+    }
+
+    fn read_gcm_wrap(block: ParamBlock) -> Result<Option<(Self, Blob)>> {
+        // SAFETY: `CK_GCM_WRAP_PARAMS` has only integers and raw pointers, so any bytes are valid for it.
+        let Some(ck) = (unsafe { block.structure::<CK_GCM_WRAP_PARAMS>() }) else { return Ok(None) };
+        // SAFETY: `ParamBlock::new` requires `pIv` to be null or writable for `ulIvLen` bytes.
+        let buffer = unsafe { OutBuffer::new(ck.pIv, ck.ulIvLen) };
+        // SAFETY: `ParamBlock::new` requires `pAAD` to be null or readable for `ulAADLen` bytes.
+        let associated = unsafe { InBytes::new(ck.pAAD, ck.ulAADLen) };
+
+        let nonce = NonceFields { buffer, fixed_bits: ck.ulIvFixedBits, generator: ck.ivGenerator };
+        let params = Self::gcm(nonce, ck.ulTagBits, OutBuffer::EMPTY)?;
+        Ok(Some((params, copy_associated_data(associated)?)))
+    }
+
+    fn read_ccm_wrap(block: ParamBlock) -> Result<Option<(Self, Blob)>> {
+        // SAFETY: `CK_CCM_WRAP_PARAMS` has only integers and raw pointers, so any bytes are valid for it.
+        let Some(ck) = (unsafe { block.structure::<CK_CCM_WRAP_PARAMS>() }) else { return Ok(None) };
+        // SAFETY: `ParamBlock::new` requires `pNonce` to be null or writable for `ulNonceLen` bytes.
+        let buffer = unsafe { OutBuffer::new(ck.pNonce, ck.ulNonceLen) };
+        // SAFETY: `ParamBlock::new` requires `pAAD` to be null or readable for `ulAADLen` bytes.
+        let associated = unsafe { InBytes::new(ck.pAAD, ck.ulAADLen) };
+
+        let nonce = NonceFields { buffer, fixed_bits: ck.ulNonceFixedBits, generator: ck.nonceGenerator };
+        let params = Self::ccm(nonce, ck.ulMACLen, OutBuffer::EMPTY, 0)?;
+        Ok(Some((params, copy_associated_data(associated)?)))
+    }
+
+    /// Validates the lengths of the tag and the IV for AES-GCM.
+    fn gcm(nonce: NonceFields, tag_bits: CK_ULONG, tag: OutBuffer) -> Result<Self> {
         if !(8..=128).contains(&tag_bits) || !tag_bits.is_multiple_of(8) {
             return Err(invalid_params("takes a tag of 8 to 128 bits, in steps of 8"));
         }
-        if !(1..=MAX_IV).contains(&nonce.len().unwrap_or(0)) {
+        if !(1..=MAX_IV).contains(&nonce.buffer.len().unwrap_or(0)) {
             return Err(invalid_params("takes an initialization vector of 1 to 1,024 bytes"));
         }
-        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), to_usize(tag_bits) / 8);
-        let (fixed_bits, generator) = (widen(fixed_bits), Generator::of(generator));
-        Self { aead: Aead::Gcm, nonce, fixed_bits, generator, tag, tag_len, declared_len: 0 }.checked()
+
+        Self::new(Aead::Gcm, nonce, tag, to_usize(tag_bits) / 8, 0)
     }
 
-    /// Creates the parameters of AES-CCM. Without a buffer for the MAC, the MAC is part of the result.
-    fn ccm(
-        (nonce, fixed_bits, generator): (OutBuffer, CK_ULONG, CK_GENERATOR_FUNCTION),
-        mac_len: CK_ULONG,
-        tag: Option<OutBuffer>,
-        declared_len: u64,
-    ) -> Result<Self> {
-        if !(4..=16).contains(&mac_len) || !mac_len.is_multiple_of(2) {
+    /// Validates the lengths of the MAC and the nonce for AES-CCM.
+    fn ccm(nonce: NonceFields, mac_len: CK_ULONG, tag: OutBuffer, declared_len: u64) -> Result<Self> {
+        let Some(mac_len) = ccm_mac_len(mac_len) else {
             return Err(invalid_params("takes a MAC of 4 to 16 bytes, in steps of 2"));
-        }
-        if !(7..=13).contains(&nonce.len().unwrap_or(0)) {
+        };
+        if !CCM_NONCE_LENS.contains(&nonce.buffer.len().unwrap_or(0)) {
             return Err(invalid_params("takes a nonce of 7 to 13 bytes"));
         }
-        let (tag, tag_len) = (tag.unwrap_or(OutBuffer::NONE), to_usize(mac_len));
-        let (fixed_bits, generator) = (widen(fixed_bits), Generator::of(generator));
-        Self { aead: Aead::Ccm, nonce, fixed_bits, generator, tag, tag_len, declared_len }.checked()
+
+        Self::new(Aead::Ccm, nonce, tag, usize::from(mac_len), declared_len)
     }
 
-    /// Reads the parameters of ChaCha20-Poly1305. The nonce's length is in bits, but some applications pass it in bytes.
-    fn chacha20_poly1305(block: ParamBlock) -> Result<Self> {
-        // SAFETY: integers and pointers.
-        let ck: CK_SALSA20_CHACHA20_POLY1305_MSG_PARAMS = unsafe { structure(block)? };
-        let nonce_len = match ck.ulNonceLen {
-            12 | 96 => 12,
-            24 | 192 => 24,
-            _ => return Err(invalid_params("takes a nonce of 96 bits, or of 192 for XChaCha20")),
-        };
-        // SAFETY: guaranteed by the caller that created the block.
-        let (nonce, tag) = unsafe { (OutBuffer::new(ck.pNonce, nonce_len), OutBuffer::new(ck.pTag, 16)) };
-        let (aead, generator) = (Aead::ChaCha20Poly1305, Generator::Application);
-        Self { aead, nonce, fixed_bits: 0, generator, tag, tag_len: 16, declared_len: 0 }.checked()
-    }
-
-    /// Checks the pointers.
-    fn checked(self) -> Result<Self> {
-        if self.nonce.len().is_err() || self.tag.len().is_err() {
+    /// Checks the pointers to the nonce and the tag, and assembles the parameters.
+    fn new(
+        aead: Aead,
+        nonce: NonceFields,
+        tag: OutBuffer,
+        tag_len: usize,
+        declared_len: u64,
+    ) -> Result<Self> {
+        if nonce.buffer.len().is_err() || tag.len().is_err() {
             return Err(invalid_params("takes pointers to nonce and tag, not NULL"));
         }
-        Ok(self)
+
+        Ok(Self {
+            aead,
+            nonce: nonce.buffer,
+            fixed_bits: widen(nonce.fixed_bits),
+            generator: Generator::from_ck(nonce.generator),
+            tag,
+            tag_len,
+            declared_len,
+        })
     }
 
-    /// Checks the generator function and the number of fixed bits. To decrypt and unwrap they're ignored (PKCS#11 3.2, section 6.13).
+    /// Checks the fields that only matter for generating a nonce. Decryption and unwrapping must ignore those
+    /// fields (PKCS#11 3.2, section 6.13).
     ///
     /// # Errors
     ///
-    /// `CKR_MECHANISM_PARAM_INVALID`.
+    /// `CKR_MECHANISM_PARAM_INVALID` for an unknown generator function, or more fixed bits than the nonce
+    /// has.
     pub(crate) fn check_generator(&self) -> Result<()> {
         if self.generator == Generator::Unknown {
             return Err(invalid_params("takes a generator function of the standard"));
@@ -217,7 +252,7 @@ impl MessageParams {
         self.nonce.len().unwrap_or(0)
     }
 
-    /// Returns the length of a message in parts, for ciphers that need it before.
+    /// Returns the total length of a multi-part message, as the application has declared it for AES-CCM.
     pub(crate) fn declared_len(&self) -> u64 {
         self.declared_len
     }
@@ -227,37 +262,42 @@ impl MessageParams {
         self.tag_len
     }
 
-    /// Returns the application's nonce.
+    /// Copies the nonce from the application's buffer.
     pub(crate) fn nonce(&self) -> Result<Blob> {
-        // SAFETY: guaranteed by the caller that created the block.
+        // SAFETY: The buffer comes from a parameter structure, whose pointers `ParamBlock::new` requires to
+        // be null or readable.
         unsafe { self.nonce.content() }
     }
 
-    /// Returns the application's tag.
+    /// Copies the tag from the application's buffer.
     pub(crate) fn tag(&self) -> Result<Blob> {
-        // SAFETY: as above.
+        // SAFETY: The buffer is empty, or comes from a parameter structure, whose pointers `ParamBlock::new`
+        // requires to be null or readable.
         unsafe { self.tag.content() }
     }
 
-    /// Writes the nonce, unless it's the application's own.
+    /// Writes a generated nonce to the application's buffer.
     pub(crate) fn put_nonce(&self, nonce: &[u8]) -> Result<()> {
-        match self.generator {
-            // The application's nonce may be in read-only memory.
-            Generator::Application => Ok(()),
-            _ => self.nonce.put(0, nonce),
+        // A nonce that the application has supplied isn't written back, because it may be in read-only
+        // memory.
+        if self.generator == Generator::Application {
+            return Ok(());
         }
+        self.nonce.put(0, nonce)
     }
 
-    /// Writes the tag.
+    /// Writes the tag to the application's buffer.
     pub(crate) fn put_tag(&self, tag: &[u8]) -> Result<()> {
         self.tag.put(0, tag)
     }
 
-    /// Returns the parameters for a node. `len` is the message's length without the tag.
-    pub(crate) fn to_params(&self, nonce: Blob, associated: &[u8], len: u64) -> Params {
+    /// Converts these parameters to the mechanism's regular parameters, which nodes expect. `len` is the
+    /// message's length without the tag.
+    pub(crate) fn to_params(self, nonce: Blob, associated: &[u8], len: u64) -> Params {
         let aad = Blob::from(associated);
-        // Tags have at most 16 bytes.
-        let tag_len = self.tag_len() as u8;
+        // The cast is lossless, because the constructors allow tags of at most 16 bytes.
+        let tag_len = self.tag_len as u8;
+
         match self.aead {
             Aead::Gcm => Params::Gcm { iv: nonce, aad, tag_bits: tag_len * 8 },
             Aead::Ccm => Params::Ccm { data_len: len, nonce, aad, mac_len: tag_len },
@@ -267,7 +307,7 @@ impl MessageParams {
 }
 
 impl Generator {
-    fn of(function: CK_GENERATOR_FUNCTION) -> Self {
+    fn from_ck(function: CK_GENERATOR_FUNCTION) -> Self {
         match function {
             CKG_NO_GENERATE => Self::Application,
             CKG_GENERATE | CKG_GENERATE_RANDOM => Self::Random,
@@ -278,16 +318,18 @@ impl Generator {
     }
 }
 
-/// # Safety
-///
-/// Any bytes must be a valid `T`.
-unsafe fn structure<T: Copy>(block: ParamBlock) -> Result<T> {
-    // SAFETY: guaranteed by the caller.
-    unsafe { block.structure() }
-        .ok_or_else(|| invalid_params("takes a structure of another length for each message"))
+fn copy_associated_data(associated: InBytes<'_>) -> Result<Blob> {
+    match associated.bytes_at_most(MAX_AAD) {
+        Ok(bytes) => Ok(Blob::from(bytes)),
+        Err(_) => Err(invalid_params("takes a pointer to the additional data, not NULL")),
+    }
 }
 
-/// Returns the error for wrong parameters.
-pub(crate) fn invalid_params(why: &str) -> Error {
-    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("the mechanism {why}"))
+fn wrong_structure() -> Error {
+    invalid_params("takes a structure of another length for each message")
+}
+
+/// Returns `CKR_MECHANISM_PARAM_INVALID`. `requirement` completes the message "the mechanism ...".
+pub(crate) fn invalid_params(requirement: &str) -> Error {
+    Error::new(ReturnCode::MECHANISM_PARAM_INVALID, format!("the mechanism {requirement}"))
 }

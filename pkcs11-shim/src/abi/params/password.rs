@@ -1,102 +1,112 @@
-//! Parameters of mechanisms that derive keys from passwords.
+//! Parses the parameters of mechanisms that derive keys from passwords.
 
 use cryptoki_sys::*;
-use strongroom_model::{Hash, Params, PasswordBased, Result, limits};
+use strongroom_model::{Blob, Hash, Params, PasswordBased, Result, limits};
 use strongroom_os::application::read_if_readable;
 
-use super::derive::MAX_DERIVATION_INPUT;
-use super::{Parameter, bytes};
-use crate::abi::{IS_NARROW, InPtr, narrow_limit, widen};
+use super::{MAX_DERIVATION_INPUT, Parameter, copy_bytes};
+use crate::abi::{IS_NARROW, InPtr, narrow_limit, to_usize, widen};
 
-/// The longest password in bytes. A larger number is a pointer to the length, since Linux maps no memory below this address.
+/// The maximum length of a password in bytes. Linux maps no memory at or below this address, so a larger
+/// `ulPasswordLen` can be told apart as a pointer to the length.
 const MAX_PASSWORD: CK_ULONG = 65_535;
 
-/// # Safety
-///
-/// As for all of [`Parameter`].
 impl Parameter {
-    /// PKCS#11 3.2, section 6.37. Older versions have `CK_PKCS5_PBKD2_PARAMS`, which NSS uses. It has a pointer to
-    /// the password's length instead of the length. Only with a `CK_ULONG` of 32 bits does its size tell it apart.
+    /// Reads the parameters of PBKDF2 (PKCS#11 3.2, section 6.37).
+    ///
+    /// Both `CK_PKCS5_PBKD2_PARAMS2` and the older `CK_PKCS5_PBKD2_PARAMS`, which NSS uses, are accepted. In
+    /// the older structure, `ulPasswordLen` is a pointer to the length.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its password, its salt and any pointer in `ulPasswordLen` must each be null or readable
+    /// for their length.
     pub(super) unsafe fn pbkdf2(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter, and a pointer in `ulPasswordLen`, are null or
+        // readable.
         let ck = unsafe { self.pbkdf2_structure()? };
-        let hash = match ck.prf {
-            CKP_PKCS5_PBKD2_HMAC_SHA1 => Hash::Sha1,
-            CKP_PKCS5_PBKD2_HMAC_SHA224 => Hash::Sha224,
-            CKP_PKCS5_PBKD2_HMAC_SHA256 => Hash::Sha256,
-            CKP_PKCS5_PBKD2_HMAC_SHA384 => Hash::Sha384,
-            CKP_PKCS5_PBKD2_HMAC_SHA512 => Hash::Sha512,
-            CKP_PKCS5_PBKD2_HMAC_SHA512_224 => Hash::Sha512_224,
-            CKP_PKCS5_PBKD2_HMAC_SHA512_256 => Hash::Sha512_256,
-            _ => return Err(self.invalid("takes HMAC with SHA-1 or SHA-2 as its PRF")),
-        };
+        let hash = self.pbkdf2_hash(ck.prf)?;
         if ck.saltSource != CKZ_SALT_SPECIFIED {
             return Err(self.invalid("takes a salt of source CKZ_SALT_SPECIFIED"));
         }
-        let given_len = ck.ulPasswordLen;
-        let password_len = match given_len {
-            len @ 0..=MAX_PASSWORD => len,
-            len if IS_NARROW => len,
-            address => read_if_readable(widen(address)).map_or(address, narrow_limit),
-        };
-        // SAFETY: see the type.
-        unsafe {
-            self.password(
-                hash,
-                (ck.pPassword, password_len),
-                (ck.pSaltSourceData.cast(), ck.ulSaltSourceDataLen),
-                ck.iterations,
-            )
-        }
+
+        let password_len = resolve_password_len(ck.ulPasswordLen);
+        // SAFETY: The caller guarantees that `pPassword` is null or readable for the password's length.
+        let password = unsafe { copy_bytes(ck.pPassword, password_len, to_usize(MAX_PASSWORD))? };
+        // SAFETY: The caller guarantees that `pSaltSourceData` is null or readable for `ulSaltSourceDataLen`
+        // bytes.
+        let salt =
+            unsafe { copy_bytes(ck.pSaltSourceData.cast(), ck.ulSaltSourceDataLen, MAX_DERIVATION_INPUT)? };
+
+        self.password_based(hash, password, salt, ck.iterations)
     }
 
+    /// Copies PBKDF2's structure, and converts the older structure if its size differs from the current
+    /// one's. The sizes differ only if `CK_ULONG` has 32 bits.
+    ///
+    /// # Safety
+    ///
+    /// The parameter must be null or readable for its length. In the older structure, `ulPasswordLen` must be
+    /// null or point to a readable `CK_ULONG`.
     unsafe fn pbkdf2_structure(self) -> Result<CK_PKCS5_PBKD2_PARAMS2> {
-        // SAFETY: see the type.
-        unsafe {
-            if self.has_size_of::<CK_PKCS5_PBKD2_PARAMS2>() {
-                return self.structure();
-            }
-            let old: CK_PKCS5_PBKD2_PARAMS = self.structure()?;
-            let password_len = InPtr::new(old.ulPasswordLen.cast_const()).get();
-            Ok(CK_PKCS5_PBKD2_PARAMS2 {
-                saltSource: old.saltSource,
-                pSaltSourceData: old.pSaltSourceData,
-                ulSaltSourceDataLen: old.ulSaltSourceDataLen,
-                iterations: old.iterations,
-                prf: old.prf,
-                pPrfData: old.pPrfData,
-                ulPrfDataLen: old.ulPrfDataLen,
-                pPassword: old.pPassword,
-                ulPasswordLen: password_len
-                    .ok_or_else(|| self.invalid("takes a pointer to the password's length, not NULL"))?,
-            })
+        if self.has_size_of::<CK_PKCS5_PBKD2_PARAMS2>() {
+            // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+            return unsafe { self.structure() };
         }
-    }
 
-    /// PKCS#11 3.2, section 6.38. [`super::ParamOutputs`] has the output for the initialisation vector.
-    pub(super) unsafe fn pbe(self, hash: Hash) -> Result<Params> {
-        // SAFETY: see the type.
-        let ck: CK_PBE_PARAMS = unsafe { self.structure()? };
-        // SAFETY: see the type.
-        unsafe {
-            self.password(hash, (ck.pPassword, ck.ulPasswordLen), (ck.pSalt, ck.ulSaltLen), ck.ulIteration)
-        }
-    }
-
-    unsafe fn password(
-        self,
-        hash: Hash,
-        password: (*const u8, CK_ULONG),
-        salt: (*const u8, CK_ULONG),
-        iterations: CK_ULONG,
-    ) -> Result<Params> {
-        // SAFETY: see the type.
-        let (password, salt) = unsafe {
-            (
-                bytes(password.0, password.1, MAX_PASSWORD as usize)?,
-                bytes(salt.0, salt.1, MAX_DERIVATION_INPUT)?,
-            )
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let old: CK_PKCS5_PBKD2_PARAMS = unsafe { self.structure()? };
+        // SAFETY: The caller guarantees that the older structure's `ulPasswordLen` is null or readable.
+        let password_len = unsafe { InPtr::new(old.ulPasswordLen.cast_const()) }.get();
+        let Some(password_len) = password_len else {
+            return Err(self.invalid("takes a pointer to the password's length, not NULL"));
         };
+
+        Ok(CK_PKCS5_PBKD2_PARAMS2 {
+            saltSource: old.saltSource,
+            pSaltSourceData: old.pSaltSourceData,
+            ulSaltSourceDataLen: old.ulSaltSourceDataLen,
+            iterations: old.iterations,
+            prf: old.prf,
+            pPrfData: old.pPrfData,
+            ulPrfDataLen: old.ulPrfDataLen,
+            pPassword: old.pPassword,
+            ulPasswordLen: password_len,
+        })
+    }
+
+    fn pbkdf2_hash(self, prf: CK_ULONG) -> Result<Hash> {
+        match prf {
+            CKP_PKCS5_PBKD2_HMAC_SHA1 => Ok(Hash::Sha1),
+            CKP_PKCS5_PBKD2_HMAC_SHA224 => Ok(Hash::Sha224),
+            CKP_PKCS5_PBKD2_HMAC_SHA256 => Ok(Hash::Sha256),
+            CKP_PKCS5_PBKD2_HMAC_SHA384 => Ok(Hash::Sha384),
+            CKP_PKCS5_PBKD2_HMAC_SHA512 => Ok(Hash::Sha512),
+            CKP_PKCS5_PBKD2_HMAC_SHA512_224 => Ok(Hash::Sha512_224),
+            CKP_PKCS5_PBKD2_HMAC_SHA512_256 => Ok(Hash::Sha512_256),
+            _ => Err(self.invalid("takes HMAC with SHA-1 or SHA-2 as its PRF")),
+        }
+    }
+
+    /// Reads `CK_PBE_PARAMS` (PKCS#11 3.2, section 6.38). Its `pInitVector` is an output, which
+    /// [`super::ParamOutputs`] handles.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its `pPassword` and its `pSalt` must each be null or readable for their length.
+    pub(super) unsafe fn pbe(self, hash: Hash) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_PBE_PARAMS = unsafe { self.structure()? };
+        // SAFETY: The caller guarantees that `pPassword` is null or readable for `ulPasswordLen` bytes.
+        let password = unsafe { copy_bytes(ck.pPassword, ck.ulPasswordLen, to_usize(MAX_PASSWORD))? };
+        // SAFETY: The caller guarantees that `pSalt` is null or readable for `ulSaltLen` bytes.
+        let salt = unsafe { copy_bytes(ck.pSalt, ck.ulSaltLen, MAX_DERIVATION_INPUT)? };
+
+        self.password_based(hash, password, salt, ck.ulIteration)
+    }
+
+    /// Validates the iteration count, and assembles the parameters.
+    fn password_based(self, hash: Hash, password: Blob, salt: Blob, iterations: CK_ULONG) -> Result<Params> {
         match u32::try_from(widen(iterations)) {
             Ok(iterations @ 1..=limits::MAX_PBE_ITERATIONS) => {
                 Ok(Params::PasswordBased(PasswordBased { hash, password, salt, iterations }))
@@ -104,4 +114,16 @@ impl Parameter {
             _ => Err(self.invalid("takes 1 to 4,000,000 iterations")),
         }
     }
+}
+
+/// Interprets PBKDF2's `ulPasswordLen`, which may be a length or a pointer to the length.
+///
+/// With a 64-bit `CK_ULONG`, the old and the current structure have the same size, so only the value shows
+/// which of them the application has passed. An unreadable address is returned unchanged, and is then
+/// rejected as too long.
+fn resolve_password_len(field: CK_ULONG) -> CK_ULONG {
+    if field <= MAX_PASSWORD || IS_NARROW {
+        return field;
+    }
+    read_if_readable(widen(field)).map_or(field, narrow_limit)
 }

@@ -1,33 +1,33 @@
-//! Parameters of RSA mechanisms (PKCS#11 3.2, section 6.1).
-
-use std::mem::size_of;
+//! Parses the parameters of RSA mechanisms (PKCS#11 3.2, section 6.1).
 
 use cryptoki_sys::{
-    CK_RSA_AES_KEY_WRAP_PARAMS, CK_RSA_PKCS_OAEP_PARAMS, CK_RSA_PKCS_PSS_PARAMS, CKZ_DATA_SPECIFIED,
+    CK_MECHANISM_TYPE, CK_RSA_AES_KEY_WRAP_PARAMS, CK_RSA_PKCS_MGF_TYPE, CK_RSA_PKCS_OAEP_PARAMS,
+    CK_RSA_PKCS_PSS_PARAMS, CKZ_DATA_SPECIFIED,
 };
 use strongroom_model::{Hash, MechanismType, Params, Result};
 
-use super::{MAX_LABEL, Parameter, bytes};
+use super::{MAX_LABEL, Parameter, copy_bytes};
 use crate::abi::{narrow, widen};
 
-/// The most bytes in the salt of a PSS signature. A modulus of 8192 bits allows fewer.
+/// The maximum length of a PSS salt in bytes. Even an 8192-bit modulus leaves less space than this.
 const MAX_SALT: u64 = 1024;
 
-/// # Safety
-///
-/// As for all of [`Parameter`].
 impl Parameter {
-    /// PKCS#11 3.2, section 6.1. If the mechanism hashes the data, the parameters must have the same hash.
-    pub(super) unsafe fn pss(self, of_mechanism: Option<Hash>) -> Result<Params> {
-        // SAFETY: see the type.
+    /// Reads `CK_RSA_PKCS_PSS_PARAMS`. If the mechanism hashes the data itself, `mechanism_hash` is that
+    /// hash, and the parameters must name the same hash.
+    ///
+    /// # Safety
+    ///
+    /// The parameter must be null or readable for its length.
+    pub(super) unsafe fn pss(self, mechanism_hash: Option<Hash>) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_RSA_PKCS_PSS_PARAMS = unsafe { self.structure()? };
-        let hash = Hash::from_mechanism(MechanismType(widen(ck.hashAlg)));
-        let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(widen(ck.mgf))) else {
-            return Err(self.invalid("takes a supported hash and mask generation function"));
-        };
-        if of_mechanism.is_some_and(|fixed| fixed != hash) {
+
+        let (hash, mgf) = self.hash_and_mgf(ck.hashAlg, ck.mgf)?;
+        if mechanism_hash.is_some_and(|mechanism_hash| mechanism_hash != hash) {
             return Err(self.invalid("takes the hash in its name"));
         }
+
         let salt = widen(ck.sLen);
         if salt > MAX_SALT {
             return Err(self.invalid("takes a salt no longer than the modulus"));
@@ -35,33 +35,51 @@ impl Parameter {
         Ok(Params::Pss { hash, mgf, salt: salt as u32 })
     }
 
-    /// PKCS#11 3.2, section 6.1. Source 0 means that there is no label.
+    /// Reads `CK_RSA_PKCS_OAEP_PARAMS`. A `source` of 0 is accepted, and means that there is no label.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and its `pSourceData` must each be null or readable for their length.
     pub(super) unsafe fn oaep(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_RSA_PKCS_OAEP_PARAMS = unsafe { self.structure()? };
-        let hash = Hash::from_mechanism(MechanismType(widen(ck.hashAlg)));
-        let (Some(hash), Some(mgf)) = (hash, Hash::from_mgf(widen(ck.mgf))) else {
-            return Err(self.invalid("takes a supported hash and mask generation function"));
-        };
-        if ck.source != CKZ_DATA_SPECIFIED && (ck.source != 0 || ck.ulSourceDataLen != 0) {
+        let (hash, mgf) = self.hash_and_mgf(ck.hashAlg, ck.mgf)?;
+
+        let has_no_label = ck.source == 0 && ck.ulSourceDataLen == 0;
+        if ck.source != CKZ_DATA_SPECIFIED && !has_no_label {
             return Err(self.invalid("takes a label of source CKZ_DATA_SPECIFIED"));
         }
-        // SAFETY: see the type.
-        let label = unsafe { bytes(ck.pSourceData.cast(), ck.ulSourceDataLen, MAX_LABEL)? };
+
+        // SAFETY: The caller guarantees that `pSourceData` is null or readable for `ulSourceDataLen` bytes.
+        let label = unsafe { copy_bytes(ck.pSourceData.cast(), ck.ulSourceDataLen, MAX_LABEL)? };
         Ok(Params::Oaep { hash, mgf, label })
     }
 
-    /// PKCS#11 3.2, section 6.1, RSA AES key wrap. The structure has a pointer to OAEP's parameters.
+    /// Reads `CK_RSA_AES_KEY_WRAP_PARAMS`, and the OAEP parameters that it points to.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its `pOAEPParams` and their `pSourceData` must each be null or readable for their
+    /// length.
     pub(super) unsafe fn rsa_aes_wrap(self) -> Result<Params> {
-        // SAFETY: see the type.
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
         let ck: CK_RSA_AES_KEY_WRAP_PARAMS = unsafe { self.structure()? };
         let key_len = self.aes_key_len(ck.ulAESKeyBits)?;
+
         let len = narrow(size_of::<CK_RSA_PKCS_OAEP_PARAMS>())?;
-        let inner = Self { pointer: ck.pOAEPParams.cast(), len, ..self };
-        // SAFETY: NULL, or a pointer to the structure of the standard.
-        match unsafe { inner.oaep()? } {
+        let oaep_parameter = Self { pointer: ck.pOAEPParams.cast(), len, ..self };
+        // SAFETY: The caller guarantees that `pOAEPParams` is null or points to a `CK_RSA_PKCS_OAEP_PARAMS`
+        // whose label is readable.
+        match unsafe { oaep_parameter.oaep()? } {
             Params::Oaep { hash, mgf, label } => Ok(Params::RsaAesWrap { key_len, hash, mgf, label }),
             _ => Err(self.invalid("takes CK_RSA_PKCS_OAEP_PARAMS within its parameters")),
         }
+    }
+
+    /// Returns the hash of the message, and the hash of the mask generation function.
+    fn hash_and_mgf(self, hash: CK_MECHANISM_TYPE, mgf: CK_RSA_PKCS_MGF_TYPE) -> Result<(Hash, Hash)> {
+        let hash = Hash::from_mechanism(MechanismType(widen(hash)));
+        let mgf = Hash::from_mgf(widen(mgf));
+        hash.zip(mgf).ok_or_else(|| self.invalid("takes a supported hash and mask generation function"))
     }
 }

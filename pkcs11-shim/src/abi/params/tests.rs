@@ -16,7 +16,7 @@ fn parse_with<T: Copy>(kind: MechanismType, parameter: &T, len: usize) -> Result
     let mut memory = vec![0xa5_u8; size_of::<T>() + 2];
     let odd = memory.as_mut_ptr().wrapping_add(1 - memory.as_ptr() as usize % 2);
     let ck = CK_MECHANISM { mechanism: ulong(kind.0), pParameter: odd.cast(), ulParameterLen: ulong(len) };
-    // SAFETY: the parameter fits into `memory`, which outlives the call.
+    // SAFETY: The parameter fits into `memory`, which outlives the call.
     unsafe {
         odd.cast::<T>().write_unaligned(*parameter);
         parse(ck, false).map(|parsed| parsed.mechanism.params)
@@ -29,7 +29,7 @@ fn whole<T: Copy>(kind: MechanismType, parameter: &T) -> Result<Params> {
 
 fn bare(kind: CK_MECHANISM_TYPE, pointer: *mut c_void, len: CK_ULONG) -> Result<ParsedMechanism> {
     let ck = CK_MECHANISM { mechanism: kind, pParameter: pointer, ulParameterLen: len };
-    // SAFETY: the tests pass pointers that are NULL, or lengths that are refused before reading.
+    // SAFETY: The tests pass null pointers, or lengths that the parser rejects or ignores without reading.
     unsafe { parse(ck, false) }
 }
 
@@ -345,7 +345,7 @@ fn verify_skips_ignored_parameters() {
         pParameter: (&raw const params).cast_mut().cast(),
         ulParameterLen: ulong(size_of_val(&params)),
     };
-    // SAFETY: the parameters outlive the call.
+    // SAFETY: The parameters outlive the call.
     assert!(unsafe { parse(ck, true) }.is_ok());
 }
 
@@ -362,7 +362,7 @@ fn decrypt_skips_ignored_parameters() {
         ulTagBits: 128,
     };
     let read = |params: &CK_GCM_MESSAGE_PARAMS| {
-        // SAFETY: the parameters and their buffers live as long as the result.
+        // SAFETY: The parameters and their buffers live as long as the result.
         let block = unsafe { ParamBlock::new((&raw const *params).cast(), ulong(size_of_val(params))) };
         MessageParams::read(Aead::Gcm, block).expect("parameters")
     };
@@ -383,7 +383,7 @@ fn decrypt_skips_ignored_parameters() {
         ulAADLen: 3,
         ulTagBits: 128,
     };
-    // SAFETY: as above.
+    // SAFETY: `other` and the buffers that it points to outlive the block.
     let block = unsafe { ParamBlock::new((&raw const other).cast(), ulong(size_of_val(&other))) };
     let refusal = MessageParams::read(Aead::Gcm, block).map(drop).unwrap_err();
     assert_eq!(refusal.code, ReturnCode::MECHANISM_PARAM_INVALID);

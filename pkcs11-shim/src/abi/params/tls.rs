@@ -1,4 +1,4 @@
-//! Parameters of TLS and SSL 3.0 mechanisms (PKCS#11 3.2, sections 6.39 and 6.40).
+//! Parses the parameters of TLS and SSL 3.0 mechanisms (PKCS#11 3.2, sections 6.39 and 6.40).
 
 use cryptoki_sys::*;
 use strongroom_model::algorithm_sizes::MIN_TLS_FINISHED;
@@ -6,121 +6,190 @@ use strongroom_model::{
     Algorithm, ConnectionSizes, Hash, MechanismSpec, Params, Randoms, Result, Tls, limits,
 };
 
-use super::derive::MAX_DERIVATION_INPUT;
-use super::{Parameter, bytes};
+use super::{MAX_DERIVATION_INPUT, Parameter, copy_bytes};
 use crate::abi::{InPtr, widen};
 
-/// `ulServerOrClient`.
+/// The value of `ulServerOrClient` for the server's Finished message.
 const SERVER: CK_ULONG = 1;
+/// The value of `ulServerOrClient` for the client's Finished message.
 const CLIENT: CK_ULONG = 2;
 
-/// # Safety
-///
-/// As for all of [`Parameter`].
 impl Parameter {
-    pub(super) unsafe fn tls(self, spec: &MechanismSpec) -> Result<Params> {
-        use Algorithm as Al;
-        // SAFETY: see the type.
-        let params = unsafe {
-            match spec.algorithm {
-                Al::TlsPreMasterGen => {
-                    let ck: CK_VERSION = self.structure()?;
-                    Tls::Version([ck.major, ck.minor])
-                }
-                Al::Ssl3Master | Al::Ssl3MasterDh | Al::TlsMaster | Al::TlsMasterDh => {
-                    let ck: CK_SSL3_MASTER_KEY_DERIVE_PARAMS = self.structure()?;
-                    Tls::Master { hash: None, randoms: randoms(ck.RandomInfo)? }
-                }
-                Al::Tls12Master | Al::Tls12MasterDh => {
-                    let ck: CK_TLS12_MASTER_KEY_DERIVE_PARAMS = self.structure()?;
-                    Tls::Master {
-                        hash: Some(self.hash(ck.prfHashMechanism)?),
-                        randoms: randoms(ck.RandomInfo)?,
-                    }
-                }
-                Al::Tls12ExtendedMaster | Al::Tls12ExtendedMasterDh => {
-                    let ck: CK_TLS12_EXTENDED_MASTER_KEY_DERIVE_PARAMS = self.structure()?;
-                    Tls::ExtendedMaster {
-                        hash: Some(self.hash(ck.prfHashMechanism)?),
-                        session_hash: bytes(ck.pSessionHash, ck.ulSessionHashLen, MAX_DERIVATION_INPUT)?,
-                    }
-                }
-                Al::Ssl3KeyAndMac | Al::TlsKeyAndMac => {
-                    let ck: CK_SSL3_KEY_MAT_PARAMS = self.structure()?;
-                    self.connection(ck, None)?
-                }
-                Al::Tls12KeyAndMac | Al::Tls12KeySafe => {
-                    let ck: CK_TLS12_KEY_MAT_PARAMS = self.structure()?;
-                    let common = CK_SSL3_KEY_MAT_PARAMS {
-                        ulMacSizeInBits: ck.ulMacSizeInBits,
-                        ulKeySizeInBits: ck.ulKeySizeInBits,
-                        ulIVSizeInBits: if spec.algorithm == Al::Tls12KeySafe {
-                            0
-                        } else {
-                            ck.ulIVSizeInBits
-                        },
-                        bIsExport: ck.bIsExport,
-                        RandomInfo: ck.RandomInfo,
-                        pReturnedKeyMaterial: ck.pReturnedKeyMaterial,
-                    };
-                    self.connection(common, Some(self.hash(ck.prfHashMechanism)?))?
-                }
-                Al::TlsPrf => {
-                    let ck: CK_TLS_PRF_PARAMS = self.structure()?;
-                    let len = InPtr::new(ck.pulOutputLen.cast_const()).get();
-                    Tls::Prf {
-                        label: bytes(ck.pLabel, ck.ulLabelLen, MAX_DERIVATION_INPUT)?,
-                        seed: bytes(ck.pSeed, ck.ulSeedLen, MAX_DERIVATION_INPUT)?,
-                        len: self.small(len.unwrap_or(0))?,
-                    }
-                }
-                Al::TlsKdf => {
-                    let ck: CK_TLS_KDF_PARAMS = self.structure()?;
-                    let context = bytes(ck.pContextData, ck.ulContextDataLength, usize::from(u16::MAX))?;
-                    Tls::Exporter {
-                        hash: self.prf_hash(ck.prfMechanism)?,
-                        label: bytes(ck.pLabel, ck.ulLabelLength, MAX_DERIVATION_INPUT)?,
-                        randoms: randoms(ck.RandomInfo)?,
-                        context: (!ck.pContextData.is_null()).then_some(context),
-                    }
-                }
-                _ => {
-                    let ck: CK_TLS_MAC_PARAMS = self.structure()?;
-                    let server = match ck.ulServerOrClient {
-                        SERVER => true,
-                        CLIENT => false,
-                        _ => return Err(self.invalid("is for the server (1) or the client (2)")),
-                    };
-                    if widen(ck.ulMacLength) < u64::from(MIN_TLS_FINISHED) {
-                        return Err(self.invalid("returns at least 12 bytes"));
-                    }
-                    let hash = self.prf_hash(ck.prfHashMechanism)?;
-                    Tls::Finished { hash, len: self.small(ck.ulMacLength)?, server }
-                }
-            }
-        };
-        Ok(Params::Tls(params))
+    /// Reads the protocol version for a new premaster secret.
+    ///
+    /// # Safety
+    ///
+    /// The parameter must be null or readable for its length.
+    pub(super) unsafe fn tls_version(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_VERSION = unsafe { self.structure()? };
+        Ok(Params::Tls(Tls::Version([ck.major, ck.minor])))
     }
 
-    unsafe fn connection(self, ck: CK_SSL3_KEY_MAT_PARAMS, hash: Option<Hash>) -> Result<Tls> {
+    /// Reads `CK_SSL3_MASTER_KEY_DERIVE_PARAMS`, which TLS 1.0 and 1.1 also use.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and the two buffers in its `RandomInfo` must each be null or readable for their length.
+    pub(super) unsafe fn ssl3_master(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_SSL3_MASTER_KEY_DERIVE_PARAMS = unsafe { self.structure()? };
+        // SAFETY: The caller guarantees that the buffers in `RandomInfo` are null or readable.
+        let randoms = unsafe { copy_randoms(ck.RandomInfo)? };
+        Ok(Params::Tls(Tls::Master { hash: None, randoms }))
+    }
+
+    /// Reads `CK_TLS12_MASTER_KEY_DERIVE_PARAMS`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and the two buffers in its `RandomInfo` must each be null or readable for their length.
+    pub(super) unsafe fn tls12_master(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_TLS12_MASTER_KEY_DERIVE_PARAMS = unsafe { self.structure()? };
+        let hash = self.hash(ck.prfHashMechanism)?;
+
+        // SAFETY: The caller guarantees that the buffers in `RandomInfo` are null or readable.
+        let randoms = unsafe { copy_randoms(ck.RandomInfo)? };
+        Ok(Params::Tls(Tls::Master { hash: Some(hash), randoms }))
+    }
+
+    /// Reads `CK_TLS12_EXTENDED_MASTER_KEY_DERIVE_PARAMS`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and its `pSessionHash` must each be null or readable for their length.
+    pub(super) unsafe fn extended_master(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_TLS12_EXTENDED_MASTER_KEY_DERIVE_PARAMS = unsafe { self.structure()? };
+        let hash = self.hash(ck.prfHashMechanism)?;
+
+        // SAFETY: The caller guarantees that `pSessionHash` is null or readable for `ulSessionHashLen` bytes.
+        let session_hash = unsafe { copy_bytes(ck.pSessionHash, ck.ulSessionHashLen, MAX_DERIVATION_INPUT)? };
+        Ok(Params::Tls(Tls::ExtendedMaster { hash: Some(hash), session_hash }))
+    }
+
+    /// Reads `CK_SSL3_KEY_MAT_PARAMS`, which TLS 1.0 and 1.1 also use.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and the two buffers in its `RandomInfo` must each be null or readable for their length.
+    pub(super) unsafe fn ssl3_key_material(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter, and the buffers in its `RandomInfo`, are null or
+        // readable.
+        unsafe { self.key_material(self.structure()?, None) }
+    }
+
+    /// Reads `CK_TLS12_KEY_MAT_PARAMS`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and the two buffers in its `RandomInfo` must each be null or readable for their length.
+    pub(super) unsafe fn tls12_key_material(self, spec: &MechanismSpec) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_TLS12_KEY_MAT_PARAMS = unsafe { self.structure()? };
+        let hash = self.hash(ck.prfHashMechanism)?;
+
+        // SAFETY: The caller guarantees that the buffers in `RandomInfo` are null or readable.
+        unsafe { self.key_material(to_ssl3_key_material(ck, spec.algorithm), Some(hash)) }
+    }
+
+    /// Reads `CK_TLS_PRF_PARAMS`.
+    ///
+    /// # Safety
+    ///
+    /// The parameter and its `pLabel`, `pSeed` and `pulOutputLen` must each be null or readable for their
+    /// length.
+    pub(super) unsafe fn tls_prf(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_TLS_PRF_PARAMS = unsafe { self.structure()? };
+
+        // SAFETY: The caller guarantees that `pulOutputLen` is null or points to a readable `CK_ULONG`.
+        let len = unsafe { InPtr::new(ck.pulOutputLen.cast_const()) }.get();
+        // SAFETY: The caller guarantees that `pLabel` is null or readable for `ulLabelLen` bytes.
+        let label = unsafe { copy_bytes(ck.pLabel, ck.ulLabelLen, MAX_DERIVATION_INPUT)? };
+        // SAFETY: The caller guarantees that `pSeed` is null or readable for `ulSeedLen` bytes.
+        let seed = unsafe { copy_bytes(ck.pSeed, ck.ulSeedLen, MAX_DERIVATION_INPUT)? };
+
+        Ok(Params::Tls(Tls::Prf { label, seed, len: self.output_len(len.unwrap_or(0))? }))
+    }
+
+    /// Reads `CK_TLS_KDF_PARAMS`, the parameters of a keying material exporter.
+    ///
+    /// # Safety
+    ///
+    /// The parameter, its `pLabel`, its `pContextData` and the two buffers in its `RandomInfo` must each be
+    /// null or readable for their length.
+    pub(super) unsafe fn tls_exporter(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_TLS_KDF_PARAMS = unsafe { self.structure()? };
+
+        // SAFETY: The caller guarantees that `pContextData` is null or readable for `ulContextDataLength`
+        // bytes.
+        let context = unsafe { copy_bytes(ck.pContextData, ck.ulContextDataLength, usize::from(u16::MAX))? };
+        // An exporter distinguishes an absent context, passed as NULL, from an empty context.
+        let context = if ck.pContextData.is_null() { None } else { Some(context) };
+
+        let hash = self.prf_hash(ck.prfMechanism)?;
+        // SAFETY: The caller guarantees that `pLabel` is null or readable for `ulLabelLength` bytes.
+        let label = unsafe { copy_bytes(ck.pLabel, ck.ulLabelLength, MAX_DERIVATION_INPUT)? };
+        // SAFETY: The caller guarantees that the buffers in `RandomInfo` are null or readable.
+        let randoms = unsafe { copy_randoms(ck.RandomInfo)? };
+
+        Ok(Params::Tls(Tls::Exporter { hash, label, randoms, context }))
+    }
+
+    /// Reads `CK_TLS_MAC_PARAMS`, the parameters of a Finished message.
+    ///
+    /// # Safety
+    ///
+    /// The parameter must be null or readable for its length.
+    pub(super) unsafe fn tls_finished(self) -> Result<Params> {
+        // SAFETY: The caller guarantees that the parameter is null or readable for its length.
+        let ck: CK_TLS_MAC_PARAMS = unsafe { self.structure()? };
+        let server = match ck.ulServerOrClient {
+            SERVER => true,
+            CLIENT => false,
+            _ => return Err(self.invalid("is for the server (1) or the client (2)")),
+        };
+        if widen(ck.ulMacLength) < u64::from(MIN_TLS_FINISHED) {
+            return Err(self.invalid("returns at least 12 bytes"));
+        }
+
+        let hash = self.prf_hash(ck.prfHashMechanism)?;
+        Ok(Params::Tls(Tls::Finished { hash, len: self.output_len(ck.ulMacLength)?, server }))
+    }
+
+    /// Validates the sizes of a connection's keys and IVs, and copies the random values.
+    ///
+    /// # Safety
+    ///
+    /// The two buffers in `ck.RandomInfo` must each be null or readable for their length.
+    unsafe fn key_material(self, ck: CK_SSL3_KEY_MAT_PARAMS, hash: Option<Hash>) -> Result<Params> {
         if ck.bIsExport != CK_FALSE {
             return Err(self.invalid("doesn't derive keys of 40 bits for export"));
         }
-        let whole = |bits: CK_ULONG| {
-            if bits.is_multiple_of(8) {
-                // 0 means that there is none.
-                if bits == 0 { Ok(0) } else { self.small(bits / 8) }
-            } else {
-                Err(self.invalid("takes sizes of whole bytes"))
-            }
-        };
+
         let sizes = ConnectionSizes {
-            mac: whole(ck.ulMacSizeInBits)?,
-            key: whole(ck.ulKeySizeInBits)?,
-            iv: whole(ck.ulIVSizeInBits)?,
+            mac: self.size_in_bytes(ck.ulMacSizeInBits)?,
+            key: self.size_in_bytes(ck.ulKeySizeInBits)?,
+            iv: self.size_in_bytes(ck.ulIVSizeInBits)?,
         };
-        // SAFETY: see the type.
-        Ok(Tls::Connection { hash, randoms: unsafe { randoms(ck.RandomInfo)? }, sizes })
+        // SAFETY: The caller guarantees that the buffers in `RandomInfo` are null or readable.
+        let randoms = unsafe { copy_randoms(ck.RandomInfo)? };
+        Ok(Params::Tls(Tls::Connection { hash, randoms, sizes }))
+    }
+
+    /// Converts the size of a connection's key or IV from bits to bytes. 0 means that the connection has
+    /// none.
+    fn size_in_bytes(self, bits: CK_ULONG) -> Result<u32> {
+        if bits == 0 {
+            return Ok(0);
+        }
+        if !bits.is_multiple_of(8) {
+            return Err(self.invalid("takes sizes of whole bytes"));
+        }
+        self.output_len(bits / 8)
     }
 
     /// Returns the hash of TLS 1.2's PRF, or `None` for the PRF of TLS 1.0 and 1.1.
@@ -128,7 +197,8 @@ impl Parameter {
         if kind == CKM_TLS_PRF { Ok(None) } else { self.hash(kind).map(Some) }
     }
 
-    fn small(self, len: CK_ULONG) -> Result<u32> {
+    /// Validates the requested length of a derived value, in bytes.
+    fn output_len(self, len: CK_ULONG) -> Result<u32> {
         match u32::try_from(widen(len)) {
             Ok(len) if len > 0 && len as usize <= limits::MAX_SECRET => Ok(len),
             _ => Err(self.invalid("returns 1 to 4,096 bytes")),
@@ -136,15 +206,33 @@ impl Parameter {
     }
 }
 
+/// Returns the fields that TLS 1.2's structure shares with SSL 3.0's. `CKM_TLS12_KEY_SAFE_DERIVE` derives no
+/// IVs, so its IV size is treated as 0.
+pub(super) fn to_ssl3_key_material(
+    ck: CK_TLS12_KEY_MAT_PARAMS,
+    algorithm: Algorithm,
+) -> CK_SSL3_KEY_MAT_PARAMS {
+    CK_SSL3_KEY_MAT_PARAMS {
+        ulMacSizeInBits: ck.ulMacSizeInBits,
+        ulKeySizeInBits: ck.ulKeySizeInBits,
+        ulIVSizeInBits: if algorithm == Algorithm::Tls12KeySafe { 0 } else { ck.ulIVSizeInBits },
+        bIsExport: ck.bIsExport,
+        RandomInfo: ck.RandomInfo,
+        pReturnedKeyMaterial: ck.pReturnedKeyMaterial,
+    }
+}
+
+/// Copies the client's and the server's random value.
+///
 /// # Safety
 ///
-/// As for all of [`Parameter`].
-unsafe fn randoms(ck: CK_SSL3_RANDOM_DATA) -> Result<Randoms> {
-    // SAFETY: guaranteed by the caller.
+/// `pClientRandom` and `pServerRandom` must each be null or readable for their length.
+unsafe fn copy_randoms(ck: CK_SSL3_RANDOM_DATA) -> Result<Randoms> {
+    // SAFETY: The caller guarantees that both buffers are null or readable for their length.
     unsafe {
         Ok(Randoms {
-            client: bytes(ck.pClientRandom, ck.ulClientRandomLen, MAX_DERIVATION_INPUT)?,
-            server: bytes(ck.pServerRandom, ck.ulServerRandomLen, MAX_DERIVATION_INPUT)?,
+            client: copy_bytes(ck.pClientRandom, ck.ulClientRandomLen, MAX_DERIVATION_INPUT)?,
+            server: copy_bytes(ck.pServerRandom, ck.ulServerRandomLen, MAX_DERIVATION_INPUT)?,
         })
     }
 }

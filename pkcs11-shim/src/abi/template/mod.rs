@@ -1,4 +1,4 @@
-//! Templates: arrays of `CK_ATTRIBUTE` in the application's memory.
+//! Reads templates, which are arrays of `CK_ATTRIBUTE` in the application's memory.
 
 mod query;
 
@@ -9,40 +9,39 @@ use strongroom_model::{
     AttributeType, Attributes, Blob, Error, ObjectClass, Result, ReturnCode, Shape, Value, leniency, limits,
 };
 
+use super::input::bad_arguments;
 use crate::abi::{InBytes, narrow, to_usize, widen, widen_value};
 
 pub(crate) use query::AttributeQuery;
 
-/// The size of a `CK_ATTRIBUTE` in bytes.
 const ATTRIBUTE_SIZE: usize = size_of::<CK_ATTRIBUTE>();
-/// The size of a `CK_ULONG` in bytes.
 const ULONG_SIZE: usize = size_of::<CK_ULONG>();
 
-/// Attributes from the application.
+/// An input template of the application, which hasn't been copied or validated yet.
 #[derive(Clone, Copy)]
 pub(crate) struct Template<'a> {
     start: *const CK_ATTRIBUTE,
     count: CK_ULONG,
-    life: PhantomData<&'a [u8]>,
+    lifetime: PhantomData<&'a [u8]>,
 }
 
-/// An entry of a template.
+/// One `CK_ATTRIBUTE` of a template, whose value hasn't been parsed yet.
 struct Entry<'a> {
     kind: AttributeType,
     value: InBytes<'a>,
     len: usize,
 }
 
-/// The reason why a value can't be read.
-enum Unreadable {
-    /// The attribute is unknown.
-    Type,
-    /// The value doesn't fit the attribute.
-    Value(String),
-    /// A pointer or length is invalid.
-    Arguments(Error),
-    /// A nested template has an error of its own.
-    Nested(Error),
+/// Why an entry's value can't be parsed. A search treats these cases differently from other functions.
+enum EntryError {
+    /// The attribute type is unknown.
+    UnknownType,
+    /// The value doesn't fit the attribute. The text completes the message "the value of CKA_X ...".
+    InvalidValue(String),
+    /// A pointer or a length is invalid.
+    BadArguments(Error),
+    /// The template is too large or nested too deeply, or a nested template is invalid.
+    InvalidTemplate(Error),
 }
 
 impl<'a> Template<'a> {
@@ -50,67 +49,62 @@ impl<'a> Template<'a> {
     ///
     /// # Safety
     ///
-    /// `start` is null or points to `count` readable attributes. The pointers to their values are null or valid.
-    /// Nothing changes during `'a`.
+    /// `start` must be null or point to `count` readable attributes. Each `pValue`, also in nested templates,
+    /// must be null or readable for `ulValueLen` bytes. None of that memory may change during `'a`.
     pub(crate) const unsafe fn new(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Self {
-        Self { start, count, life: PhantomData }
+        Self { start, count, lifetime: PhantomData }
     }
 
-    /// Reads the attributes for creating or changing an object.
+    /// Parses the template for creating or changing an object.
     ///
     /// # Errors
     ///
-    /// `ATTRIBUTE_TYPE_INVALID` for an unknown attribute, `ATTRIBUTE_VALUE_INVALID` for a value that doesn't fit its
-    /// attribute, `TEMPLATE_INCONSISTENT` for an attribute with two values and for templates nested too deeply,
-    /// `ARGUMENTS_BAD` for null pointers and impossible counts.
+    /// - `CKR_ATTRIBUTE_TYPE_INVALID` for an unknown attribute.
+    /// - `CKR_ATTRIBUTE_VALUE_INVALID` for a value that doesn't fit its attribute.
+    /// - `CKR_TEMPLATE_INCONSISTENT` for an attribute with two values, and for templates nested too deeply.
+    /// - `CKR_ARGUMENTS_BAD` for null pointers and impossible counts.
     pub(crate) fn attributes(&self) -> Result<Attributes> {
-        self.read(0, &mut leniency::max_size(limits::MAX_OBJECT))
+        self.parse(0, &mut leniency::max_size(limits::MAX_OBJECT))
     }
 
-    /// Reads the attributes for a search. Returns `None` if no object can have them.
+    /// Parses the template for a search. Returns `None` if no object can match it.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for null pointers and impossible counts.
+    /// `CKR_ARGUMENTS_BAD` for null pointers and impossible counts.
     pub(crate) fn search_criteria(&self) -> Result<Option<Attributes>> {
-        let mut wanted = Attributes::new();
-        let mut room = leniency::max_size(limits::MAX_OBJECT);
+        let mut criteria = Attributes::new();
+        let mut budget = leniency::max_size(limits::MAX_OBJECT);
+
         for entry in self.entries()? {
-            let value = match entry.read(0, &mut room) {
+            let value = match entry.parse(0, &mut budget) {
                 Ok(value) => value,
-                Err(Unreadable::Arguments(error)) => return Err(error),
-                // Some applications search for attributes and classes of other manufacturers.
+                Err(EntryError::BadArguments(error)) => return Err(error),
+                // Some applications search for other vendors' attributes and classes, and expect no results.
                 Err(_) => return Ok(None),
             };
-            let unknown_class = entry.kind == AttributeType::CLASS
+
+            let is_unknown_class = entry.kind == AttributeType::CLASS
                 && !matches!(&value, Value::Ulong(class) if ObjectClass::from_ck(*class).is_some());
-            let other = wanted.get(entry.kind).is_some_and(|other| *other != value);
-            if unknown_class || other {
+            if is_unknown_class || has_different_value(&criteria, entry.kind, &value) {
                 return Ok(None);
             }
-            wanted.set(entry.kind, value);
+            criteria.set(entry.kind, value);
         }
-        Ok(Some(wanted))
+        Ok(Some(criteria))
     }
 
-    /// Reads the attributes. `room` is the number of bytes that all further values may have, including those of
-    /// nested templates. Each is counted before it's copied.
-    fn read(&self, depth: usize, room: &mut usize) -> Result<Attributes> {
+    /// Parses the template at a nesting `depth`. `budget` is the number of bytes that all remaining values
+    /// may have together, including nested values. Each value is deducted from it before the value is copied.
+    fn parse(&self, depth: usize, budget: &mut usize) -> Result<Attributes> {
         let mut attributes = Attributes::new();
         for entry in self.entries()? {
             let kind = entry.kind;
-            let value = entry.read(depth, room).map_err(|why| match why {
-                Unreadable::Type => {
-                    Error::new(ReturnCode::ATTRIBUTE_TYPE_INVALID, format!("attribute {kind} is unknown"))
-                }
-                Unreadable::Value(what) => {
-                    Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("the value of {kind} {what}"))
-                }
-                Unreadable::Arguments(error) | Unreadable::Nested(error) => error,
-            })?;
-            // The same attribute with the same value may appear twice (PKCS#11 3.2, section 4.1.1).
-            // In SoftHSM, the last value counts.
-            if attributes.get(kind).is_some_and(|other| *other != value) && !leniency::is_enabled() {
+            let value = entry.parse(depth, budget).map_err(|error| error.into_error(kind))?;
+
+            // An attribute may appear twice only with the same value (PKCS#11 3.2, section 4.1.1). In SoftHSM
+            // mode, the last value wins.
+            if has_different_value(&attributes, kind, &value) && !leniency::is_enabled() {
                 let message = format!("attribute {kind} appears twice with different values");
                 return Err(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message));
             }
@@ -121,9 +115,11 @@ impl<'a> Template<'a> {
 
     fn entries(&self) -> Result<impl Iterator<Item = Entry<'a>> + use<'a>> {
         check_array(self.start, self.count)?;
+
         let start = self.start;
         Ok((0..to_usize(self.count)).map(move |at| {
-            // SAFETY: the constructor's caller guarantees `count` attributes and their values.
+            // SAFETY: `check_array` has rejected a null array, so `Template::new` requires `count` readable
+            // attributes at `start`, each with a value that is null or readable during `'a`.
             unsafe {
                 let CK_ATTRIBUTE { type_, pValue, ulValueLen } = start.wrapping_add(at).read_unaligned();
                 let value = InBytes::new(pValue.cast_const().cast(), ulValueLen);
@@ -133,39 +129,13 @@ impl<'a> Template<'a> {
     }
 }
 
-/// Checks the pointer and the count of an array of attributes before reading it.
-///
-/// # Errors
-///
-/// `ARGUMENTS_BAD` for a null pointer or an impossible count.
-fn check_array(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Result<()> {
-    let bad = |message| Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
-    if start.is_null() && count > 0 {
-        return bad("the pointer to the template is NULL, but its length isn't 0".to_owned());
-    }
-    if to_usize(count) > limits::MAX_TEMPLATE {
-        return bad(format!("{count} attributes where at most {} are allowed", limits::MAX_TEMPLATE));
-    }
-    Ok(())
-}
+impl Entry<'_> {
+    /// Parses the value according to the attribute's type, and deducts its length from `budget`.
+    fn parse(&self, depth: usize, budget: &mut usize) -> Result<Value, EntryError> {
+        let shape = self.kind.shape().ok_or(EntryError::UnknownType)?;
+        self.deduct_from(budget)?;
+        let bytes = self.value.bytes().map_err(EntryError::BadArguments)?;
 
-impl<'a> Entry<'a> {
-    fn read(&self, depth: usize, room: &mut usize) -> std::result::Result<Value, Unreadable> {
-        let shape = self.kind.shape().ok_or(Unreadable::Type)?;
-        if self.len > leniency::max_size(limits::MAX_ATTRIBUTE) {
-            return Err(Unreadable::Value(format!(
-                "has {} bytes; {} are allowed",
-                self.len,
-                leniency::max_size(limits::MAX_ATTRIBUTE)
-            )));
-        }
-        let Some(left) = room.checked_sub(self.len) else {
-            let message =
-                format!("the template has more than {} bytes", leniency::max_size(limits::MAX_OBJECT));
-            return Err(Unreadable::Nested(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message)));
-        };
-        *room = left;
-        let bytes = self.value.bytes().map_err(Unreadable::Arguments)?;
         match shape {
             Shape::Bool => match bytes {
                 [byte] => Ok(Value::Bool(*byte != 0)),
@@ -186,32 +156,85 @@ impl<'a> Entry<'a> {
                 )),
                 _ => Err(wrong_length(bytes, "a number of CK_MECHANISM_TYPEs")),
             },
-            Shape::Template => self.nested(bytes, depth + 1, room),
+            Shape::Template => self.parse_nested(bytes, depth + 1, budget),
         }
     }
 
-    fn nested(
-        &self,
-        bytes: &'a [u8],
-        depth: usize,
-        room: &mut usize,
-    ) -> std::result::Result<Value, Unreadable> {
+    /// Checks the value's length against the limit for one attribute, and deducts it from the template's
+    /// budget.
+    fn deduct_from(&self, budget: &mut usize) -> Result<(), EntryError> {
+        let max_len = leniency::max_size(limits::MAX_ATTRIBUTE);
+        if self.len > max_len {
+            return Err(EntryError::InvalidValue(format!("has {} bytes; {max_len} are allowed", self.len)));
+        }
+
+        let Some(remaining) = budget.checked_sub(self.len) else {
+            let message =
+                format!("the template has more than {} bytes", leniency::max_size(limits::MAX_OBJECT));
+            return Err(EntryError::InvalidTemplate(Error::new(
+                ReturnCode::ATTRIBUTE_VALUE_INVALID,
+                message,
+            )));
+        };
+        *budget = remaining;
+        Ok(())
+    }
+
+    /// Parses `bytes`, the value of this entry, as a nested template.
+    fn parse_nested(&self, bytes: &[u8], depth: usize, budget: &mut usize) -> Result<Value, EntryError> {
         if depth > limits::MAX_TEMPLATE_DEPTH {
             let message = format!("templates are nested more than {} deep", limits::MAX_TEMPLATE_DEPTH);
-            return Err(Unreadable::Nested(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message)));
+            return Err(EntryError::InvalidTemplate(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message)));
         }
         if !bytes.len().is_multiple_of(ATTRIBUTE_SIZE) {
             return Err(wrong_length(bytes, "a number of CK_ATTRIBUTEs"));
         }
-        let count = narrow(bytes.len() / ATTRIBUTE_SIZE).map_err(Unreadable::Arguments)?;
-        // SAFETY: the application guarantees nested templates, too.
+
+        let count = narrow(bytes.len() / ATTRIBUTE_SIZE).map_err(EntryError::BadArguments)?;
+        // SAFETY: `bytes` holds exactly `count` attributes. They come from a template-valued entry, and the
+        // outer `Template::new` requires the values of nested templates to be valid too.
         let template = unsafe { Template::new(bytes.as_ptr().cast(), count) };
-        template.read(depth, room).map(Value::Template).map_err(Unreadable::Nested)
+        template.parse(depth, budget).map(Value::Template).map_err(EntryError::InvalidTemplate)
     }
 }
 
-fn wrong_length(bytes: &[u8], wanted: &str) -> Unreadable {
-    Unreadable::Value(format!("has {} bytes; it must have {wanted}", bytes.len()))
+impl EntryError {
+    /// Returns the error for the application. `kind` is the type of the entry that has failed.
+    fn into_error(self, kind: AttributeType) -> Error {
+        match self {
+            Self::UnknownType => {
+                Error::new(ReturnCode::ATTRIBUTE_TYPE_INVALID, format!("attribute {kind} is unknown"))
+            }
+            Self::InvalidValue(problem) => {
+                Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("the value of {kind} {problem}"))
+            }
+            Self::BadArguments(error) | Self::InvalidTemplate(error) => error,
+        }
+    }
+}
+
+/// Checks the pointer and the count of an array of attributes before the array is read.
+///
+/// # Errors
+///
+/// `CKR_ARGUMENTS_BAD` for a null pointer with a nonzero count, and for too many attributes.
+fn check_array(start: *const CK_ATTRIBUTE, count: CK_ULONG) -> Result<()> {
+    if start.is_null() && count > 0 {
+        return Err(bad_arguments("the pointer to the template is NULL, but its length isn't 0"));
+    }
+    if to_usize(count) > limits::MAX_TEMPLATE {
+        let message = format!("{count} attributes where at most {} are allowed", limits::MAX_TEMPLATE);
+        return Err(bad_arguments(message));
+    }
+    Ok(())
+}
+
+fn has_different_value(attributes: &Attributes, kind: AttributeType, value: &Value) -> bool {
+    attributes.get(kind).is_some_and(|existing| existing != value)
+}
+
+fn wrong_length(bytes: &[u8], expected: &str) -> EntryError {
+    EntryError::InvalidValue(format!("has {} bytes; it must have {expected}", bytes.len()))
 }
 
 #[cfg(test)]

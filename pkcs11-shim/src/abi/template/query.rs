@@ -1,22 +1,22 @@
-//! The template of `C_GetAttributeValue`, which has the attribute types and the buffers for their values.
+//! The template of `C_GetAttributeValue`, in which the application lists attribute types and receives values.
 
-use cryptoki_sys::{CK_ATTRIBUTE, CK_ULONG, CK_UNAVAILABLE_INFORMATION};
+use cryptoki_sys::{CK_ATTRIBUTE, CK_ATTRIBUTE_TYPE, CK_ULONG, CK_UNAVAILABLE_INFORMATION};
 use strongroom_model::{AttributeType, Attributes, Result, ReturnCode, Value};
 use strongroom_wire::AttributeResult;
 
 use super::{ATTRIBUTE_SIZE, check_array};
 use crate::abi::{narrow, narrow_value, to_usize, widen};
 
-/// The attributes that the application asks for.
+/// The attributes that the application requests, each with an optional buffer for its value.
 pub(crate) struct AttributeQuery {
     start: *mut CK_ATTRIBUTE,
     count: CK_ULONG,
 }
 
-/// The result for one attribute. The function returns the last in this order.
+/// The outcome for one attribute, in increasing order of precedence. The call returns the highest outcome.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum AttributeStatus {
-    Good,
+    Ok,
     TooSmall,
     Invalid,
     Sensitive,
@@ -27,93 +27,108 @@ impl AttributeQuery {
     ///
     /// # Safety
     ///
-    /// `start` is null or points to `count` readable and writable attributes. Each has a null pointer, or one to as
-    /// many writable bytes as its length says. Nested templates have such attributes, too.
+    /// `start` must be null or point to `count` readable and writable attributes. Each `pValue` must be null
+    /// or writable for `ulValueLen` bytes. The same must hold for the attributes of nested templates.
     pub(crate) const unsafe fn new(start: *mut CK_ATTRIBUTE, count: CK_ULONG) -> Self {
         Self { start, count }
     }
 
-    /// Returns the types, in order.
+    /// Returns the requested attribute types, in the application's order.
     ///
     /// # Errors
     ///
-    /// `ARGUMENTS_BAD` for a null pointer or an impossible count.
+    /// `CKR_ARGUMENTS_BAD` for a null pointer or an impossible count.
     pub(crate) fn types(&self) -> Result<Vec<AttributeType>> {
         check_array(self.start, self.count)?;
-        Ok(self.slots().map(|slot| AttributeType(widen(slot.read().type_))).collect())
+        Ok(self.entries().map(|entry| entry.kind()).collect())
     }
 
-    /// Writes the values or their lengths. An attribute without a readable value gets the length -1
-    /// (PKCS#11 3.2, section 5.7.5).
+    /// Writes each attribute's value, or only its length if the attribute has no buffer. An attribute that
+    /// can't be returned gets the length `CK_UNAVAILABLE_INFORMATION` (PKCS#11 3.2, section 5.7.5).
     ///
     /// # Errors
     ///
-    /// `ATTRIBUTE_SENSITIVE`, `ATTRIBUTE_TYPE_INVALID` or `BUFFER_TOO_SMALL`. If several apply, the first of these.
+    /// `CKR_ATTRIBUTE_SENSITIVE`, `CKR_ATTRIBUTE_TYPE_INVALID` or `CKR_BUFFER_TOO_SMALL`, in that order of
+    /// precedence. All other attributes are written regardless.
     pub(crate) fn write_results(
         &self,
-        answer_to: impl Fn(AttributeType) -> Option<AttributeResult>,
+        result_for: impl Fn(AttributeType) -> Option<AttributeResult>,
     ) -> Result<()> {
-        let mut worst = AttributeStatus::Good;
-        for slot in self.slots() {
-            let outcome = match answer_to(AttributeType(widen(slot.read().type_))) {
-                Some(AttributeResult::Value(value)) => slot.put(&value),
-                Some(AttributeResult::Sensitive) => slot.refuse(AttributeStatus::Sensitive),
-                Some(AttributeResult::Invalid) | None => slot.refuse(AttributeStatus::Invalid),
+        let mut worst = AttributeStatus::Ok;
+        for entry in self.entries() {
+            let status = match result_for(entry.kind()) {
+                Some(AttributeResult::Value(value)) => entry.put(&value),
+                Some(AttributeResult::Sensitive) => entry.set_unavailable(AttributeStatus::Sensitive),
+                Some(AttributeResult::Invalid) | None => entry.set_unavailable(AttributeStatus::Invalid),
             };
-            worst = worst.max(outcome);
+            worst = worst.max(status);
         }
+
         match worst {
-            AttributeStatus::Good => Ok(()),
+            AttributeStatus::Ok => Ok(()),
             AttributeStatus::TooSmall => Err(ReturnCode::BUFFER_TOO_SMALL.into()),
             AttributeStatus::Invalid => Err(ReturnCode::ATTRIBUTE_TYPE_INVALID.into()),
             AttributeStatus::Sensitive => Err(ReturnCode::ATTRIBUTE_SENSITIVE.into()),
         }
     }
 
-    fn slots(&self) -> impl Iterator<Item = AttributeSlot> + use<> {
-        let (start, count) = (self.start, if self.start.is_null() { 0 } else { self.count });
-        (0..to_usize(count)).map(move |at| AttributeSlot(start.wrapping_add(at)))
+    fn entries(&self) -> impl Iterator<Item = QueryEntry> + use<> {
+        let start = self.start;
+        let count = if start.is_null() { 0 } else { to_usize(self.count) };
+        (0..count).map(move |at| QueryEntry(start.wrapping_add(at)))
     }
 }
 
-/// A `CK_ATTRIBUTE` to fill in. Its memory is valid, as [`AttributeQuery::new`]'s caller guarantees.
-struct AttributeSlot(*mut CK_ATTRIBUTE);
+/// A pointer to one `CK_ATTRIBUTE` of an [`AttributeQuery`], or of a template that is nested in the query.
+///
+/// The pointer is never null and is within its array, so the guarantees of [`AttributeQuery::new`] apply to
+/// it.
+struct QueryEntry(*mut CK_ATTRIBUTE);
 
-impl AttributeSlot {
+impl QueryEntry {
     fn read(&self) -> CK_ATTRIBUTE {
-        // SAFETY: see the type.
+        // SAFETY: The entry is within an array of attributes that `AttributeQuery::new` requires to be
+        // readable.
         unsafe { self.0.read_unaligned() }
     }
 
     fn write(&self, attribute: CK_ATTRIBUTE) {
-        // SAFETY: see the type.
+        // SAFETY: The entry is within an array of attributes that `AttributeQuery::new` requires to be
+        // writable.
         unsafe { self.0.write_unaligned(attribute) }
+    }
+
+    fn kind(&self) -> AttributeType {
+        AttributeType(widen(self.read().type_))
     }
 
     fn set_len(&self, len: CK_ULONG) {
         self.write(CK_ATTRIBUTE { ulValueLen: len, ..self.read() });
     }
 
-    fn refuse(&self, outcome: AttributeStatus) -> AttributeStatus {
+    /// Sets the length to `CK_UNAVAILABLE_INFORMATION`, and passes `status` through.
+    fn set_unavailable(&self, status: AttributeStatus) -> AttributeStatus {
         self.set_len(CK_UNAVAILABLE_INFORMATION);
-        outcome
+        status
     }
 
-    /// Writes a value. An application with a wider `CK_ULONG` may have stored a number that doesn't fit. The attribute
-    /// is then unavailable, since any other number would be a wrong one.
+    /// Writes a value in its C representation.
+    ///
+    /// An application with a 64-bit `CK_ULONG` may have stored a number that doesn't fit in 32 bits. Such an
+    /// attribute is reported as unavailable, since a truncated number would be wrong.
     fn put(&self, value: &Value) -> AttributeStatus {
         match value {
             Value::Bool(value) => self.put_bytes(&[u8::from(*value)]),
             Value::Ulong(value) => match narrow_value(*value) {
                 Some(value) => self.put_bytes(&value.to_ne_bytes()),
-                None => self.refuse(AttributeStatus::Invalid),
+                None => self.set_unavailable(AttributeStatus::Invalid),
             },
             Value::Bytes(bytes) => self.put_bytes(bytes),
             Value::Mechanisms(kinds) => {
                 let kinds = kinds.iter().map(|kind| narrow(*kind).map(CK_ULONG::to_ne_bytes));
                 match kinds.collect::<Result<Vec<_>>>() {
                     Ok(kinds) => self.put_bytes(kinds.as_flattened()),
-                    Err(_) => self.refuse(AttributeStatus::Invalid),
+                    Err(_) => self.set_unavailable(AttributeStatus::Invalid),
                 }
             }
             Value::Template(attributes) => self.put_template(attributes),
@@ -121,48 +136,61 @@ impl AttributeSlot {
     }
 
     fn put_bytes(&self, bytes: &[u8]) -> AttributeStatus {
-        let CK_ATTRIBUTE { pValue, ulValueLen, .. } = self.read();
-        let Ok(len) = narrow(bytes.len()) else { return self.refuse(AttributeStatus::Invalid) };
-        if !pValue.is_null() {
-            if ulValueLen < len {
-                return self.refuse(AttributeStatus::TooSmall);
+        let CK_ATTRIBUTE { pValue: buffer, ulValueLen: capacity, .. } = self.read();
+        let Ok(len) = narrow(bytes.len()) else { return self.set_unavailable(AttributeStatus::Invalid) };
+
+        if !buffer.is_null() {
+            if capacity < len {
+                return self.set_unavailable(AttributeStatus::TooSmall);
             }
-            // SAFETY: ulValueLen bytes are writable, see the type.
-            unsafe { std::ptr::copy(bytes.as_ptr(), pValue.cast::<u8>(), bytes.len()) };
+            // SAFETY: `AttributeQuery::new` requires a non-null `pValue` to be writable for `ulValueLen`
+            // bytes, and `bytes` isn't longer than that.
+            unsafe { std::ptr::copy(bytes.as_ptr(), buffer.cast::<u8>(), bytes.len()) };
         }
+
         self.set_len(len);
-        AttributeStatus::Good
+        AttributeStatus::Ok
     }
 
-    /// Writes a template. The application's array gets the types, and its entries get values or lengths by the same
-    /// rules. A nested template is filled in only if the entry has its type already, so that the application knows
-    /// about it.
+    /// Writes a template-valued attribute, such as `CKA_WRAP_TEMPLATE`, into the application's inner array.
+    /// Each inner entry gets its type, and then a value or a length by the same rules as a top-level entry.
     fn put_template(&self, attributes: &Attributes) -> AttributeStatus {
-        let CK_ATTRIBUTE { pValue, ulValueLen, .. } = self.read();
-        let Ok(size) = narrow(attributes.len() * ATTRIBUTE_SIZE) else {
-            return self.refuse(AttributeStatus::Invalid);
+        let CK_ATTRIBUTE { pValue: array, ulValueLen: capacity, .. } = self.read();
+        let Ok(len) = narrow(attributes.len() * ATTRIBUTE_SIZE) else {
+            return self.set_unavailable(AttributeStatus::Invalid);
         };
-        let mut worst = AttributeStatus::Good;
-        if !pValue.is_null() {
-            if ulValueLen < size {
-                return self.refuse(AttributeStatus::TooSmall);
-            }
-            for (at, (kind, value)) in attributes.iter().enumerate() {
-                let Ok(kind) = narrow(kind.0) else { return self.refuse(AttributeStatus::Invalid) };
-                let slot = AttributeSlot(pValue.cast::<CK_ATTRIBUTE>().wrapping_add(at));
-                let given = slot.read();
-                slot.write(CK_ATTRIBUTE { type_: kind, ..given });
-                // Otherwise the application's buffer may have any bytes, and no attributes with valid pointers.
-                let unexpected = matches!(value, Value::Template(_)) && given.type_ != kind;
-                let outcome = if unexpected && !given.pValue.is_null() {
-                    slot.refuse(AttributeStatus::TooSmall)
-                } else {
-                    slot.put(value)
-                };
-                worst = worst.max(outcome);
-            }
+
+        if array.is_null() {
+            self.set_len(len);
+            return AttributeStatus::Ok;
         }
-        self.set_len(size);
+        if capacity < len {
+            return self.set_unavailable(AttributeStatus::TooSmall);
+        }
+
+        let mut worst = AttributeStatus::Ok;
+        for (at, (kind, value)) in attributes.iter().enumerate() {
+            let Ok(kind) = narrow(kind.0) else { return self.set_unavailable(AttributeStatus::Invalid) };
+            let inner = Self(array.cast::<CK_ATTRIBUTE>().wrapping_add(at));
+            worst = worst.max(inner.put_with_type(kind, value));
+        }
+
+        self.set_len(len);
         worst
+    }
+
+    /// Writes the type and the value of an entry in a nested template.
+    fn put_with_type(&self, kind: CK_ATTRIBUTE_TYPE, value: &Value) -> AttributeStatus {
+        let previous = self.read();
+        self.write(CK_ATTRIBUTE { type_: kind, ..previous });
+
+        // A template is written only if the entry already had its type, which shows that the application
+        // expects one. Otherwise, the entry's buffer may hold arbitrary bytes instead of attributes with
+        // valid pointers.
+        let is_unexpected_template = matches!(value, Value::Template(_)) && previous.type_ != kind;
+        if is_unexpected_template && !previous.pValue.is_null() {
+            return self.set_unavailable(AttributeStatus::TooSmall);
+        }
+        self.put(value)
     }
 }

@@ -21,7 +21,8 @@ fn nested(kind: CK_ULONG, inner: &[CK_ATTRIBUTE]) -> CK_ATTRIBUTE {
 }
 
 fn template(entries: &[CK_ATTRIBUTE]) -> Template<'_> {
-    // SAFETY: the tests' entries point to live memory, or to none, or lie in ways that must be noticed first.
+    // SAFETY: Each entry points to live memory or is null, or has a false length that the parser must reject
+    // before it reads.
     unsafe { Template::new(entries.as_ptr(), ulong(entries.len())) }
 }
 
@@ -35,12 +36,12 @@ fn attributes_are_read_at_any_address() {
     let odd: Vec<u8> = [&[0], class.as_slice()].concat();
     let entries = [entry(CKA_CLASS, &odd[1..]), entry(CKA_TOKEN, &[1]), entry(CKA_LABEL, b"x")];
     let mut room = vec![0u8; 1 + size_of_val(&entries)];
-    // SAFETY: the room is one byte larger than what is copied behind its first byte.
+    // SAFETY: `room` is one byte longer than `entries`, so the copy fits at offset 1.
     unsafe {
         let source = entries.as_ptr().cast::<u8>();
         std::ptr::copy_nonoverlapping(source, room.as_mut_ptr().wrapping_add(1), size_of_val(&entries));
     }
-    // SAFETY: three entries were copied there.
+    // SAFETY: `room` holds three entries at offset 1, and their values are still live.
     let misaligned = unsafe { Template::new(room.as_ptr().wrapping_add(1).cast(), 3) };
     let attributes = misaligned.attributes().unwrap();
     assert_eq!(attributes.ulong(AttributeType::CLASS), Some(widen(CKO_SECRET_KEY)));
@@ -76,11 +77,11 @@ fn wrong_lengths_are_refused() {
     assert_eq!(code(&[entry(0x8000_1234, b"x")]), ReturnCode::ATTRIBUTE_TYPE_INVALID);
     assert_eq!(code(&[entry(CKA_TOKEN, &[1]), entry(CKA_TOKEN, &[0])]), ReturnCode::TEMPLATE_INCONSISTENT);
     for count in [1, CK_ULONG::MAX] {
-        // SAFETY: a null pointer isn't read.
+        // SAFETY: `Template::new` accepts a null pointer, and never reads through it.
         let nothing = unsafe { Template::new(std::ptr::null(), count) };
         assert_eq!(nothing.attributes().unwrap_err().code, ReturnCode::ARGUMENTS_BAD);
     }
-    // SAFETY: a count that is absurd isn't followed.
+    // SAFETY: The parser rejects an impossible count before it reads the array.
     let endless = unsafe { Template::new([entry(CKA_TOKEN, &[1])].as_ptr(), CK_ULONG::MAX) };
     assert_eq!(endless.attributes().unwrap_err().code, ReturnCode::ARGUMENTS_BAD);
 }
@@ -135,7 +136,7 @@ fn answers_fill_what_they_can() {
     entries[1].pValue = short.as_mut_ptr().cast();
     entries[2].pValue = std::ptr::null_mut();
     entries[3].pValue = token.as_mut_ptr().cast();
-    // SAFETY: the entries' pointers are null or to arrays of their lengths.
+    // SAFETY: The entries' pointers are null or to arrays of their lengths.
     let query = unsafe { AttributeQuery::new(entries.as_mut_ptr(), 6) };
     assert_eq!(query.types().unwrap()[3], AttributeType::TOKEN);
     let answer = |kind| match kind {
@@ -156,7 +157,8 @@ fn nested_answers_come_in_three_steps() {
         Attributes::new().with(AttributeType::TOKEN, true).with(AttributeType::LABEL, b"abc".as_slice());
     let answer = |_| Some(AttributeResult::Value(Value::Template(value.clone())));
     let ask = |outer: &mut CK_ATTRIBUTE| {
-        // SAFETY: the pointer is null or to two entries, with pointers that are null or to buffers of their lengths.
+        // SAFETY: The pointer is null or to two entries, with pointers that are null or to buffers of their
+        // lengths.
         unsafe { AttributeQuery::new(outer, 1) }.write_results(answer)
     };
     let mut outer = nested(CKA_WRAP_TEMPLATE, &[]);
@@ -181,15 +183,15 @@ fn nested_answers_come_in_three_steps() {
     assert_eq!(ask(&mut outer).unwrap_err().code, ReturnCode::BUFFER_TOO_SMALL);
 }
 
-/// If the application doesn't expect a nested template, its buffer may have any bytes instead of attributes with
-/// valid pointers.
+/// If the application doesn't expect a nested template, its buffer may have any bytes instead of attributes
+/// with valid pointers.
 #[test]
 fn nested_templates_are_filled_in_only_if_the_application_expects_them() {
     let inner = Attributes::new().with(AttributeType::LABEL, b"abc".as_slice());
     let value = Attributes::new().with(AttributeType::WRAP_TEMPLATE, Value::Template(inner));
     let answer = |_| Some(AttributeResult::Value(Value::Template(value.clone())));
     let ask = |outer: &mut CK_ATTRIBUTE| {
-        // SAFETY: the pointer leads to an entry, with a pointer to as many bytes as it says.
+        // SAFETY: The pointer leads to an entry, with a pointer to as many bytes as it says.
         unsafe { AttributeQuery::new(outer, 1) }.write_results(answer)
     };
     let room = [0xa5_u8; 2 * ATTRIBUTE_SIZE];
@@ -212,12 +214,13 @@ fn nested_templates_are_filled_in_only_if_the_application_expects_them() {
     assert_eq!(&text, b"abc");
 }
 
-/// Returns the length that the application gets for a value, and what the module reads from those bytes again.
+/// Returns the length that the application gets for a value, and what the module reads from those bytes
+/// again.
 fn round_trip(kind: AttributeType, value: &Value) -> Result<(usize, Value)> {
     let mut room = [0_u8; 32];
     let mut entries =
         [CK_ATTRIBUTE { type_: ulong(kind.0), pValue: room.as_mut_ptr().cast(), ulValueLen: 32 }];
-    // SAFETY: the entry points to as many bytes as it says.
+    // SAFETY: The entry points to as many bytes as it says.
     let query = unsafe { AttributeQuery::new(entries.as_mut_ptr(), 1) };
     query.write_results(|_| Some(AttributeResult::Value(value.clone())))?;
     Ok((to_usize(entries[0].ulValueLen), template(&entries).attributes()?.remove(kind).unwrap()))

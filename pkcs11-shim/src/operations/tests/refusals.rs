@@ -330,14 +330,14 @@ fn digests_take_readable_secret_keys_only() {
         panic!("no object");
     };
     let mut slot = Some(DigestOperation::new(&plain(MechanismType::SHA_1)).unwrap());
-    step(&mut slot, &world, |running| running.key(&world, readable.handle)).unwrap();
+    step(&mut slot, &world, |running| running.update_with_key(&world, readable.handle)).unwrap();
     let mut room = Buffer::of(20);
     step(&mut slot, &world, |running| running.finalize(&room.out())).unwrap();
     assert_eq!(room.content()[..4], [0xa9, 0x99, 0x3e, 0x36]);
 
     for key in [world.rsa().1, world.secret()] {
         let mut slot = Some(DigestOperation::new(&plain(MechanismType::SHA_1)).unwrap());
-        let refused = step(&mut slot, &world, |running| running.key(&world, key));
+        let refused = step(&mut slot, &world, |running| running.update_with_key(&world, key));
         assert_eq!(code(refused), ReturnCode::KEY_INDIGESTIBLE);
         assert!(slot.is_none());
     }

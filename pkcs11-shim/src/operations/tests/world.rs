@@ -206,7 +206,7 @@ pub(super) fn plain(kind: MechanismType) -> ParsedMechanism {
 }
 
 pub(super) fn input(bytes: &[u8]) -> InBytes<'_> {
-    // SAFETY: the bytes are borrowed for as long.
+    // SAFETY: The pointer and the length are those of `bytes`, which stays borrowed while the result lives.
     unsafe { InBytes::new(bytes.as_ptr(), ulong(bytes.len())) }
 }
 
@@ -228,7 +228,8 @@ impl Buffer {
     /// Returns the arguments for one call.
     pub(super) fn out(&mut self) -> OutBytes {
         let pointer = self.bytes.as_mut().map_or(std::ptr::null_mut(), Vec::as_mut_ptr);
-        // SAFETY: tests use it while the buffer lives.
+        // SAFETY: The pointer is null or leads to `self.len` bytes of `self.bytes`, and the tests use the
+        // result only while `self` lives.
         unsafe { OutBytes::new(pointer, &raw mut self.len) }
     }
 

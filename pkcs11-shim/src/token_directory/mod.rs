@@ -5,7 +5,7 @@ pub(crate) mod token;
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use strongroom_client::{ClusterConfig, TokenDaemon, process_log};
@@ -153,8 +153,14 @@ pub(crate) fn slots(mode: &'static Mode) -> Result<Vec<Slot>> {
     let mut slots = Vec::new();
     let mut lowest_free_id = 0;
     for (directory, header) in tokens {
-        // Another program may have deleted the token since the directory was listed.
-        let Ok(daemon) = TokenDaemon::new(directory, header.slot(), &mode.command) else { continue };
+        let daemon = match token_daemon(&directory, header.slot(), &mode.command) {
+            Ok(Some(daemon)) => daemon,
+            Ok(None) => continue,
+            Err(error) => {
+                report_skipped_token(error);
+                continue;
+            }
+        };
 
         // The slot ID derives from the serial number, which a copied token shares with the original. The
         // tokens are sorted by that ID, so a duplicate gets the next free ID.
@@ -193,6 +199,20 @@ pub(crate) fn spare_mechanisms() -> Arc<[MechanismEntry]> {
         flags: spec.purposes.0,
     });
     entries.collect()
+}
+
+/// Describes the daemon of a listed token. Returns `None` if another program has deleted the token since the
+/// token directory was listed.
+fn token_daemon(
+    directory: &TokenDirectory,
+    slot: u64,
+    command: &Path,
+) -> Result<Option<Arc<TokenDaemon>>, TokenError> {
+    match TokenDaemon::new(directory.clone(), slot, command) {
+        Ok(daemon) => Ok(Some(daemon)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(TokenError::Io { path: directory.path().to_owned(), error }),
+    }
 }
 
 /// Creates the spare slot that follows the slots with `used_ids`. Its ID is the number of those slots, or the
@@ -239,5 +259,32 @@ fn print_once(message: &str) {
     let is_new = PRINTED.try_lock().map_or(true, |mut printed| printed.insert(message.to_owned()));
     if is_new {
         process_log::tell_user(format_args!("{message}"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Looks for the daemon of a token whose directory is at `path`, relative to this crate.
+    fn has_daemon(path: &str) -> Result<bool, TokenError> {
+        let directory = TokenDirectory::new(Path::new(env!("CARGO_MANIFEST_DIR")).join(path));
+        Ok(token_daemon(&directory, 1, Path::new("strongroom"))?.is_some())
+    }
+
+    #[test]
+    fn a_deleted_token_is_not_an_error() {
+        assert!(matches!(has_daemon("deleted-token"), Ok(false)));
+    }
+
+    #[test]
+    fn an_unreadable_token_is_an_error_with_its_path_and_cause() {
+        // No system accepts a NUL in a path. Unlike a denied permission, that also fails for root.
+        let Err(TokenError::Io { path, error }) = has_daemon("invalid\0token") else {
+            panic!("the error is lost");
+        };
+
+        assert!(path.ends_with("invalid\0token"));
+        assert_eq!(error.kind(), ErrorKind::InvalidInput);
     }
 }

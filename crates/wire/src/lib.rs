@@ -20,9 +20,9 @@ mod failure_report;
 mod forecast;
 mod frame;
 mod handles;
-mod long;
+mod long_data;
 mod message;
-mod previous;
+mod previous_protocol;
 mod protocol;
 pub mod quirks_file;
 mod quorum;
@@ -43,12 +43,12 @@ pub use calls::{
 pub use failure_report::{FailureReport, REPORTS_FAILURES};
 pub use forecast::{NoForecast, Objection};
 pub use frame::{Frames, GOODBYE, append, decode, encode, encode_before_data, encode_secret, renumber};
-pub use long::{LONG, fill_last_data};
+pub use long_data::{LONG, fill_last_data};
 pub use message::{
     Attach, Availability, ClusterInfo, Envelope, Hello, InstanceId, Member, Numbered, Rejection, Ticket,
     Welcome,
 };
-pub use previous::{PREVIOUS_PROTOCOL, decode_request};
+pub use previous_protocol::{PREVIOUS_PROTOCOL, decode_request};
 pub use protocol::{
     BASE_PROTOCOL, PROTOCOL, QuirkNames, common_protocol, decode_welcome, encode_welcome, offered_protocol,
 };

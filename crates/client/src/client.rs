@@ -1,6 +1,8 @@
 //! The client of one cluster.
 
 mod authentication;
+pub(crate) mod login;
+pub(crate) mod state;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -9,19 +11,19 @@ use std::time::Instant;
 use strongroom_model::{NodeId, Result, ReturnCode};
 use strongroom_wire::{ClusterInfo, InstanceId, Request};
 
-use crate::bulk::BulkRequests;
-use crate::choice;
-pub use crate::choice::Route;
+use crate::calls::failures::Reports;
+use crate::calls::removals::KnownRemovals;
+use crate::calls::watch::Watch;
+use crate::client::state::State;
 use crate::config::ClusterConfig;
-use crate::conn::NOBODY;
-use crate::failures::Reports;
+use crate::connection::NOBODY;
+use crate::connection::bulk::BulkRequests;
+use crate::connection::wait::{OwnCacheLine, Wait};
 use crate::fork_safe::ForkSafeLock;
-use crate::log::{Level, Log, LogFn};
-use crate::removals::KnownRemovals;
+use crate::nodes::selection;
+pub use crate::nodes::selection::Route;
+use crate::output::log::{Level, Log, LogFn};
 pub use crate::send::{NodeResponse, Patience, SendOptions};
-use crate::state::State;
-use crate::wait::{OwnCacheLine, Wait};
-use crate::watch::Watch;
 
 /// The value of `renew_at` without a ticket.
 const NEVER: u64 = u64::MAX;
@@ -55,7 +57,7 @@ pub struct Client {
     pub(crate) epoch: AtomicU64,
     /// Counts requests, so that nodes take turns.
     pub(crate) turn: OwnCacheLine<AtomicUsize>,
-    /// How much of a turn a request takes: 1, or [`choice::RUN`] if each goes to the next node.
+    /// How much of a turn a request takes: 1, or [`selection::RUN`] if each goes to the next node.
     pub(crate) step: AtomicUsize,
     /// True if the client has ever reached the cluster.
     pub(crate) established: AtomicBool,
@@ -285,8 +287,8 @@ impl Client {
             }
             self.epoch.store(info.epoch, Ordering::Release);
             let is_in_turn = info.is_limited || self.has_plan();
-            self.step.store(if is_in_turn { choice::RUN } else { 1 }, Ordering::Relaxed);
-            state.node_pools = choice::follow(&state.node_pools, &info.members, self.config.tls.is_some());
+            self.step.store(if is_in_turn { selection::RUN } else { 1 }, Ordering::Relaxed);
+            state.node_pools = selection::follow(&state.node_pools, &info.members, self.config.tls.is_some());
             state.cluster = Some(Arc::clone(&info));
             replaced
         });
@@ -304,7 +306,7 @@ impl Client {
 /// Returns the first turn. It's different in each process, so that short-lived ones don't all use the first
 /// node.
 fn first_turn(instance: Option<InstanceId>) -> usize {
-    instance.map_or(0, |InstanceId(id)| usize::from(id[0]) * choice::RUN)
+    instance.map_or(0, |InstanceId(id)| usize::from(id[0]) * selection::RUN)
 }
 
 fn random_id() -> Option<InstanceId> {

@@ -12,44 +12,26 @@
 #[cfg(test)]
 extern crate self as strongroom_client;
 
-mod announce;
-mod batching;
-mod bulk;
-mod call;
-mod call_start;
-mod channel;
-mod choice;
+mod calls;
 mod client;
 mod config;
-mod conn;
+mod connection;
 mod crypto_user;
-mod delivery_error;
 mod descriptor;
-mod dial;
-mod failures;
 mod fork_safe;
-mod json;
-mod log;
-mod login;
-mod node_pool;
-mod output_file;
+mod nodes;
+mod output;
 pub mod pin;
-pub mod process_log;
-mod removals;
-mod resend;
 mod search;
 mod send;
-mod state;
 mod sync;
 mod token_daemon;
-pub mod trace_file;
-mod view;
-mod wait;
-mod watch;
 
-pub use announce::{Announced, Scope};
-pub use call::Call;
-pub use call_start::CallStart;
+pub use calls::call::Call;
+pub use calls::call_start::CallStart;
+pub use calls::failures::{Failure, begin_call};
+pub use calls::notification::{Announced, Scope};
+pub use calls::watch::{is_watched, watch_always};
 pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
 pub use config::{
     ADDRESS_PLACEHOLDER, AddressRecord, CLOUDHSM_CLI_FILE, CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE,
@@ -58,11 +40,10 @@ pub use config::{
     Resolver, Retry, STARTED_VARIABLE, Step, Tls, TlsFiles,
 };
 pub use crypto_user::{CallError, CryptoUser, KeyIdentifier, KeyQuery, UserOptions};
-pub use failures::{Failure, begin_call};
-pub use json::to_json;
-pub use log::{Level, LogFn};
-pub use output_file::{hold_output_files, release_output_files};
+pub use output::json::to_json;
+pub use output::log::{Level, LogFn};
+pub use output::output_file::{hold_output_files, release_output_files};
+pub use output::{process_log, trace_file};
 pub use search::Search;
 pub use send::stop_reconnecting;
 pub use token_daemon::{Admitted, TokenDaemon};
-pub use watch::{is_watched, watch_always};

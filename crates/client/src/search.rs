@@ -8,8 +8,8 @@ use strongroom_model::{
 };
 use strongroom_wire::{Found, Request, Response};
 
-use crate::choice::Route;
 use crate::client::Client;
+use crate::nodes::selection::Route;
 use crate::send::Patience;
 
 /// A search. The default one finds nothing.

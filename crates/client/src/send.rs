@@ -4,7 +4,9 @@
 //! one node, `send/on_connection.rs` adds the login and reads what the answer says about the cluster.
 //! `resend.rs` has the rules for sending a request again.
 
+mod delivery_error;
 mod on_connection;
+pub(crate) mod retry;
 mod to_node;
 
 use std::sync::Arc;
@@ -14,12 +16,12 @@ use std::time::{Duration, Instant};
 use strongroom_model::{NodeId, Result};
 use strongroom_wire::{Destination, Extras, Request, Response, UnexpectedResponse};
 
-use crate::choice::{self, Route};
 use crate::client::Client;
-use crate::delivery_error::{describe, outcome_unknown};
-use crate::node_pool::NodePool;
-use crate::resend::{ResendRules, SendError, may_try_without_authentication};
-use crate::wait::InFlight;
+use crate::connection::wait::InFlight;
+use crate::nodes::node_pool::NodePool;
+use crate::nodes::selection::{self, Route};
+use crate::send::delivery_error::{describe, outcome_unknown};
+use crate::send::retry::{ResendRules, SendError, may_try_without_authentication};
 
 /// The first pause before all nodes are tried again. Each further pause is half as long again.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -139,7 +141,7 @@ impl Client {
             // Session objects can be used together only if they are on the same node. A logout deletes them
             // there.
             Some(process_group) if matches!(request, Request::Logout) || request.makes_session_object() => {
-                choice::turn_of(process_group)
+                selection::turn_of(process_group)
             }
             _ if pending.only.is_some() => 0,
             // These take no turn, so that calls go to the same nodes as without them.
@@ -219,7 +221,7 @@ impl Client {
         tried: &[Arc<NodePool>],
     ) -> Option<Arc<NodePool>> {
         let state = self.state.read();
-        choice::next(&state.node_pools, pending.only, turn, tried, || self.now_ms())
+        selection::next(&state.node_pools, pending.only, turn, tried, || self.now_ms())
     }
 }
 

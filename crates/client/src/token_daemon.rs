@@ -16,8 +16,8 @@ use strongroom_text::CommandTarget;
 use strongroom_wire::token_gate::{self as gate, Admission, Answer, Greeting, Request, Run, receive};
 
 use crate::config::{ClusterConfig, Config, Endpoint};
-use crate::dial::Address;
-use crate::process_log;
+use crate::connection::dial::Address;
+use crate::output::process_log;
 
 /// How long another user's process may take to show that it's the daemon.
 const STRANGER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -6,13 +6,13 @@ use strongroom_model::{Blob, Result, ReturnCode, Role, UserName};
 use strongroom_wire::{EarlierLogin, Extras, Login, Request, SignedChallenge, Ticket};
 
 use super::NEVER;
-use crate::choice::Route;
 use crate::client::Client;
-use crate::conn::{Generation, NOBODY};
-use crate::log::Level;
-use crate::login;
+use crate::client::login;
+use crate::client::state::State;
+use crate::connection::{Generation, NOBODY};
+use crate::nodes::selection::Route;
+use crate::output::log::Level;
 use crate::send::{Patience, SendOptions};
-use crate::state::State;
 
 /// The officer's name in a login without a name.
 const OFFICER: &str = "admin";

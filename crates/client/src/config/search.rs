@@ -15,7 +15,7 @@ use super::search_order::{
     CLOUDHSM_VARIABLE, CONFIG_VARIABLE, Caller, HOME_VARIABLE, STARTED_VARIABLE, Step,
 };
 use super::{CLOUDHSM_FILE, ClusterConfig, Config, ConfigError, FILE, cloudhsm};
-use crate::process_log::variable;
+use crate::output::process_log::variable;
 
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,15 +8,15 @@ use strongroom_model::ReturnCode;
 use strongroom_wire::{Attach, Readiness, Reply, Request};
 
 use super::PendingRequest;
-use crate::batching::Batch;
 use crate::client::Client;
-use crate::conn::{Conn, Generation, NOBODY, Outgoing, UNKNOWN};
-use crate::delivery_error::Named;
-use crate::log::Level;
-use crate::node_pool::NodePool;
-use crate::resend::{SendError, is_rejected, must_leave_batch, needs_login_again};
-use crate::state::left_on_node;
-use crate::wait::InFlight;
+use crate::client::state::left_on_node;
+use crate::connection::batching::Batch;
+use crate::connection::wait::InFlight;
+use crate::connection::{Conn, Generation, NOBODY, Outgoing, UNKNOWN};
+use crate::nodes::node_pool::NodePool;
+use crate::output::log::Level;
+use crate::send::delivery_error::Named;
+use crate::send::retry::{SendError, is_rejected, must_leave_batch, needs_login_again};
 
 impl Client {
     /// Sends the request on a connection, and returns the connection to the pool if it's still usable.

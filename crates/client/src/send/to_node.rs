@@ -10,17 +10,17 @@ use strongroom_wire::{BASE_PROTOCOL, Hello, PROTOCOL, Reply, Transport};
 
 use super::PendingRequest;
 use crate::TokenDaemon;
-use crate::batching::Batch;
-use crate::bulk::BULK;
-use crate::channel::Channel;
 use crate::client::Client;
 use crate::config::Endpoint;
-use crate::conn::{Conn, at_once, frame};
-use crate::delivery_error::Named;
-use crate::dial::Address;
-use crate::log::Level;
-use crate::node_pool::NodePool;
-use crate::resend::SendError;
+use crate::connection::batching::Batch;
+use crate::connection::bulk::BULK;
+use crate::connection::channel::Channel;
+use crate::connection::dial::Address;
+use crate::connection::{Conn, at_once, frame};
+use crate::nodes::node_pool::NodePool;
+use crate::output::log::Level;
+use crate::send::delivery_error::Named;
+use crate::send::retry::SendError;
 
 impl Client {
     /// Sends the request to a node, by itself or in a batch. Returns `None` if another node has to get it.

@@ -7,7 +7,7 @@ use strongroom_model::{Error, ReturnCode};
 use strongroom_wire::{CallQuery, Readiness, Reply, Request};
 
 use crate::config::Retry;
-use crate::conn::{Generation, NOBODY};
+use crate::connection::{Generation, NOBODY};
 
 /// The reason why a request has no answer.
 ///

@@ -8,7 +8,7 @@
 //! The rest of the client uses [`RequestBatcher::send`] and the methods of [`Batch`], nothing else. Without
 //! this module every request would be sent with [`Batch::empty`].
 //!
-//! - Batching begins at two calls a core ([`InFlight::should_batch`](crate::wait::InFlight::should_batch)):
+//! - Batching begins at two calls a core ([`InFlight::should_batch`](crate::connection::wait::InFlight::should_batch)):
 //!   with fewer, a caller often finds a free core, and waiting for a leader costs more than its own system
 //!   calls.
 //! - Only quick requests are batched, in limited number, so that no caller waits long for the others.
@@ -19,7 +19,7 @@
 //! - If another program uses the core meanwhile, and not only once, requests are sent without batches for a
 //!   while. The scheduler divides the core among the threads that want it, and callers that wait for one
 //!   leader get a single thread's share.
-//! - A forked child has new queues ([`NodePool::in_child`](crate::node_pool::NodePool::in_child)).
+//! - A forked child has new queues ([`NodePool::in_child`](crate::nodes::node_pool::NodePool::in_child)).
 
 use std::collections::VecDeque;
 use std::io;
@@ -31,9 +31,9 @@ use strongroom_model::{NodeId, wipe};
 use strongroom_os::waker::{GroupWaker, WaiterSet};
 use strongroom_wire::{Reply, append, renumber};
 
-use crate::resend::SendError;
+use crate::connection::wait::count_down;
+use crate::send::retry::SendError;
 use crate::sync::lock;
-use crate::wait::count_down;
 
 /// The number of queues. Cores whose numbers are that far apart share one.
 const QUEUES: usize = 64;

@@ -12,8 +12,8 @@ use std::time::Instant;
 use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, Role, UserName};
 use strongroom_wire::{FailureReport, Request};
 
-use crate::choice::Route;
 use crate::client::Client;
+use crate::nodes::selection::Route;
 use crate::send::{Patience, SendOptions};
 use crate::sync::lock;
 

@@ -6,14 +6,14 @@ use strongroom_wire::{
     AnnouncedCall, Argument, CallQuery, CallRecord, NoForecast, Objection, Request, Response,
 };
 
-use crate::announce::Scope;
-use crate::call_start::CallStart;
-use crate::choice::Route;
+use crate::calls::call_start::CallStart;
+use crate::calls::failures::Failure;
+use crate::calls::notification::Scope;
 use crate::client::Client;
-use crate::failures::Failure;
-use crate::process_log::{self, Level};
+use crate::nodes::selection::Route;
+use crate::output::process_log::{self, Level};
+use crate::output::trace_file;
 use crate::send::{NodeResponse, SendOptions};
-use crate::trace_file;
 
 /// The call of a PKCS#11 function that some work stands for.
 #[derive(Clone, Copy, Debug)]

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use strongroom_os::spin::{self, Spinner};
 use strongroom_wire::{Properties, Request, WakePolicy};
 
-use crate::channel::Channel;
+use crate::connection::channel::Channel;
 
 /// The number of kinds of request that are told apart. More than these share an entry.
 const KINDS: usize = 64;

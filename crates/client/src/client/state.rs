@@ -6,9 +6,9 @@ use std::sync::Arc;
 use strongroom_model::{NodeId, ObjectInfo, ObjectLocation};
 use strongroom_wire::{ClusterInfo, EarlierLogin, Response};
 
+use crate::client::login::Login;
 use crate::config::{ClusterConfig, Endpoint};
-use crate::login::Login;
-use crate::node_pool::NodePool;
+use crate::nodes::node_pool::NodePool;
 
 /// State that each request reads and few requests change.
 #[derive(Debug)]

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use strongroom_model::NodeId;
 
-use crate::batching::RequestBatcher;
 use crate::config::Endpoint;
-use crate::conn::{Conn, HELLO_TIMEOUT};
-use crate::dial::Address;
+use crate::connection::batching::RequestBatcher;
+use crate::connection::dial::Address;
+use crate::connection::{Conn, HELLO_TIMEOUT};
 use crate::sync::lock;
 
 /// How long the client avoids a node after its first failure, in milliseconds. Each further failure doubles

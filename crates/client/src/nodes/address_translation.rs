@@ -9,7 +9,7 @@ use std::sync::Arc;
 use strongroom_wire::Member;
 
 use crate::config::Endpoint;
-use crate::node_pool::NodePool;
+use crate::nodes::node_pool::NodePool;
 
 /// How a client sees the daemon, judging by the configured nodes that have answered.
 #[derive(Debug, Default)]

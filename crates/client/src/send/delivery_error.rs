@@ -9,7 +9,7 @@ use strongroom_wire::Request;
 
 use crate::client::Client;
 use crate::config::Endpoint;
-use crate::node_pool::NodePool;
+use crate::nodes::node_pool::NodePool;
 
 impl Client {
     /// Returns the error for a request that only one node can carry out, and no process listens there. The

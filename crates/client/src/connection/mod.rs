@@ -1,6 +1,11 @@
 //! One connection to a node.
 
-mod introduction;
+pub(crate) mod batching;
+pub(crate) mod bulk;
+pub(crate) mod channel;
+pub(crate) mod dial;
+mod handshake;
+pub(crate) mod wait;
 
 use std::io::{self, Write};
 
@@ -11,11 +16,11 @@ use strongroom_wire::{
     encode_before_data, fill_last_data,
 };
 
-use crate::batching::Batch;
-use crate::channel::Channel;
-use crate::resend::SendError;
-use crate::wait::InFlight;
-pub(crate) use introduction::{HELLO_TIMEOUT, at_once};
+use crate::connection::batching::Batch;
+use crate::connection::channel::Channel;
+use crate::connection::wait::InFlight;
+use crate::send::retry::SendError;
+pub(crate) use handshake::{HELLO_TIMEOUT, at_once};
 
 /// The number of a login in this process. Each connection has the number of the login that the node knows.
 pub(crate) type Generation = u64;

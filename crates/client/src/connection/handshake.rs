@@ -7,8 +7,8 @@ use strongroom_model::{Error, ReturnCode, limits};
 use strongroom_wire::{BASE_PROTOCOL, Frames, Hello, Request, Welcome, decode_welcome, encode};
 
 use super::{Conn, NOBODY};
-use crate::channel::Channel;
-use crate::resend::SendError;
+use crate::connection::channel::Channel;
+use crate::send::retry::SendError;
 
 /// How long a node may take to answer a [`Hello`].
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);

@@ -13,7 +13,7 @@ use strongroom_os::descriptor::HeldFile;
 use strongroom_os::files::{self, IfExists, PRIVATE};
 
 use crate::descriptor::Guarded;
-use crate::{process_log, trace_file};
+use crate::output::{process_log, trace_file};
 
 pub(crate) static LOG: OutputFile = OutputFile::new();
 pub(crate) static RECORDING: OutputFile = OutputFile::new();

@@ -6,8 +6,8 @@ use strongroom_model::{Handle, NodeId, ObjectLocation};
 use strongroom_wire::{InstanceId, Member};
 
 use crate::config::Endpoint;
-use crate::node_pool::NodePool;
-use crate::view::View;
+use crate::nodes::address_translation::View;
+use crate::nodes::node_pool::NodePool;
 
 /// How many requests in a row go to one node before the next node's turn. Each change of nodes wakes another
 /// thread of the daemon, possibly on a sleeping core.

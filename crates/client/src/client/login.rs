@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use strongroom_model::{Role, UserName};
 use strongroom_wire::Ticket;
 
-use crate::conn::Generation;
+use crate::connection::Generation;
 
 /// A login that the client considers valid.
 #[derive(Clone, Debug)]

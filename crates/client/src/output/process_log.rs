@@ -12,8 +12,8 @@ use std::time::{Duration, SystemTime};
 use strongroom_os::application::{is_privileged, write_to_standard_error};
 
 use crate::config::Logging;
-pub use crate::log::Level;
-use crate::output_file::LOG;
+pub use crate::output::log::Level;
+use crate::output::output_file::LOG;
 
 impl Level {
     const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];

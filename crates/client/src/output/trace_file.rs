@@ -8,8 +8,8 @@ use std::sync::OnceLock;
 use strongroom_os::files::{self, IfExists, PRIVATE};
 use strongroom_wire::{CallLine, CallRecord};
 
-use crate::output_file::RECORDING;
-use crate::process_log;
+use crate::output::output_file::RECORDING;
+use crate::output::process_log;
 
 /// The absolute path of the file at the first [`set_up`], since an application may change its working
 /// directory later.

@@ -8,7 +8,7 @@ use strongroom_testkit::wait_until;
 use strongroom_wire::{Readiness, Response};
 
 use super::*;
-use crate::choice::Route;
+use crate::nodes::selection::Route;
 use crate::send::common::{ClientExt, FakeNode, client, obedient, sign};
 
 const NODE: NodeId = NodeId(3);

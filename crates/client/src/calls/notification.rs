@@ -10,11 +10,11 @@ use strongroom_wire::{
     Objection, Request, Response, UnexpectedResponse,
 };
 
-use crate::choice::{RUN, Route};
+use crate::calls::failures::Failure;
 use crate::client::Client;
-use crate::failures::Failure;
+use crate::nodes::selection::{RUN, Route};
+use crate::output::trace_file;
 use crate::send::{NodeResponse, Patience, SendOptions};
-use crate::trace_file;
 
 /// What a call belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,6 @@
+//! The nodes of a cluster as a client sees them: their addresses, their pools of connections, and the
+//! selection of a node for each request.
+
+mod address_translation;
+pub(crate) mod node_pool;
+pub(crate) mod selection;

@@ -151,7 +151,7 @@ impl Client {
         let mut rules = ResendRules::new(
             self.config.retry,
             request,
-            extras.is_some_and(|extras| !extras.allow_repetition()),
+            extras.is_some_and(|extras| !extras.allow_retry()),
         );
         let mut may_batch = pending.in_flight.should_batch()
             && extras.is_none()

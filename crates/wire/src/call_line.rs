@@ -1,98 +1,124 @@
-//! The form of a call's record in a recording: an object with members that people and programs can read.
+//! The JSON form of a [`CallRecord`]. A recording has one such object on each line.
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use strongroom_model::DateTime;
 
 use crate::calls::{Argument, CallRecord, HANDLES, INHERITED, NO_FORECAST, TWIN, TemplateValue};
 
-/// A record and the name of its stack, to be written as a line of JSON.
+/// The pseudo-arguments of a record, which become members of the line itself instead of its `arguments`.
+const PSEUDO_ARGUMENTS: [&str; 4] = [TWIN, NO_FORECAST, HANDLES, INHERITED];
+
+/// One line of a recording: a call's record, and the name of the call's saved stack if there is one.
 #[derive(Clone, Copy, Debug)]
 pub struct CallLine<'a>(pub &'a CallRecord, pub Option<&'a str>);
 
 impl Serialize for CallLine<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let CallRecord { time, duration, process, thread, function, arguments, result, facts, .. } = self.0;
-        let mut line = to.serialize_map(None)?;
-        line.serialize_entry("time", &recorded_time(*time))?;
-        line.serialize_entry("process", process)?;
-        line.serialize_entry("thread", thread)?;
-        line.serialize_entry("function", function)?;
-        line.serialize_entry("arguments", &Arguments(arguments))?;
-        line.serialize_entry("result", &result.to_string())?;
-        line.serialize_entry("duration_us", duration)?;
-        if_known(&mut line, "node", self.0.node.map(|node| node.0))?;
-        if_known(&mut line, "cloudhsm", self.0.cloudhsm.map(|code| code.to_string()))?;
-        let reason = arguments.iter().find(|(name, _)| name == NO_FORECAST);
-        if_known(&mut line, NO_FORECAST, reason.map(|(_, text)| Value(text)))?;
-        for list in [TWIN, HANDLES] {
-            let items = arguments.iter().filter(|(name, _)| name == list);
-            let items: Vec<_> = items.map(|(_, item)| Value(item)).collect();
-            if_known(&mut line, list, Some(items).filter(|items| !items.is_empty()))?;
-        }
-        if_known(&mut line, INHERITED, arguments.iter().any(|(name, _)| name == INHERITED).then_some(true))?;
-        if_known(&mut line, "program", self.0.program.as_ref())?;
-        if_known(&mut line, "nth", facts.nth)?;
-        if_known(&mut line, "process_number", facts.process)?;
-        if_known(&mut line, "session_number", facts.session)?;
-        if_known(&mut line, "mechanism", self.0.mechanism.map(|mechanism| mechanism.to_string()))?;
-        if_known(&mut line, "key", facts.key.as_ref())?;
-        if_known(&mut line, "plan", facts.plan.as_ref())?;
-        if_known(&mut line, "fault", facts.fault)?;
-        if_known(&mut line, "stack", self.1)?;
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(record, stack) = *self;
+        let mut line = serializer.serialize_map(None)?;
+
+        line.serialize_entry("time", &recorded_time(record.time))?;
+        line.serialize_entry("process", &record.process)?;
+        line.serialize_entry("thread", &record.thread)?;
+        line.serialize_entry("function", &record.function)?;
+        line.serialize_entry("arguments", &JsonArguments(&record.arguments))?;
+        line.serialize_entry("result", &record.result.to_string())?;
+        line.serialize_entry("duration_us", &record.duration)?;
+
+        serialize_optional(&mut line, "node", record.node.map(|node| node.0))?;
+        serialize_optional(&mut line, "cloudhsm", record.cloudhsm.map(|code| code.to_string()))?;
+        serialize_pseudo_arguments(&mut line, record)?;
+        serialize_optional(&mut line, "program", record.program.as_ref())?;
+
+        let context = &record.facts;
+        serialize_optional(&mut line, "nth", context.nth)?;
+        serialize_optional(&mut line, "process_number", context.process)?;
+        serialize_optional(&mut line, "session_number", context.session)?;
+        serialize_optional(&mut line, "mechanism", record.mechanism.map(|mechanism| mechanism.to_string()))?;
+        serialize_optional(&mut line, "key", context.key.as_ref())?;
+        serialize_optional(&mut line, "plan", context.plan.as_ref())?;
+        serialize_optional(&mut line, "fault", context.fault)?;
+        serialize_optional(&mut line, "stack", stack)?;
         line.end()
     }
 }
 
-fn if_known<M: SerializeMap>(
+/// Adds a member to the line, unless `value` is `None`.
+fn serialize_optional<M: SerializeMap>(
     line: &mut M,
     name: &str,
     value: Option<impl Serialize>,
 ) -> Result<(), M::Error> {
-    value.map_or(Ok(()), |value| line.serialize_entry(name, &value))
-}
-
-struct Arguments<'a>(&'a [(String, Argument)]);
-
-impl Serialize for Arguments<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_map(
-            self.0
-                .iter()
-                .filter(|(name, _)| ![TWIN, NO_FORECAST, HANDLES, INHERITED].contains(&name.as_str()))
-                .map(|(name, value)| (name, Value(value))),
-        )
+    match value {
+        Some(value) => line.serialize_entry(name, &value),
+        None => Ok(()),
     }
 }
 
-struct Value<'a>(&'a Argument);
+/// Adds a member to the line for each of the [`PSEUDO_ARGUMENTS`] that the record has.
+fn serialize_pseudo_arguments<M: SerializeMap>(line: &mut M, record: &CallRecord) -> Result<(), M::Error> {
+    serialize_optional(line, NO_FORECAST, arguments_named(record, NO_FORECAST).next())?;
 
-impl Serialize for Value<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+    for name in [TWIN, HANDLES] {
+        let values: Vec<_> = arguments_named(record, name).collect();
+        if !values.is_empty() {
+            line.serialize_entry(name, &values)?;
+        }
+    }
+
+    if arguments_named(record, INHERITED).next().is_some() {
+        line.serialize_entry(INHERITED, &true)?;
+    }
+    Ok(())
+}
+
+fn arguments_named<'a>(record: &'a CallRecord, name: &str) -> impl Iterator<Item = JsonArgument<'a>> {
+    let matching = record.arguments.iter().filter(move |(argument_name, _)| argument_name == name);
+    matching.map(|(_, value)| JsonArgument(value))
+}
+
+/// Serializes a call's real arguments as a map from name to value.
+struct JsonArguments<'a>(&'a [(String, Argument)]);
+
+impl Serialize for JsonArguments<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let real_arguments = self.0.iter().filter(|(name, _)| !PSEUDO_ARGUMENTS.contains(&name.as_str()));
+        serializer.collect_map(real_arguments.map(|(name, value)| (name, JsonArgument(value))))
+    }
+}
+
+/// Serializes an argument as a bare value, without the name of its variant.
+struct JsonArgument<'a>(&'a Argument);
+
+impl Serialize for JsonArgument<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.0 {
-            Argument::Number(number) => to.serialize_u64(*number),
-            Argument::Text(text) => to.serialize_str(text),
-            Argument::Null => to.serialize_none(),
+            Argument::Number(number) => serializer.serialize_u64(*number),
+            Argument::Text(text) => serializer.serialize_str(text),
+            Argument::Null => serializer.serialize_none(),
             Argument::Template(attributes) => {
-                to.collect_map(attributes.iter().map(|(name, value)| (name, Attribute(value.as_ref()))))
+                let entries = attributes.iter().map(|(name, value)| (name, JsonAttribute(value.as_ref())));
+                serializer.collect_map(entries)
             }
         }
     }
 }
 
-struct Attribute<'a>(Option<&'a TemplateValue>);
+/// Serializes a template's attribute as a bare value. An attribute whose value was withheld becomes `null`.
+struct JsonAttribute<'a>(Option<&'a TemplateValue>);
 
-impl Serialize for Attribute<'_> {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+impl Serialize for JsonAttribute<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.0 {
-            None => to.serialize_none(),
-            Some(TemplateValue::Bool(value)) => to.serialize_bool(*value),
-            Some(TemplateValue::Number(value)) => to.serialize_u64(*value),
-            Some(TemplateValue::Text(value)) => to.serialize_str(value),
+            None => serializer.serialize_none(),
+            Some(TemplateValue::Bool(value)) => serializer.serialize_bool(*value),
+            Some(TemplateValue::Number(value)) => serializer.serialize_u64(*value),
+            Some(TemplateValue::Text(value)) => serializer.serialize_str(value),
         }
     }
 }
 
-/// Writes microseconds since 1970 as RFC 3339 does.
+/// Formats microseconds since the Unix epoch as an RFC 3339 timestamp in UTC.
 pub fn recorded_time(time: u64) -> String {
     let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(time / 1_000_000);
     format!("{year}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:06}Z", time % 1_000_000)

@@ -1,118 +1,132 @@
-//! What the module tells a node about calls of PKCS#11 functions, while the cluster has a fault plan or is recorded.
+//! The messages about PKCS#11 calls that a library and the daemon exchange while the cluster has a fault plan
+//! or its calls are being recorded.
+//!
+//! Before a call, the library sends an [`AnnouncedCall`], and the daemon responds with a [`Judgement`]. After
+//! the call, the library sends a [`CallRecord`] for the recording.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, UnusualAnswer, at_most};
 
 use crate::{FailureReport, Objection};
 
-/// The most bytes in a text of a record. The module cuts longer ones.
+/// The maximum length of a string in a [`CallRecord`], in bytes. The module truncates longer strings.
 pub const MAX_TEXT: usize = 256;
-/// The most arguments, and the most members of an argument.
+/// The maximum number of arguments in a [`CallRecord`], and of attributes in a template argument.
 pub const MAX_ARGUMENTS: usize = 128;
+/// The maximum number of returned handles in a [`CallRecord`].
+pub const MAX_RECORDED_HANDLES: usize = 16;
 
-/// A call that is about to begin.
+// A new field in `CallRecord` would change the protocol, so extra information travels in pseudo-arguments. No
+// PKCS#11 function has an argument with one of the following names.
+
+/// The pseudo-argument that marks a record as the report of a call that the module itself rejected.
+const REFUSAL: &str = "refusal";
+/// The pseudo-argument that describes what a twin rejected in the call.
+pub(crate) const TWIN: &str = "twin";
+/// The pseudo-argument with the reason why the call has no CloudHSM forecast.
+pub(crate) const NO_FORECAST: &str = "no_forecast";
+/// The pseudo-argument for a handle that the call returned. It occurs once for each handle.
+pub(crate) const HANDLES: &str = "handles";
+/// The pseudo-argument that marks a call in which a forked child used its parent's initialization or session.
+pub(crate) const INHERITED: &str = "inherited";
+
+/// The error message that distinguishes [`CallVerdict::restarted`] from an ordinary failure.
+const RESTARTED: &str = "the HSM has restarted (fault plan)";
+
+/// A library's notification that a PKCS#11 call is about to start.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AnnouncedCall {
-    /// The function's name.
+    /// The name of the function, such as `C_Sign`.
     pub function: String,
-    /// Its mechanism, if it has one.
+    /// The call's mechanism, if it has one.
     pub mechanism: Option<MechanismType>,
-    /// The key or object that it uses.
+    /// The key or object that the call uses.
     pub key: Option<Handle>,
-    /// What the module wants to know.
+    /// The information that the library needs from the daemon.
     pub question: CallQuery,
 }
 
-/// What the module asks about a call.
+/// The information that a library requests from the daemon before a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallQuery {
-    /// What happens to it. The daemon counts the call.
+    /// Requests the fault plan's verdict on the call. The daemon counts the call.
     Verdict,
-    /// Only what a recording says about it. The daemon doesn't count the call, and no fault happens.
+    /// Requests only the [`CallFacts`] for a recording. The daemon doesn't count the call,
+    /// and no fault fires.
     Facts,
-    /// What happens after [`CallVerdict::Waits`] with this number.
+    /// Requests the final verdict, after the daemon has responded with
+    /// [`CallVerdict::Waits`] and this number.
     Rest(u64),
-    /// As [`Self::Verdict`], for a session that had no call for this many milliseconds. It needs protocol 18.
+    /// Like [`Self::Verdict`], for a session that has been idle for this many milliseconds.
+    /// Requires protocol 18.
     VerdictAfterIdle(u64),
 }
 
 impl CallQuery {
-    /// Returns whether the daemon counts the call and decides about it.
+    /// Returns whether this query makes the daemon count the call and evaluate the fault plan for it.
     pub const fn asks_for_verdict(self) -> bool {
         matches!(self, Self::Verdict | Self::VerdictAfterIdle(_))
     }
 }
 
-/// The daemon's answer about a call.
+/// The daemon's response to an [`AnnouncedCall`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Judgement {
-    /// What happens to it.
+    /// The effect of the fault plan on the call.
     pub verdict: CallVerdict,
-    /// What a recording says about it. After [`CallQuery::Rest`] it has only the fault.
+    /// The daemon's part of the call's record. In the response to [`CallQuery::Rest`], only `fault` is set.
     pub facts: CallFacts,
-    /// Whether the cluster has a plan or is recorded.
+    /// Whether the cluster still has a fault plan or is being recorded.
     pub is_watched: bool,
 }
 
-/// What only the daemon knows about a call: the values by which a plan names it, and what the plan did.
+/// The part of a call's record that only the daemon knows: the values by which a fault plan selects the call,
+/// and the fault that fired.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallFacts {
-    /// Which call of its function it is; `None` if no plan can make it fail.
+    /// The call's sequence number among the calls of its function, or `None` if no plan can make it fail.
     pub nth: Option<u64>,
-    /// The number of its process.
+    /// The number by which a fault plan selects the calling process.
     pub process: Option<u64>,
-    /// The number of its session in the process.
+    /// The number by which a fault plan selects the session within that process.
     pub session: Option<u64>,
-    /// The label of its key, or else `id:` and the key's ID.
+    /// The label of the call's key. A key without a label appears as `id:` followed by its ID.
     pub key: Option<String>,
-    /// The line of the plan whose fault happened to it.
+    /// The line number, in the fault plan, of the fault that hit the call.
     pub fault: Option<u64>,
-    /// The source of the cluster's plan.
+    /// The source of the cluster's fault plan.
     pub plan: Option<String>,
 }
 
-/// A call that has ended. It has no secrets.
+/// The record of a finished PKCS#11 call. It contains no secrets.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CallRecord {
-    /// When it began, in microseconds since 1970.
+    /// The start of the call, in microseconds since the Unix epoch.
     pub time: u64,
-    /// How long it took, in microseconds.
+    /// The duration of the call, in microseconds.
     pub duration: u64,
-    /// The process's id.
+    /// The ID of the calling process.
     pub process: u32,
-    /// The thread's id.
+    /// The ID of the calling thread.
     pub thread: u32,
-    /// The function's name.
+    /// The name of the function, such as `C_Sign`.
     pub function: String,
-    /// Its arguments.
+    /// The call's arguments, each with its name.
     #[serde(deserialize_with = "at_most::<MAX_ARGUMENTS, _, _>")]
     pub arguments: Vec<(String, Argument)>,
-    /// What it returned.
+    /// The code that the call returned.
     pub result: ReturnCode,
-    /// The node that answered its last request; `None` if it needed none.
+    /// The node that responded to the call's last request, or `None` if the call needed no request.
     pub node: Option<NodeId>,
-    /// What AWS CloudHSM would return, if the cluster's profile allows more than that does.
+    /// The error that AWS CloudHSM would return, if it would reject a call that the cluster's profile allows.
     pub cloudhsm: Option<ReturnCode>,
-    /// The name of the process's program.
+    /// The name of the calling program.
     pub program: Option<String>,
-    /// Its mechanism, or that of the operation that it continues.
+    /// The mechanism of the call, or of the operation that the call continues.
     pub mechanism: Option<MechanismType>,
-    /// What the daemon said about it.
+    /// The part of the record that the daemon supplied before the call.
     pub facts: CallFacts,
 }
-
-/// The argument that makes a record the report of a refusal. No function has one of this name.
-const REFUSAL: &str = "refusal";
-/// The argument with a twin's refusal. A new member of [`CallRecord`] would change the protocol.
-pub(crate) const TWIN: &str = "twin";
-/// The argument that says why there is no forecast, for the same reason.
-pub(crate) const NO_FORECAST: &str = "no_forecast";
-/// The argument for each handle that the call has returned, for the same reason.
-pub(crate) const HANDLES: &str = "handles";
-/// The argument of a forked child's call that uses what its parent has set up, for the same reason.
-pub(crate) const INHERITED: &str = "inherited";
-/// The most returned handles in a record.
-pub const MAX_RECORDED_HANDLES: usize = 16;
 
 impl CallRecord {
     /// Adds the handles that the call has returned.
@@ -122,36 +136,40 @@ impl CallRecord {
         self
     }
 
-    /// Notes that a forked child has used its parent's initialization or session.
+    /// Records that a forked child used its parent's initialization or session in this call.
     pub fn note_inherited(&mut self) {
         self.arguments.push((INHERITED.to_owned(), Argument::Null));
     }
 
-    /// Adds the forecast for CloudHSM.
+    /// Adds the forecast of CloudHSM's result. `None` means that CloudHSM would accept the call.
     #[must_use]
     pub fn with_forecast(mut self, objection: Option<Objection>) -> Self {
         match objection {
             Some(Objection::Refused(code)) => self.cloudhsm = Some(code),
             Some(Objection::Unknown(reason)) => {
-                self.arguments.push((NO_FORECAST.to_owned(), Argument::Text(reason.word().to_owned())));
+                self.arguments.push((NO_FORECAST.to_owned(), Argument::Text(reason.name().to_owned())));
             }
             None => {}
         }
         self
     }
 
-    /// Adds what a twin has refused, or would refuse, in this call.
+    /// Adds descriptions of what a twin rejected, or would reject, in this call.
     #[must_use]
-    pub fn with_twin_refusals(mut self, refusals: &[String]) -> Self {
-        let argument =
-            |text: &String| (TWIN.to_owned(), Argument::Text(text.chars().take(MAX_TEXT).collect()));
-        self.arguments.extend(refusals.iter().map(argument));
+    pub fn with_twin_refusals(mut self, rejections: &[String]) -> Self {
+        for rejection in rejections {
+            let truncated = rejection.chars().take(MAX_TEXT).collect();
+            self.arguments.push((TWIN.to_owned(), Argument::Text(truncated)));
+        }
+
         self.arguments.truncate(MAX_ARGUMENTS);
         self
     }
 
-    /// Returns the failure, if this record is how a module from before protocol 18 reports a call that it has
-    /// refused. Such a record is no part of a recording.
+    /// Converts the record to a failure report, if the record stands for a call that the module rejected.
+    ///
+    /// Modules older than protocol 18 have no `ReportFailure` request, and send such a record instead. The
+    /// record doesn't belong in a recording.
     pub fn refusal(&self) -> Option<FailureReport> {
         let (message, key) = match self.arguments.as_slice() {
             [(name, Argument::Text(message))] if name == REFUSAL => (message, None),
@@ -184,55 +202,54 @@ pub enum Argument {
     Number(u64),
     /// The name of a mechanism, or a label.
     Text(String),
-    /// A pointer to NULL.
+    /// A null pointer.
     Null,
-    /// The attributes of a template. Those that may be secret have no value.
+    /// The attributes of a template, by name. An attribute that may be secret has no value.
     Template(
         #[serde(deserialize_with = "at_most::<MAX_ARGUMENTS, _, _>")] Vec<(String, Option<TemplateValue>)>,
     ),
 }
 
-/// The value of an attribute.
+/// The value of an attribute in a recorded template.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum TemplateValue {
-    /// A truth value.
+    /// A Boolean value.
     Bool(bool),
-    /// A number.
+    /// An integer value.
     Number(u64),
-    /// A text.
+    /// A value that is recorded as a string.
     Text(String),
 }
 
-/// What a fault plan does to an announced call.
+/// The effect of the fault plan on a call.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum CallVerdict {
-    /// It begins.
+    /// The call proceeds normally.
     Begins,
-    /// The function returns this error.
+    /// The call fails with this error.
     Fails(Error),
-    /// A fault takes time, or may stop the node. So the module gets the facts first, and then asks for the
-    /// [`CallQuery::Rest`].
+    /// The verdict is pending, because the fault takes time or may stop the node. The library gets the
+    /// [`CallFacts`] first, and then sends [`CallQuery::Rest`] with this number to get the final verdict.
     Waits(u64),
-    /// It begins, and the module gives this answer. It needs protocol 16.
+    /// The call proceeds, and the module returns this unusual result. Requires protocol 16.
     Answers(UnusualAnswer),
 }
 
-/// The message that makes a failure the notice of a restart.
-const RESTARTED: &str = "the HSM has restarted (fault plan)";
-
 impl CallVerdict {
-    /// Returns the verdict that makes a module give an answer; `None` if its protocol is too old.
+    /// Returns [`Self::Answers`], or `None` if the module's `protocol` is too old for that variant.
     pub fn answers(answer: UnusualAnswer, protocol: u16) -> Option<Self> {
         (protocol >= 16).then_some(Self::Answers(answer))
     }
 
-    /// Returns the notice that the process has lost its sessions, after which the call begins. It has the
-    /// form of a failure, so that older modules close their sessions, too.
+    /// Returns the verdict for a simulated restart: the process loses its sessions,
+    /// and then the call proceeds.
+    ///
+    /// The verdict is encoded as a failure, so that older modules close their sessions too.
     pub fn restarted() -> Self {
         Self::Fails(Error::new(ReturnCode::DEVICE_REMOVED, RESTARTED))
     }
 
-    /// Reports whether this is [`Self::restarted`].
+    /// Returns whether this verdict was created by [`Self::restarted`].
     pub fn is_restart(&self) -> bool {
         matches!(self, Self::Fails(error) if error.message == RESTARTED)
     }

@@ -1,19 +1,19 @@
-//! A library's report of a call that has failed.
+//! The report that a library sends to the daemon after a failed call.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, Handle, MechanismType, NodeId, Role, UserName};
 
-/// The first protocol in which clients report their failed calls. For older clients, the daemon has to take
-/// each failed request for a failed call.
+/// The first protocol in which clients report their failed calls. For older clients, the daemon has to treat
+/// each failed request as a failed call.
 pub const REPORTS_FAILURES: u16 = 18;
 
-/// A call that has returned an error to the application. It has no secrets.
+/// A call that returned an error to the application. The report contains no secrets.
 ///
-/// Only the library knows this. It refuses some calls without a request, and it retries or ignores some
-/// requests that fail.
+/// The daemon can't infer failed calls from failed requests. A library rejects some calls without sending a
+/// request, and it retries or ignores some requests that fail.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FailureReport {
-    /// The PKCS#11 function, or the command.
+    /// The name of the PKCS#11 function or of the `strongroom` command.
     pub function: String,
     /// The return code and the reason.
     pub error: Error,
@@ -21,18 +21,18 @@ pub struct FailureReport {
     pub mechanism: Option<MechanismType>,
     /// The key or object that the call uses.
     pub key: Option<Handle>,
-    /// The user who was logged in, or tried to log in. The default user of a role has no name.
+    /// The user who was logged in, or tried to log in. The name is `None` for a role's default user.
     pub user: Option<(Role, Option<UserName>)>,
     /// The node at which the call failed.
     pub node: Option<NodeId>,
-    /// Whether that node has counted a failed request for the call.
+    /// Whether `node` has already counted a failed request for this call.
     pub is_counted: bool,
-    /// The line of the fault that hit the call.
+    /// The line number, in the fault plan, of the fault that hit the call.
     pub fault: Option<u64>,
-    /// The name of the program.
+    /// The name of the calling program.
     pub program: Option<String>,
-    /// The process ID.
+    /// The ID of the calling process.
     pub process: u32,
-    /// How long the report has waited for a node that can be reached, in milliseconds.
+    /// The time that the report spent queued because no node was reachable, in milliseconds.
     pub age_ms: u64,
 }

@@ -1,14 +1,14 @@
-//! What a recording says about CloudHSM's answer to a call.
+//! Forecasts, which predict in a recording how AWS CloudHSM would respond to a call.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Error, ReturnCode};
 
-/// Why a forecast doesn't say that CloudHSM would accept a call.
+/// The outcome of a forecast that doesn't confirm that CloudHSM would accept the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Objection {
-    /// It would refuse the call with this code.
+    /// CloudHSM would reject the call with this code.
     Refused(ReturnCode),
-    /// Its answer is unknown.
+    /// CloudHSM's result can't be predicted, for this reason.
     Unknown(NoForecast),
 }
 
@@ -18,24 +18,26 @@ impl From<Error> for Objection {
     }
 }
 
-macro_rules! reasons {
-    ($($variant:ident = $word:literal, $explanation:literal;)*) => {
-        /// Why a call has no forecast.
+/// Defines [`NoForecast`] from rows of the form `Variant = "name in recordings", "explanation";`.
+macro_rules! no_forecast_reasons {
+    ($($variant:ident = $name:literal, $explanation:literal;)*) => {
+        /// The reason why a call has no forecast.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
         pub enum NoForecast {
             $(#[doc = concat!("A call ", $explanation, ".")] $variant,)*
         }
 
         impl NoForecast {
-            /// Returns its name in recordings.
-            pub(crate) const fn word(self) -> &'static str {
-                match self { $(Self::$variant => $word,)* }
+            /// Returns the name of this reason in recordings.
+            pub(crate) const fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* }
             }
 
-            /// Explains a name from a recording. The text continues "calls".
-            pub fn explain(word: &str) -> &'static str {
-                match word {
-                    $($word => $explanation,)*
+            /// Explains a reason's name from a recording. The explanation is worded to follow "calls", as in
+            /// "calls that failed here".
+            pub fn explain(name: &str) -> &'static str {
+                match name {
+                    $($name => $explanation,)*
                     _ => "with a reason that only a later version knows",
                 }
             }
@@ -43,7 +45,7 @@ macro_rules! reasons {
     };
 }
 
-reasons! {
+no_forecast_reasons! {
     Failed = "failed", "that failed here";
     UnknownTemplate = "unknown-template", "with a key whose template is unknown: CloudHSM has other defaults";
     UnsupportedKey = "unsupported-key", "with a key of a size or curve that CloudHSM lacks";

@@ -1,4 +1,7 @@
-//! Frames: a length of four bytes in little-endian order, then a message in postcard's encoding.
+//! Encodes and reads frames. A frame is a 32-bit little-endian length,
+//! followed by a message in postcard's encoding.
+//!
+//! Messages can contain secrets, so a buffer is wiped whenever it is replaced by a larger one.
 
 mod buffer;
 
@@ -12,94 +15,110 @@ use strongroom_model::{Blob, limits, wipe};
 
 use buffer::Buffer;
 
-const HEADER: usize = 4;
-/// The first size of a buffer, enough for nearly every message.
-const INITIAL_BUFFER: usize = 16 * 1024;
+/// The length of a frame's header, which contains the length of the body.
+const HEADER_LEN: usize = 4;
+/// The initial size of a buffer, which is enough for nearly every message.
+const INITIAL_BUFFER_SIZE: usize = 16 * 1024;
 
-/// The empty frame by which either end of a local connection over TCP says that it sends nothing more.
-pub const GOODBYE: [u8; HEADER] = [0; HEADER];
+/// The empty frame, with which either side of a loopback TCP connection signals that it will
+/// send nothing more.
+pub const GOODBYE: [u8; HEADER_LEN] = [0; HEADER_LEN];
 
 /// Appends the frame of a message to `out`.
 ///
 /// # Errors
 ///
-/// `InvalidInput` if the message is longer than [`limits::MAX_FRAME`]; `out` is as it was.
+/// Returns `InvalidInput` and leaves `out` unchanged if the message is longer than [`limits::MAX_FRAME`].
 pub fn encode<T: Serialize>(message: &T, out: &mut Vec<u8>) -> io::Result<()> {
     encode_frame(message, None, out)
 }
 
-/// Appends the frame of a message that ends with a [`Blob`], up to the content of that blob. The blob in `message` must
-/// be empty; the caller sends its `len` bytes directly after `out`.
+/// Appends the frame of a message that ends with a [`Blob`], but leaves out the blob's content.
+///
+/// The blob in `message` must be empty. The caller sends the real content, `len` bytes, directly after `out`.
 ///
 /// # Errors
 ///
-/// As [`encode`], and `InvalidInput` for a message that ends with something else.
+/// Returns `InvalidInput` and leaves `out` unchanged if the frame is too long, or if the message doesn't end
+/// with an empty blob.
 pub fn encode_before_data<T: Serialize>(message: &T, len: usize, out: &mut Vec<u8>) -> io::Result<()> {
     encode_frame(message, Some(len), out)
 }
 
-fn encode_frame<T: Serialize>(message: &T, data: Option<usize>, out: &mut Vec<u8>) -> io::Result<()> {
+fn encode_frame<T: Serialize>(message: &T, data_len: Option<usize>, out: &mut Vec<u8>) -> io::Result<()> {
     let start = out.len();
-    append(out, &[0; HEADER]);
-    let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
-    let mut encoded = postcard::serialize_with_flavor(message, Growing::append_to(out)).map_err(invalid);
-    if let (Ok(()), Some(data)) = (&encoded, data) {
-        encoded = match out.pop() {
-            // An empty blob is encoded as its length.
-            Some(0) if out.len() >= start + HEADER => {
-                postcard::serialize_with_flavor(&data, Growing::append_to(out)).map_err(invalid)
-            }
-            _ => Err(io::Error::new(io::ErrorKind::InvalidInput, "the message doesn't end with its data")),
-        };
+    append(out, &[0; HEADER_LEN]);
+
+    let result = serialize(message, out).and_then(|()| finish_frame(out, start, data_len));
+    if result.is_err() {
+        // Remove only the failed frame, because `out` may contain earlier messages.
+        wipe(&mut out[start..]);
+        out.truncate(start);
     }
-    let len = out.len().saturating_sub(start + HEADER).saturating_add(data.unwrap_or(0));
-    let why = match encoded {
-        Err(error) => error,
-        Ok(()) if len > limits::MAX_FRAME => {
-            io::Error::new(io::ErrorKind::InvalidInput, "message longer than a frame may be")
-        }
-        Ok(()) => {
-            let header = u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes();
-            out[start..start + HEADER].copy_from_slice(&header);
-            return Ok(());
-        }
-    };
-    // `out` may have other messages already, which must stay.
-    wipe(&mut out[start..]);
-    out.truncate(start);
-    Err(why)
+    result
 }
 
-/// Appends bytes that may be secret. If the buffer has to grow, the old one is wiped.
+/// Fills in the header of the frame at `out[start..]`. `data_len` is the length of a payload that the caller
+/// sends separately.
+fn finish_frame(out: &mut Vec<u8>, start: usize, data_len: Option<usize>) -> io::Result<()> {
+    let body_start = start + HEADER_LEN;
+
+    // An empty blob is encoded as just its length, a single zero byte. Replace that with the real length.
+    if let Some(data_len) = data_len {
+        if out.pop() != Some(0) || out.len() < body_start {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, "the message doesn't end with its data"));
+        }
+        serialize(&data_len, out)?;
+    }
+
+    let body_len = (out.len() - body_start).saturating_add(data_len.unwrap_or(0));
+    if body_len > limits::MAX_FRAME {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "message longer than a frame may be"));
+    }
+
+    let header = u32::try_from(body_len).unwrap_or(u32::MAX).to_le_bytes();
+    out[start..body_start].copy_from_slice(&header);
+    Ok(())
+}
+
+/// Appends the postcard encoding of a value to `out`.
+fn serialize<T: Serialize>(value: &T, out: &mut Vec<u8>) -> io::Result<()> {
+    postcard::serialize_with_flavor(value, WipingWriter::new(out))
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
+}
+
+/// Appends bytes that may be secret. If `out` has to grow, its old allocation is wiped.
 pub fn append(out: &mut Vec<u8>, bytes: &[u8]) {
-    Growing::append_to(out).extend(bytes);
+    WipingWriter::new(out).extend(bytes);
 }
 
-/// Changes the number in the frame of a [`Numbered`](crate::Numbered) message. The code that encodes a batched
-/// request doesn't know the number yet.
+/// Overwrites the sequence number in the frame of a [`Numbered`](crate::Numbered) message. A batched request
+/// is encoded before its number is known.
 pub fn renumber(frame: &mut [u8], number: u32) {
-    if let Some(bytes) = frame.get_mut(HEADER..HEADER + 4) {
+    if let Some(bytes) = frame.get_mut(HEADER_LEN..HEADER_LEN + 4) {
         bytes.copy_from_slice(&number.to_le_bytes());
     }
 }
 
-/// Encodes a value with key material, without a frame, in buffers that are wiped when they grow.
+/// Encodes a value that contains key material, without a frame header. No copy is left in freed memory.
 ///
 /// # Errors
 ///
-/// `InvalidInput` for a value that has no encoding.
+/// Returns `InvalidInput` if the value can't be serialized.
 pub fn encode_secret<T: Serialize>(value: &T) -> io::Result<Blob> {
     let mut encoded = Vec::new();
-    let done = postcard::serialize_with_flavor(value, Growing::append_to(&mut encoded));
+    let result = serialize(value, &mut encoded);
+
+    // Convert to a `Blob` before checking the result, so that partial output is wiped too.
     let encoded = Blob::from(encoded);
-    done.map(|()| encoded).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
+    result.map(|()| encoded)
 }
 
 /// Decodes a frame's complete body.
 ///
 /// # Errors
 ///
-/// `InvalidData` if the body is malformed or has more than one message.
+/// Returns `InvalidData` if the body is malformed, or has bytes after the message.
 pub fn decode<T: DeserializeOwned>(body: &[u8]) -> io::Result<T> {
     let (message, rest) = decode_prefix(body)?;
     if !rest.is_empty() {
@@ -111,25 +130,25 @@ pub fn decode<T: DeserializeOwned>(body: &[u8]) -> io::Result<T> {
 /// Decodes the message at the start of a body, and returns the bytes after it.
 pub(crate) fn decode_prefix<T: DeserializeOwned>(body: &[u8]) -> io::Result<(T, &[u8])> {
     postcard::take_from_bytes(body).map_err(|error| {
-        // The error's `Display` is only the name of its variant, without the cause.
+        // Use `Debug`, because this error's `Display` prints only the name of the variant
+        // and omits the cause.
         io::Error::new(io::ErrorKind::InvalidData, format!("the message is malformed: {error:?}"))
     })
 }
 
-/// A `Vec` that wipes its old buffer when it grows, since messages contain secrets. It's borrowed from `home`, and
-/// returned there when this value is dropped.
-struct Growing<'a> {
+/// Appends to a `Vec`, and wipes the old allocation whenever the `Vec` grows.
+///
+/// The writer moves the `Vec` out of `owner`, and moves it back when the writer is dropped.
+struct WipingWriter<'a> {
     buffer: Vec<u8>,
-    home: &'a mut Vec<u8>,
+    owner: &'a mut Vec<u8>,
 }
 
-impl<'a> Growing<'a> {
-    fn append_to(home: &'a mut Vec<u8>) -> Self {
-        Self { buffer: std::mem::take(home), home }
+impl<'a> WipingWriter<'a> {
+    fn new(owner: &'a mut Vec<u8>) -> Self {
+        Self { buffer: std::mem::take(owner), owner }
     }
-}
 
-impl Growing<'_> {
     #[inline]
     fn extend(&mut self, bytes: &[u8]) {
         if bytes.len() > self.buffer.capacity() - self.buffer.len() {
@@ -139,17 +158,18 @@ impl Growing<'_> {
     }
 
     #[cold]
-    fn grow(&mut self, more: usize) {
+    fn grow(&mut self, additional: usize) {
         let Self { buffer, .. } = self;
-        let needed = buffer.len() + more;
-        let mut grown = Vec::with_capacity(needed.max(buffer.capacity() * 2).max(INITIAL_BUFFER));
+        let needed = buffer.len() + additional;
+        let mut grown = Vec::with_capacity(needed.max(buffer.capacity() * 2).max(INITIAL_BUFFER_SIZE));
+
         grown.extend_from_slice(buffer);
         wipe(buffer);
         *buffer = grown;
     }
 }
 
-impl Flavor for Growing<'_> {
+impl Flavor for WipingWriter<'_> {
     type Output = ();
     type PushError = Infallible;
     type FinalizeError = Infallible;
@@ -174,9 +194,9 @@ impl Flavor for Growing<'_> {
     }
 }
 
-impl Drop for Growing<'_> {
+impl Drop for WipingWriter<'_> {
     fn drop(&mut self) {
-        *self.home = std::mem::take(&mut self.buffer);
+        *self.owner = std::mem::take(&mut self.buffer);
     }
 }
 
@@ -200,56 +220,57 @@ pub struct Frames {
 }
 
 impl Frames {
-    /// Creates an empty buffer.
+    /// Creates a reader. Its buffer is allocated by the first read.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Returns the body of the next frame, or `None` if the stream ended between two frames. Call [`Self::wipe`]
-    /// after decoding it.
+    /// Returns the body of the next frame, or `None` if the stream ended between two frames. Call
+    /// [`Self::wipe`] after decoding it.
     ///
     /// # Errors
     ///
-    /// `InvalidData` for a frame with more than `limit` bytes, `UnexpectedEof` for a stream that ends within a frame,
-    /// and those of the stream.
+    /// Returns `InvalidData` for a frame with more than `limit` bytes, `UnexpectedEof` if the stream ends in
+    /// the middle of a frame, and the errors of the stream.
     pub fn next(&mut self, stream: &mut impl Read, limit: usize) -> io::Result<Option<&[u8]>> {
         self.next_asking(stream, limit, |_| Ok(()))
     }
 
-    /// Returns the next frame as [`Self::next`] does. Calls `ask` with the new size before the buffer grows.
+    /// Like [`Self::next`], but calls `reserve` with the buffer's new size before the buffer grows. The
+    /// caller can thereby enforce a memory budget.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::next`] and of `ask`.
+    /// Returns the errors of [`Self::next`] and of `reserve`.
     pub fn next_asking(
         &mut self,
         stream: &mut impl Read,
         limit: usize,
-        mut ask: impl FnMut(usize) -> io::Result<()>,
+        mut reserve: impl FnMut(usize) -> io::Result<()>,
     ) -> io::Result<Option<&[u8]>> {
         if self.buffer.is_empty() {
-            self.buffer = Buffer::short(INITIAL_BUFFER);
+            self.buffer = Buffer::on_heap(INITIAL_BUFFER_SIZE);
         }
+
         loop {
-            let have = self.end - self.start;
-            let mut wanted = HEADER;
-            if have >= HEADER {
-                let mut header = [0; HEADER];
-                header.copy_from_slice(&self.buffer[self.start..self.start + HEADER]);
-                let len = u32::from_le_bytes(header) as usize;
-                if len > limit {
+            let buffered = self.end - self.start;
+            let needed = match self.next_body_len() {
+                None => HEADER_LEN,
+                Some(len) if len <= limit => HEADER_LEN + len,
+                Some(_) => {
                     return Err(io::Error::new(io::ErrorKind::InvalidData, "frame longer than allowed"));
                 }
-                wanted += len;
-                if have >= wanted {
-                    let body = self.start + HEADER..self.start + wanted;
-                    self.start += wanted;
-                    return Ok(Some(&self.buffer[body]));
-                }
+            };
+
+            if buffered >= needed {
+                let body = self.start + HEADER_LEN..self.start + needed;
+                self.start += needed;
+                return Ok(Some(&self.buffer[body]));
             }
-            self.make_room(wanted, &mut ask)?;
+
+            self.prepare_to_read(needed, &mut reserve)?;
             match stream.read(&mut self.buffer[self.end..])? {
-                0 if have == 0 => return Ok(None),
+                0 if buffered == 0 => return Ok(None),
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
                 read => {
                     self.end += read;
@@ -259,15 +280,19 @@ impl Frames {
         }
     }
 
-    /// Reports whether the buffer has a complete frame, so that [`Self::next`] doesn't read the stream.
+    /// Returns whether a complete frame is buffered, so that [`Self::next`] won't read from the stream.
     pub fn has_next(&self) -> bool {
-        match self.buffer[self.start..self.end].split_first_chunk() {
-            Some((header, rest)) => rest.len() >= u32::from_le_bytes(*header) as usize,
-            None => false,
-        }
+        self.next_body_len().is_some_and(|len| self.end - self.start - HEADER_LEN >= len)
     }
 
-    /// Reports whether all received bytes were returned.
+    /// Returns the length in the next frame's header, if the whole header is buffered.
+    #[inline]
+    fn next_body_len(&self) -> Option<usize> {
+        let header = self.buffer[self.start..self.end].first_chunk::<HEADER_LEN>()?;
+        Some(u32::from_le_bytes(*header) as usize)
+    }
+
+    /// Returns whether all received bytes have been returned as frames.
     pub fn is_empty(&self) -> bool {
         self.start == self.end
     }
@@ -277,58 +302,67 @@ impl Frames {
         self.buffer.len()
     }
 
-    /// Frees a buffer that has grown, unless it has data.
+    /// Frees a buffer that has grown beyond its initial size, unless the buffer still contains data.
     pub fn shrink(&mut self) {
-        if self.end == 0 && self.buffer.len() > INITIAL_BUFFER {
+        if self.end == 0 && self.buffer.len() > INITIAL_BUFFER_SIZE {
             // Dropping the old buffer wipes it.
             *self = Self::default();
         }
     }
 
-    /// Wipes the frames that were returned.
+    /// Wipes the frames that have been returned. If that empties an oversized buffer, replaces the buffer
+    /// with a small one.
     pub fn wipe(&mut self) {
         wipe(&mut self.buffer[self.wiped..self.start]);
         self.wiped = self.start;
+
         if self.start == self.end {
             self.wiped = 0;
             self.start = 0;
             self.end = 0;
             if self.buffer.len() > limits::MAX_KEPT_BUFFER {
-                self.exchange(Buffer::short(INITIAL_BUFFER));
+                self.replace_buffer(Buffer::on_heap(INITIAL_BUFFER_SIZE));
             }
         }
     }
 
-    /// Makes room for `wanted` bytes from `start` on. The buffer grows with the data that has come, so a false length
-    /// in a header costs no memory.
-    fn make_room(&mut self, wanted: usize, ask: &mut impl FnMut(usize) -> io::Result<()>) -> io::Result<()> {
+    /// Moves the unread bytes to the start of the buffer, and grows a full buffer toward `needed` bytes.
+    ///
+    /// The buffer grows only in proportion to the bytes that have actually arrived, so a false length in a
+    /// header can't cause a large allocation.
+    fn prepare_to_read(
+        &mut self,
+        needed: usize,
+        reserve: &mut impl FnMut(usize) -> io::Result<()>,
+    ) -> io::Result<()> {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
-            let have = self.end - self.start;
-            wipe(&mut self.buffer[have..self.end]);
+            let buffered = self.end - self.start;
+            wipe(&mut self.buffer[buffered..self.end]);
             self.wiped = 0;
             self.start = 0;
-            self.end = have;
+            self.end = buffered;
         }
+
         if self.end == self.buffer.len() {
-            let len = (self.buffer.len() * 4).min(wanted.max(INITIAL_BUFFER));
-            ask(len)?;
+            let len = (self.buffer.len() * 4).min(needed.max(INITIAL_BUFFER_SIZE));
+            reserve(len)?;
             let mut grown = Buffer::zeroed(len)?;
             grown[..self.end].copy_from_slice(&self.buffer[..self.end]);
-            self.exchange(grown);
+            self.replace_buffer(grown);
         }
         Ok(())
     }
 
-    /// Replaces the buffer with one that has the same data, and wipes the old one.
-    fn exchange(&mut self, other: Buffer) {
+    /// Wipes the current buffer, and switches to a buffer that already contains the unread bytes.
+    fn replace_buffer(&mut self, replacement: Buffer) {
         self.buffer.wipe(self.touched);
-        self.buffer = other;
+        self.buffer = replacement;
         self.touched = self.end;
     }
 }
 
-/// Omits the content.
+/// Omits the buffer's content, which may be secret.
 impl std::fmt::Debug for Frames {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Frames").field("size", &self.buffer.len()).finish_non_exhaustive()
@@ -425,7 +459,7 @@ mod tests {
         assert_eq!(frames.size(), bytes.len());
         assert!(frames.buffer.iter().all(|byte| *byte == 0), "it was wiped");
         frames.shrink();
-        assert!(frames.size() <= INITIAL_BUFFER);
+        assert!(frames.size() <= INITIAL_BUFFER_SIZE);
 
         let refuse =
             |size: usize| if size > 100_000 { Err(io::ErrorKind::OutOfMemory.into()) } else { Ok(()) };
@@ -462,12 +496,12 @@ mod tests {
         encode(&Numbered::new(7, vec![1u8; 3]), &mut frame).unwrap();
         for number in [0, 7, 0x0102_0304, u32::MAX] {
             renumber(&mut frame, number);
-            let read: Numbered<Vec<u8>> = decode(&frame[HEADER..]).unwrap();
+            let read: Numbered<Vec<u8>> = decode(&frame[HEADER_LEN..]).unwrap();
             assert_eq!((read.number(), read.message), (number, vec![1; 3]));
         }
-        renumber(&mut frame[..HEADER + 1], 5);
+        renumber(&mut frame[..HEADER_LEN + 1], 5);
         renumber(&mut [], 5);
-        assert!(decode::<Numbered<Vec<u8>>>(&frame[HEADER..HEADER + 3]).is_err());
+        assert!(decode::<Numbered<Vec<u8>>>(&frame[HEADER_LEN..HEADER_LEN + 3]).is_err());
     }
 
     #[test]
@@ -475,7 +509,7 @@ mod tests {
         let mut frames = Frames::new();
         let header = (16u32 << 20).to_le_bytes();
         assert!(frames.next(&mut header.as_slice(), 32 << 20).is_err());
-        assert!(frames.buffer.len() <= INITIAL_BUFFER);
+        assert!(frames.buffer.len() <= INITIAL_BUFFER_SIZE);
         assert!(Frames::new().next(&mut header.as_slice(), 1 << 20).is_err());
     }
 }

@@ -1,4 +1,5 @@
-//! The handles in requests and answers. The PKCS#11 module replaces them after a logout.
+//! Mutable access to the object handles in requests and responses. The PKCS#11 module uses it to translate
+//! handles after a logout.
 
 use std::slice::from_mut;
 
@@ -7,7 +8,8 @@ use strongroom_model::{Handle, ObjectInfo};
 use crate::{Request, Response};
 
 impl Request {
-    /// Returns the objects that a request of an application uses. Requests of commands and searches have none.
+    /// Returns the handles of the objects that the request uses. The result is empty for searches, and for
+    /// requests that only the `strongroom` command sends.
     pub fn handles_mut(&mut self) -> Vec<&mut Handle> {
         match self {
             Self::Object { handle }
@@ -40,7 +42,7 @@ impl Request {
 }
 
 impl Response {
-    /// Returns what [`Response::objects`] returns, to replace the handles.
+    /// Returns the same objects as [`Response::objects`], but mutably, so that their handles can be replaced.
     pub fn objects_mut(&mut self) -> impl Iterator<Item = &mut ObjectInfo> {
         let (objects, more): (&mut [_], &mut [_]) = match self {
             Self::Object(object) | Self::Encapsulated { object, .. } => (from_mut(object), &mut []),

@@ -1,16 +1,16 @@
 //! The protocol between clients and nodes: messages, their encoding in frames, and the transport.
 //!
-//! A client begins a connection with a [`Hello`], and the node answers with a [`Welcome`]. Then the client sends
-//! requests ([`Envelope`]). The node answers each with a [`Reply`], in the same order and with the request's number
-//! ([`Numbered`]). A client may send several requests in one write. The node then sends their answers in one write,
-//! too, unless a request takes long.
+//! A client opens a connection with a [`Hello`], and the node responds with a [`Welcome`]. The client then
+//! sends requests ([`Envelope`]). The node sends a [`Reply`] for each request, in the same order and with the
+//! request's number ([`Numbered`]). A client may send several requests in one write. The node then sends
+//! their replies in one write too, unless a request is slow.
 //!
-//! A node keeps a client's session objects until the client's last connection is closed. After a timeout, a client
-//! closes only the sending half of a Unix socket, or sends [`GOODBYE`] on a local connection over TCP. The node then drops
-//! the requests that it hasn't begun on, but keeps the session objects.
+//! A node keeps a client's session objects until the client's last connection is closed. After a timeout, a
+//! client therefore closes only the sending half of a Unix socket, or sends [`GOODBYE`] on a loopback TCP
+//! connection. The node then drops the requests that it hasn't started, but keeps the session objects.
 //!
-//! A node that closes a connection over TCP first says that it has answered all requests that it carried out: by TLS's
-//! `close_notify`, or by [`GOODBYE`].
+//! Before a node closes a TCP connection, it sends TLS's `close_notify` or [`GOODBYE`]. Either one confirms
+//! that the node has replied to every request that it executed, so the client can safely retry the rest.
 
 #![forbid(unsafe_code)]
 

@@ -1,8 +1,9 @@
-//! Long data, which is sent from where it is instead of being copied into a frame.
+//! Support for long payloads, which are sent from the caller's buffer instead of being copied into a frame.
 //!
-//! The messages with long data end with it. So a frame consists of what [`encode_before_data`] returns, and then the
-//! data. The reader gets the same bytes as from [`encode`](crate::encode). With shared memory, the data can go through the data
-//! area instead, and the reader puts it into the message.
+//! A long payload is always the last field of its message. The sender writes the output of
+//! [`encode_before_data`] and then the payload, so the receiver gets the same bytes as from
+//! [`encode`](crate::encode). With shared memory, the payload can go through the data area instead, and the
+//! receiver puts it back into the message with [`fill_last_data`].
 //!
 //! [`encode_before_data`]: crate::encode_before_data
 
@@ -12,11 +13,12 @@ use strongroom_model::Blob;
 
 use crate::{Request, Response};
 
-/// The least length of long data, in bytes. Shorter data costs little to copy, and can be sent in a batch.
+/// The length in bytes from which a payload counts as long. A shorter payload is cheap to copy, and can be
+/// sent in a batch.
 pub const LONG: usize = 8 * 1024;
 
 impl Request {
-    /// Returns the data of a request that ends with it.
+    /// Returns the request's payload, if the payload is the last field of the encoded request.
     pub fn last_data(&mut self) -> Option<&mut Blob> {
         match self {
             Self::Encrypt(operation) | Self::Decrypt(operation) | Self::Open { operation, .. } => {
@@ -29,7 +31,7 @@ impl Request {
 }
 
 impl Response {
-    /// Returns the data of a response that ends with it.
+    /// Returns the response's payload, if the payload is the last field of the encoded response.
     pub fn last_data(&mut self) -> Option<&mut Blob> {
         match self {
             Self::Bytes(data) | Self::Streaming { output: data, .. } => Some(data),
@@ -38,19 +40,20 @@ impl Response {
     }
 }
 
-/// Puts the data from the data area into the empty blob at the end of its message.
+/// Stores a payload from the shared memory's data area in the empty blob at the end of its message.
 ///
 /// # Errors
 ///
 /// `InvalidData` if the message doesn't end with an empty blob.
 pub fn fill_last_data(last_data: Option<&mut Blob>, data: Blob) -> io::Result<()> {
-    let Some(empty) = last_data.filter(|blob| blob.is_empty()) else {
+    let Some(placeholder) = last_data.filter(|blob| blob.is_empty()) else {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
             "data came with a message that has no place for it",
         ));
     };
-    *empty = data;
+
+    *placeholder = data;
     Ok(())
 }
 

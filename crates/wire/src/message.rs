@@ -1,4 +1,4 @@
-//! The first messages of a connection, and the envelope of each request.
+//! The handshake messages of a connection, and the envelope that carries each request.
 
 use std::fmt;
 
@@ -25,9 +25,9 @@ impl fmt::Debug for InstanceId {
 /// tickets. Until it expires, a ticket is as secret as a password.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
-    /// When the ticket expires, in seconds since 1970. The client renews it long before.
+    /// The expiry time, in seconds since the Unix epoch. The client renews the ticket well before then.
     pub expires: u64,
-    /// The content, encrypted for the nodes.
+    /// The ticket's content, which only the cluster's nodes can decrypt.
     pub sealed: Blob,
 }
 
@@ -37,47 +37,48 @@ impl fmt::Debug for Ticket {
     }
 }
 
-/// The first message on a connection. It never changes, so that all versions can read it.
+/// The client's first message on a connection. Its encoding never changes, so that all versions can read it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Hello {
     /// The highest protocol that the client speaks.
     pub protocol: u16,
-    /// The client.
+    /// The identifier of the connecting process.
     pub instance: InstanceId,
-    /// The process that initialised the module, before any forks. Its forked children share its session objects.
-    /// Equal to `instance` in that process.
+    /// The identifier of the process that initialized the module, before any forks. That process and its
+    /// forked children share their session objects. In a process that wasn't forked, this equals `instance`.
     pub process_group: InstanceId,
     /// The number of nodes that must have a token key when it's created or used.
     pub availability: Availability,
-    /// True if the client supports shared memory. Without effect over TCP.
+    /// Whether the client can use shared memory. Nodes ignore this flag over TCP.
     pub memory_channel: bool,
 }
 
 impl Hello {
-    /// Returns the message of a process that wasn't forked, with default settings.
+    /// Creates the `Hello` of a process that wasn't forked, with default settings.
     pub fn new(instance: InstanceId) -> Self {
         let availability = Availability::default();
         Self { protocol: PROTOCOL, instance, process_group: instance, availability, memory_channel: false }
     }
 }
 
-/// The number of nodes that must have a token key when it's created or used. AWS CloudHSM's client requires two
-/// unless its configuration says otherwise (AWS CloudHSM User Guide, "Key synchronization and durability settings in
+/// The number of nodes that must have a token key when it's created or used. AWS CloudHSM's client requires
+/// two unless its configuration says otherwise (AWS CloudHSM User Guide, "Key synchronization and durability
+/// settings in
 /// AWS CloudHSM": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-key-sync.html>).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Availability {
-    /// The default of the cluster's profile, which the client doesn't know before the [`Welcome`]: two under
-    /// `cloudhsm`, otherwise one.
+    /// Two nodes with the `cloudhsm` profile, and one node otherwise. The node resolves this default, because
+    /// the client doesn't know the profile before the [`Welcome`].
     #[default]
     ByProfile,
-    /// Two nodes.
+    /// At least two nodes must have the key.
     TwoNodes,
-    /// One node.
+    /// A single node with the key is enough.
     OneNode,
 }
 
 impl Availability {
-    /// Reports whether a cluster with this profile requires two nodes.
+    /// Returns whether two nodes must have a token key in a cluster with the given profile.
     pub const fn needs_two_nodes(self, profile: Profile) -> bool {
         match self {
             Self::ByProfile => matches!(profile, Profile::CloudHsm),
@@ -87,13 +88,13 @@ impl Availability {
     }
 }
 
-/// The answer to the [`Hello`] of a client that the node rejects, for example because of its version. This message never changes, so
-/// that all versions can read it.
+/// The node's response to a [`Hello`] that it rejects, for example because the client is too old. Its
+/// encoding never changes, so that all versions can read it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rejection {
-    /// The return code of the PKCS#11 function.
+    /// The code that the client's PKCS#11 function returns.
     pub code: ReturnCode,
-    /// The message.
+    /// The reason for the rejection, for the user.
     pub message: String,
 }
 
@@ -109,15 +110,15 @@ impl From<Rejection> for Error {
     }
 }
 
-/// The answer to the [`Hello`] of a client that the node accepts. The node sends `Result<Welcome, Rejection>`.
+/// The node's response to a [`Hello`] that it accepts. It's encoded as a `Result<Welcome, Rejection>`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Welcome {
-    /// The node that answers.
+    /// The node that accepted the connection.
     pub node: NodeId,
     /// Information about the cluster.
     pub cluster: ClusterInfo,
-    /// True if the descriptor of a [`SharedMemoryChannel`](crate::SharedMemoryChannel) comes with this message. The
-    /// client then sends one byte: 1 if it uses the memory, 0 if not.
+    /// Whether the file descriptor of a [`SharedMemoryChannel`](crate::SharedMemoryChannel) accompanies this
+    /// message. If so, the client responds with one byte: 1 if it uses the shared memory, and 0 if not.
     pub memory_channel: bool,
 }
 
@@ -126,46 +127,51 @@ pub struct Welcome {
 pub struct Member {
     /// The node's number.
     pub node: NodeId,
-    /// The path of its Unix socket; empty for clients that use TCP.
+    /// The path of the node's Unix socket. It's empty in responses to clients that use TCP.
     pub socket: String,
-    /// Its address for TLS over TCP, as `IP:PORT`; `None` if it has none.
+    /// The node's address for TLS over TCP, as `IP:PORT`, if it has one.
     pub address: Option<String>,
 }
 
-/// Information about a cluster that needs no login. The module derives the information of slot and token from it.
+/// The information about a cluster that is available without a login. The module derives `CK_SLOT_INFO` and
+/// `CK_TOKEN_INFO` from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterInfo {
-    /// The cluster's name. It's the token's label until `C_InitToken` sets another.
+    /// The cluster's name, which is also the token's label until `C_InitToken` sets a different label.
     pub name: String,
     /// The token's label, at most 32 bytes.
     pub label: String,
-    /// The token's serial number: 16 hexadecimal digits, generated when the cluster was created. After a
-    /// restore in place, 16 more follow, so that clients drop what they know. `CK_TOKEN_INFO` has room for
-    /// only the first 16, in every version of the module. See [`strongroom_model::split_serial`].
+    /// The token's serial number: 16 hexadecimal digits, generated when the cluster was created.
+    ///
+    /// A restore in place appends 16 more digits, so that clients discard their cached state. Every version
+    /// of the module copies only the first 16 into `CK_TOKEN_INFO`, which has no space for more. See
+    /// [`strongroom_model::split_serial`].
     pub serial: String,
     /// The cluster's profile.
     pub profile: Profile,
-    /// The kind of HSM that it emulates under `cloudhsm`.
+    /// The kind of HSM that the cluster emulates with the `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
-    /// True if the token is initialised, which means that there is an officer.
+    /// Whether the token is initialized, which means that it has an officer.
     pub initialized: bool,
-    /// The user for a PIN without a colon: under `standard` the first crypto user. `None` if there is no such user.
+    /// The user that a PIN without a `user:` prefix logs in, if any. With the `standard` profile, this is the
+    /// first crypto user.
     pub default_user: Option<UserName>,
-    /// True if the last logins of the default user failed.
+    /// Whether the default user's most recent logins failed.
     pub default_user_failing: bool,
-    /// True if one more failed login locks the default user.
+    /// Whether one more failed login locks the default user.
     pub default_user_final_try: bool,
-    /// True if the default user is locked.
+    /// Whether the default user is locked.
     pub default_user_locked: bool,
-    /// The shortest password, in bytes.
+    /// The minimum length of a password, in bytes.
     pub min_password: u32,
-    /// The longest password, in bytes.
+    /// The maximum length of a password, in bytes.
     pub max_password: u32,
-    /// The nodes.
+    /// The cluster's nodes and their addresses.
     pub members: Vec<Member>,
-    /// The number of the last change of members.
+    /// The membership epoch, which grows whenever `members` changes.
     pub epoch: u64,
-    /// True if each node has only the capacity of an HSM. A client then sends each request to the next node.
+    /// Whether each node is limited to the capacity of a real HSM. If so, a client moves on to the next node
+    /// after every request, to spread the load.
     pub is_limited: bool,
 }
 
@@ -176,33 +182,33 @@ impl ClusterInfo {
     }
 }
 
-/// A new login for the connection. It applies from this request on.
+/// A change of the connection's login, which applies to the enclosing request and to all later ones.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Attach {
-    /// The login that the ticket proves.
+    /// Logs the connection in as the ticket's user.
     Ticket(Ticket),
-    /// No login.
+    /// Leaves the connection without a login.
     Nobody,
 }
 
-/// An [`Envelope`] or a [`Reply`](crate::Reply) with the request's number. So a client never takes a late answer for
-/// the answer to another request.
+/// An [`Envelope`] or a [`Reply`](crate::Reply), together with the request's sequence number. The number
+/// keeps a client from treating a late reply as the reply to another request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Numbered<T> {
-    /// The number of the request on its connection, in little-endian order. It always takes four bytes, so that
-    /// [`renumber`](crate::renumber) can change it in an encoded frame.
+    /// The number of the request on its connection, in little-endian order. It always takes four bytes, so
+    /// that [`renumber`](crate::renumber) can change it in an encoded frame.
     pub number: [u8; 4],
-    /// The request or the answer.
+    /// The request or the reply.
     pub message: T,
 }
 
 impl<T> Numbered<T> {
-    /// Adds a number to a message.
+    /// Wraps a message with its sequence number.
     pub const fn new(number: u32, message: T) -> Self {
         Self { number: number.to_le_bytes(), message }
     }
 
-    /// Returns the number.
+    /// Returns the sequence number as an integer.
     pub const fn number(&self) -> u32 {
         u32::from_le_bytes(self.number)
     }
@@ -213,10 +219,11 @@ impl<T> Numbered<T> {
 pub struct Envelope {
     /// The client's login, if the connection doesn't have it yet.
     pub attach: Option<Attach>,
-    /// The client's number of the PKCS#11 session. The node deletes its session objects when the session is closed.
+    /// The client's ID for the PKCS#11 session. The node deletes the session's objects when
+    /// the session is closed.
     pub session: u64,
-    /// Approvals, and the terms of a new key.
+    /// Rarely needed additions, such as quorum approvals and the ACL of a new key.
     pub extras: Option<Box<Extras>>,
-    /// The request.
+    /// The operation that the node should execute.
     pub request: Request,
 }

@@ -1,6 +1,8 @@
-//! Reads the requests of clients with protocol 12, so that running applications outlast an upgrade of the daemon.
+//! Decodes the requests of clients that speak protocol 12, so that running applications survive an upgrade of
+//! the daemon.
 //!
-//! Their [`Extras`] lack the last member, and they never use the data area. All other messages are the same.
+//! In protocol 12, [`Extras`] has no `earlier_login` field, and clients never use the data area of the shared
+//! memory. All other messages are the same as in protocol 13.
 
 use std::io;
 
@@ -9,9 +11,10 @@ use strongroom_model::{KeyTerms, Library, at_most, limits};
 
 use crate::{Approval, Attach, EarlierLogin, Envelope, Extras, Numbered, Request, decode};
 
-/// The version before [`BASE_PROTOCOL`](crate::BASE_PROTOCOL), which nodes accept, too.
+/// The oldest protocol that nodes accept. It immediately precedes [`BASE_PROTOCOL`](crate::BASE_PROTOCOL).
 pub const PREVIOUS_PROTOCOL: u16 = 12;
 
+/// An [`Envelope`] as protocol 12 encodes it.
 #[derive(Deserialize)]
 struct PreviousEnvelope {
     attach: Option<Attach>,
@@ -20,6 +23,7 @@ struct PreviousEnvelope {
     request: Request,
 }
 
+/// [`Extras`] as protocol 12 encodes them.
 #[derive(Deserialize)]
 struct PreviousExtras {
     #[serde(deserialize_with = "at_most::<{ limits::MAX_APPROVALS_SENT }, _, _>")]
@@ -29,23 +33,27 @@ struct PreviousExtras {
     library: Library,
 }
 
-/// Decodes the request of a client that has named this protocol in its [`Hello`](crate::Hello).
+/// Decodes a request from a client that speaks `protocol`.
 ///
 /// # Errors
 ///
-/// As [`decode`].
+/// Returns `InvalidData` if the body is malformed, like [`decode`].
 pub fn decode_request(protocol: u16, body: &[u8]) -> io::Result<Numbered<Envelope>> {
     if protocol != PREVIOUS_PROTOCOL {
         return decode(body);
     }
+
     let Numbered { number, message: PreviousEnvelope { attach, session, extras, request } } = decode(body)?;
     let mut extras = extras.map(|PreviousExtras { approvals, terms, is_rehearsal, library }| {
         Box::new(Extras { approvals, terms, is_rehearsal, library, ..Extras::default() })
     });
-    // Such a client doesn't tell what became of its last login, so its logout must wait for all machines.
+
+    // A protocol 12 client doesn't report the state of its previous login. Assume that the previous ticket is
+    // still valid, which makes the logout wait for all machines.
     if matches!(request, Request::Login(_) | Request::LoginWithKey { .. }) {
         extras.get_or_insert_default().earlier_login = EarlierLogin::MayHold;
     }
+
     Ok(Numbered { number, message: Envelope { attach, session, extras, request } })
 }
 

@@ -1,8 +1,8 @@
 //! The versions of the protocol, and how a client and a node agree on one.
 //!
-//! Libraries stay in applications' images for years, so the messages of [`BASE_PROTOCOL`] never change. A
-//! later protocol only adds variants at the ends of enums. A client offers its highest protocol, and both
-//! sides then use the highest that they have in common.
+//! Client libraries stay in deployed applications for years, so the messages of [`BASE_PROTOCOL`] never
+//! change. A later protocol only appends variants to enums. A client offers its highest protocol, and both
+//! sides then use the highest protocol that they have in common.
 
 use std::io;
 
@@ -15,20 +15,26 @@ use crate::{
     decode, encode,
 };
 
-/// The protocol that every version serves and speaks. `tests/released` has recordings of it.
+/// The protocol that every version supports, as a client and as a node. `tests/released` records its bytes.
 pub const BASE_PROTOCOL: u16 = 13;
-/// The highest protocol of this version. 14 adds [`QuirkNames`], the option for ECDH without a KDF, and
-/// rehearsals that return responses. 15 adds the option for certificate storage, 16
-/// [`CallVerdict::Answers`](crate::CallVerdict::Answers), 17 [`Request::DetachedQuorumToken`], and 18 the
-/// requests from [`Request::Ping`] on and [`CallQuery::VerdictAfterIdle`].
+/// The highest protocol that this version supports.
+///
+/// | Protocol | Additions |
+/// |---|---|
+/// | 14 | [`QuirkNames`], the option for ECDH without a KDF, and dry runs that return responses |
+/// | 15 | The option for certificate storage |
+/// | 16 | [`CallVerdict::Answers`](crate::CallVerdict::Answers) |
+/// | 17 | [`Request::DetachedQuorumToken`] |
+/// | 18 | [`Request::Ping`] and the variants after it, and [`CallQuery::VerdictAfterIdle`] |
 pub const PROTOCOL: u16 = 18;
 
-/// Returns the protocol at the start of a [`Hello`](crate::Hello), whose other members differ in old ones.
+/// Decodes only the protocol number at the start of a [`Hello`](crate::Hello). The remaining fields of a
+/// `Hello` from a very old client have a different layout.
 pub fn offered_protocol(hello: &[u8]) -> Option<u16> {
     postcard::take_from_bytes(hello).ok().map(|(protocol, _)| protocol)
 }
 
-/// Returns the protocol in which a node serves a client.
+/// Returns the protocol that a node uses with a client whose highest protocol is `offered`.
 ///
 /// # Errors
 ///
@@ -37,6 +43,7 @@ pub fn common_protocol(offered: u16) -> Result<u16, Error> {
     if offered >= PREVIOUS_PROTOCOL {
         return Ok(offered.min(PROTOCOL));
     }
+
     let message = format!(
         "the client speaks protocol {offered}, but this node serves protocol {PREVIOUS_PROTOCOL} and later: \
          replace the client's library or command with that of Strongroom {} or later",
@@ -45,29 +52,32 @@ pub fn common_protocol(offered: u16) -> Result<u16, Error> {
     Err(Error::new(ReturnCode::DEVICE_ERROR, message))
 }
 
-/// Encodes the answer to an accepted client. The common protocol and the quirks' names follow only above the
-/// base, because only then does the client expect them.
+/// Encodes the node's response to a client that it has accepted.
+///
+/// Above [`BASE_PROTOCOL`], the negotiated protocol and the names of the quirks follow the [`Welcome`]. Older
+/// clients don't expect these additions, so they don't get them.
 ///
 /// # Errors
 ///
-/// As [`encode`].
+/// Returns `InvalidInput` if the message doesn't fit into a frame, like [`encode`].
 pub fn encode_welcome(welcome: &Welcome, protocol: u16, out: &mut Vec<u8>) -> io::Result<()> {
     let mut welcome = welcome.clone();
     let quirks = QuirkNames::take(&mut welcome.cluster);
 
-    let answer = Ok::<_, Rejection>(welcome);
-    if protocol > BASE_PROTOCOL { encode(&(answer, protocol, quirks), out) } else { encode(&answer, out) }
+    let response = Ok::<_, Rejection>(welcome);
+    if protocol > BASE_PROTOCOL { encode(&(response, protocol, quirks), out) } else { encode(&response, out) }
 }
 
-/// Decodes the answer to a client that has offered a protocol. Returns the common one with the welcome.
+/// Decodes the node's response to a client that offered the protocol `offered`. If the node accepted the
+/// client, the result includes the negotiated protocol.
 ///
 /// # Errors
 ///
-/// As [`decode`].
+/// Returns `InvalidData` if the body is malformed, or if the node chose a protocol that wasn't offered.
 pub fn decode_welcome(offered: u16, body: &[u8]) -> io::Result<Result<(Welcome, u16), Rejection>> {
-    let (answer, rest): (Result<Welcome, Rejection>, _) = decode_prefix(body)?;
+    let (response, rest): (Result<Welcome, Rejection>, _) = decode_prefix(body)?;
     if rest.is_empty() {
-        return Ok(answer.map(|welcome| (welcome, BASE_PROTOCOL)));
+        return Ok(response.map(|welcome| (welcome, BASE_PROTOCOL)));
     }
 
     let (protocol, quirks): (u16, QuirkNames) = decode(rest)?;
@@ -75,15 +85,17 @@ pub fn decode_welcome(offered: u16, body: &[u8]) -> io::Result<Result<(Welcome, 
         let message = format!("the node chose protocol {protocol}, which the client didn't offer");
         return Err(io::Error::new(io::ErrorKind::InvalidData, message));
     }
-    Ok(answer.map(|welcome| (Welcome { cluster: quirks.complete(welcome.cluster), ..welcome }, protocol)))
+
+    Ok(response.map(|welcome| (Welcome { cluster: quirks.complete(welcome.cluster), ..welcome }, protocol)))
 }
 
-/// The names of the quirks that are on. A client ignores those that it doesn't know.
+/// The names of a cluster's enabled quirks. A client ignores names that it doesn't know.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct QuirkNames(#[serde(deserialize_with = "at_most::<1024, _, _>")] Vec<String>);
 
 impl QuirkNames {
-    /// Names a cluster's quirks, and leaves it only those that [`BASE_PROTOCOL`] can encode.
+    /// Returns the names of a cluster's quirks, and removes from `cluster` the quirks that [`BASE_PROTOCOL`]
+    /// can't encode.
     fn take(cluster: &mut ClusterInfo) -> Self {
         let quirks = cluster.cloudhsm_options.quirks;
         cluster.cloudhsm_options.quirks = quirks.in_32_bits();
@@ -94,7 +106,7 @@ impl QuirkNames {
         Self(quirks.words().into_iter().map(str::to_owned).collect())
     }
 
-    /// Reverses [`Self::take`].
+    /// Restores the full set of quirks in `cluster`, which reverses [`Self::take`].
     pub(crate) fn complete(&self, mut cluster: ClusterInfo) -> ClusterInfo {
         if cluster.profile == Profile::CloudHsm {
             cluster.cloudhsm_options.quirks = Quirks::from_words(self.0.iter().map(String::as_str));
@@ -104,7 +116,7 @@ impl QuirkNames {
 }
 
 impl Response {
-    /// Gives a node's response the form that a client of this protocol reads.
+    /// Converts the response to the form that a client of the given protocol can decode.
     #[inline]
     pub fn adapt_to(&mut self, protocol: u16) {
         let Self::Cluster(cluster) = self else { return };
@@ -117,10 +129,11 @@ impl Response {
 }
 
 impl Extras {
-    /// Returns what a node of this protocol gets instead, if it couldn't read these.
+    /// Returns a substitute for a node whose `protocol` is too old for these extras, or `None` if the node
+    /// can decode them as they are.
     pub fn downgraded(&self, protocol: u16) -> Option<Self> {
         let library = match self.library {
-            // Such a node allows ECDH without a KDF only by the rules of the Java provider.
+            // A node older than protocol 14 allows ECDH without a KDF only under the Java provider's rules.
             Library::Pkcs11WithPlainEcdh if protocol < 14 => Library::Jce,
             Library::Pkcs11WithCertificates if protocol < 15 => Library::Pkcs11,
             _ => return None,
@@ -130,7 +143,8 @@ impl Extras {
 }
 
 impl Request {
-    /// Returns the first protocol that has this request. A new kind gets an arm with a new number.
+    /// Returns the first protocol that supports this request. A new kind of request needs a
+    /// new protocol number.
     #[rustfmt::skip]
     #[inline]
     pub const fn protocol(&self) -> u16 {
@@ -157,7 +171,7 @@ impl Request {
         }
     }
 
-    /// Returns what a node gets instead if its protocol lacks this request.
+    /// Returns a substitute for a node that is too old for this request, if there is a substitute.
     pub fn downgraded(&self) -> Option<Self> {
         match self {
             Self::Announce(call @ AnnouncedCall { question: CallQuery::VerdictAfterIdle(_), .. }) => {

@@ -1,7 +1,8 @@
-//! The file beside the nodes' sockets that lists the quirks of a cluster of the profile `cloudhsm`.
+//! The file that lists the quirks of a cluster with the `cloudhsm` profile. It's next to the nodes' sockets.
 //!
-//! The module needs some quirks before it has reached a node: those of slot IDs, of its interfaces, and of
-//! `C_Initialize`. They aren't in `client.toml`, because released libraries refuse keys that they don't know.
+//! The module needs some quirks before it has reached a node, namely those that affect slot IDs, the module's
+//! interfaces and `C_Initialize`. The quirks can't go into `client.toml`, because released libraries reject
+//! unknown keys there.
 
 use std::fs::File;
 use std::io::Read;
@@ -9,25 +10,27 @@ use std::path::{Path, PathBuf};
 
 use strongroom_model::Quirks;
 
-/// The most bytes that are read, which is several times the names of all quirks.
+/// The maximum number of bytes to read from the file. The names of all quirks need only a fraction of this.
 const MAX_BYTES: u64 = 8192;
 
-/// Returns the path of a cluster's file in the directory of the sockets.
+/// Returns the path of a cluster's quirks file. `sockets` is the directory of the nodes' sockets.
 pub fn path(sockets: &Path, cluster: &str) -> PathBuf {
     sockets.join(format!("{cluster}.quirks"))
 }
 
-/// Returns the file's content.
+/// Formats the content of a quirks file, which has one name on each line.
 pub fn content(quirks: Quirks) -> String {
     quirks.words().join("\n") + "\n"
 }
 
-/// Reads the file of the cluster that a socket named `CLUSTER-NODE.sock` belongs to. Returns `None` if there
-/// is none, as under other profiles.
+/// Reads the quirks of the cluster that owns a socket named `CLUSTER-NODE.sock`. Returns `None` if there is
+/// no readable quirks file, which is normal for profiles other than `cloudhsm`.
 pub fn read_beside(socket: &Path) -> Option<Quirks> {
     let (cluster, _node) = socket.file_name()?.to_str()?.rsplit_once('-')?;
+    let file = File::open(path(socket.parent()?, cluster)).ok()?;
+
     let mut text = String::new();
-    File::open(path(socket.parent()?, cluster)).ok()?.take(MAX_BYTES).read_to_string(&mut text).ok()?;
+    file.take(MAX_BYTES).read_to_string(&mut text).ok()?;
     Some(Quirks::from_words(text.lines()))
 }
 

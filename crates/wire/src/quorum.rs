@@ -1,44 +1,49 @@
-//! Quorum tokens, approvals, challenges, and the owners of keys.
+//! The message types for quorum tokens, approvals, challenges and key ownership.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{Blob, Handle, KeyTerms, Library, Role, Service, UserName, at_most, limits};
 
-/// Additions to a request that few requests need.
+/// The default time for approving a quorum token, and again for using the approved token, in seconds.
+const DEFAULT_TOKEN_LIFETIME_SECS: u32 = 600;
+
+/// Optional additions to a request, which most requests don't need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Extras {
-    /// Approved quorum tokens. Each is valid for one operation that its service protects.
+    /// Approved quorum tokens. Each token authorizes one operation of its service.
     #[serde(deserialize_with = "at_most::<{ limits::MAX_APPROVALS_SENT }, _, _>")]
     pub approvals: Vec<Approval>,
-    /// The terms of the key that the request creates.
+    /// The ACL of the key that the request creates.
     pub terms: KeyTerms,
-    /// Asks whether AWS CloudHSM would carry out the request, instead of carrying it out.
+    /// Whether the node should only check if AWS CloudHSM would accept the request, without executing it.
     pub is_rehearsal: bool,
-    /// The library whose rules apply under `cloudhsm`. A client may name any, as it could with a real HSM.
+    /// The client library whose rules apply with the `cloudhsm` profile. The node doesn't verify this claim,
+    /// just as a real HSM couldn't.
     pub library: Library,
-    /// For a login: what became of the last one of this process.
+    /// The state of this process's previous login. Only login requests use this field.
     pub earlier_login: EarlierLogin,
 }
 
-/// The state of a process's last login.
+/// The state of a process's previous login.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EarlierLogin {
-    /// There was none.
+    /// The process hasn't logged in before.
     #[default]
     None,
-    /// A node has confirmed its logout.
+    /// A node has confirmed the logout.
     Ended,
-    /// Nodes may still accept its ticket.
+    /// Nodes may still accept the previous login's ticket.
     MayHold,
 }
 
 impl Extras {
-    /// Reports whether there are no additions.
+    /// Returns whether all fields have their default values, so that the extras needn't be sent.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Reports whether the additions change nothing about sending the request twice.
-    pub fn allow_repetition(&self) -> bool {
+    /// Returns whether an idempotent request with these extras is still safe to retry. Only `library` and
+    /// `earlier_login` may be set for that.
+    pub fn allow_retry(&self) -> bool {
         *self == Self { library: self.library, earlier_login: self.earlier_login, ..Self::default() }
     }
 }
@@ -46,9 +51,10 @@ impl Extras {
 /// A quorum token with its approvers' signatures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Approval {
-    /// The token's complete `approval_data`: 80 bytes for each node at the time when it was generated.
+    /// The token's complete `approval_data`: 80 bytes for each node that existed when
+    /// the token was generated.
     pub data: Blob,
-    /// The signatures.
+    /// The approvers' signatures over `data`.
     #[serde(deserialize_with = "at_most::<{ limits::MAX_SIGNATURES_SENT }, _, _>")]
     pub signatures: Vec<Signature>,
 }
@@ -57,38 +63,39 @@ pub struct Approval {
 /// (`openssl pkeyutl -sign -pkeyopt digest:sha256` with the file's `token` as input).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Signature {
-    /// The approver.
+    /// The approver's name.
     pub user: UserName,
-    /// The approver's role, if the file has it.
+    /// The approver's role, if the token file specifies it.
     pub role: Option<Role>,
-    /// The signature.
+    /// The raw RSA signature.
     pub signature: Blob,
 }
 
 /// The purpose of a challenge. A user signs it to prove that they have the private key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ChallengeKind {
-    /// To register a key for approvals or as second factor. The user must be logged in.
+    /// Registering a key for approvals or as a second factor. The user must be logged in.
     Registration,
-    /// To log in with a second factor.
+    /// Logging in with a second factor.
     Login,
 }
 
-/// A node's challenge with a signature over the SHA-256 digest of `data`, of the same kind as [`Signature`].
+/// A node's challenge together with the user's signature, which uses the same algorithm as [`Signature`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedChallenge {
     /// The 80 random bytes from the node.
     pub data: Blob,
-    /// The signature.
+    /// The signature over the SHA-256 digest of `data`.
     pub signature: Blob,
 }
 
 /// A public key that a user registers, and the proof that the user has the private key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnKey {
-    /// RSA-2048, as SubjectPublicKeyInfo in DER.
+    /// An RSA-2048 public key, as a SubjectPublicKeyInfo in DER.
     pub public_key: Blob,
-    /// Signed challenges ([`ChallengeKind::Registration`]). Each node needs one of its own.
+    /// Signed challenges of the kind [`ChallengeKind::Registration`]. A node accepts only a challenge that it
+    /// issued itself.
     #[serde(deserialize_with = "at_most::<{ limits::MAX_CHALLENGES_SENT }, _, _>")]
     pub proof: Vec<SignedChallenge>,
 }
@@ -96,30 +103,30 @@ pub struct OwnKey {
 /// A stored quorum token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumTokenInfo {
-    /// The user who requested it.
+    /// The user who requested the token.
     pub user: UserName,
-    /// That user's role.
+    /// The role of the user who requested the token.
     pub role: Role,
-    /// The service whose operations it allows.
+    /// The service in which the token allows one operation.
     pub service: Service,
     /// The key, if the service protects keys.
     pub key: Option<Handle>,
-    /// The number of approvals that it needs.
+    /// The number of approvals that the token needs.
     pub required: u8,
-    /// The number of approvals that it has; always 0 if they come together with the operation.
+    /// The number of approvals so far. It's always 0 if the approvals are sent along with the operation.
     pub approvals: u8,
-    /// Seconds until it expires.
+    /// The number of seconds until the token expires.
     pub seconds_left: u32,
 }
 
 /// The number of approvals that each service needs, and the lifetime of quorum tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuorumSettings {
-    /// For the service `user`; 1 means that it needs no approval.
+    /// The quorum value of the `user` service. A value of 1 means that no approval is needed.
     pub user: u8,
-    /// For the service `quorum`.
+    /// The quorum value of the `quorum` service.
     pub quorum: u8,
-    /// For the service `cluster`.
+    /// The quorum value of the `cluster` service.
     pub cluster: u8,
     /// The time for approving a token, in seconds.
     pub generated: u32,
@@ -131,7 +138,7 @@ impl QuorumSettings {
     /// The highest number of approvals that a service can need.
     pub const MAX: u8 = 8;
 
-    /// Returns the number of approvals that a service needs; `None` if each key has its own number.
+    /// Returns the number of approvals that a service needs, or `None` if each key has its own quorum value.
     pub const fn of(&self, service: Service) -> Option<u8> {
         match service {
             Service::User => Some(self.user),
@@ -141,7 +148,7 @@ impl QuorumSettings {
         }
     }
 
-    /// Returns the fewest approvals that a service needs, or `None` if no service needs approvals.
+    /// Returns the lowest quorum value among the services that need approvals, or `None` if there is none.
     pub fn smallest_quorum(&self) -> Option<u8> {
         [self.user, self.quorum, self.cluster].into_iter().filter(|value| *value > 1).min()
     }
@@ -149,15 +156,21 @@ impl QuorumSettings {
 
 impl Default for QuorumSettings {
     fn default() -> Self {
-        Self { user: 1, quorum: 1, cluster: 1, generated: 600, approved: 600 }
+        Self {
+            user: 1,
+            quorum: 1,
+            cluster: 1,
+            generated: DEFAULT_TOKEN_LIFETIME_SECS,
+            approved: DEFAULT_TOKEN_LIFETIME_SECS,
+        }
     }
 }
 
-/// An object's owner and its terms, as one node has them.
+/// An object's owner and ACL, according to the responding node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ownership {
-    /// The crypto user who created it; `None` if it was created without a login.
+    /// The crypto user who created the object, or `None` if it was created without a login.
     pub owner: Option<UserName>,
-    /// The crypto users that share it, and its quorum values.
+    /// The crypto users with whom the object is shared, and the object's quorum values.
     pub terms: KeyTerms,
 }

@@ -1,4 +1,4 @@
-//! The answers of nodes.
+//! The replies that nodes send to clients.
 
 use std::slice::from_ref;
 
@@ -11,37 +11,41 @@ use crate::message::{ClusterInfo, Ticket};
 use crate::protocol::QuirkNames;
 use crate::quorum::{Ownership, QuorumSettings, QuorumTokenInfo};
 
-/// A node's answer.
+/// A node's reply to a request: the request's result, and the state of the node and the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Reply {
-    /// The revision of the cluster's state on this node. A client's cache of objects is valid until it changes.
+    /// The revision of the cluster's state on this node. A client's cached objects are valid until the
+    /// revision changes.
     pub revision: u64,
-    /// The number of the last change of members. If it grows, the client sends [`Request::Info`](crate::Request::Info).
+    /// The membership epoch. When it grows, the client fetches the new list of nodes with
+    /// [`Request::Info`](crate::Request::Info).
     pub epoch: u64,
-    /// True if the node rejected the login in `attach`. It then treated the request as one without a login.
+    /// Whether the node rejected the ticket in [`Envelope::attach`](crate::Envelope::attach). If so, the node
+    /// handled the request without a login.
     pub detached: bool,
-    /// Tells whether the node is connected and has time.
+    /// Whether the node is connected to its cluster and has capacity for requests.
     pub readiness: Readiness,
-    /// The outcome.
+    /// The result of the request.
     pub result: Result<Response, Error>,
 }
 
-/// A node's connection to its cluster, and its load. A client can't notice otherwise that an answer is stale
-/// (docs/reference/attacks.md, A34).
+/// The state of a node's connection to its cluster, and of its load. This is the only way for a client to
+/// detect a stale reply (docs/reference/attacks.md, A34).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Readiness {
-    /// The answer isn't stale: the node is connected, or the answer doesn't depend on the cluster's state.
+    /// The reply is up to date: either the node is connected, or the reply doesn't depend on
+    /// the cluster's state.
     #[default]
     Ready,
-    /// As `Ready`. The daemon also wants to know about calls of PKCS#11 functions, and the client, which uses TCP, can't see that
-    /// in the [watch file](crate::WATCH_FILE).
+    /// Like `Ready`, and the daemon also has a fault plan or is recording calls. This variant is for TCP
+    /// clients, which can't read the [watch page](crate::WATCH_FILE).
     Watched,
-    /// The node is disconnected from its cluster, so its data may be stale. It answered nevertheless.
+    /// The node handled the request while disconnected from its cluster, so the result may be out of date.
     Stale,
-    /// The node is disconnected from its cluster and rejected the request, which needs the cluster's state. Another node may
-    /// carry it out.
+    /// The node rejected the request because it's disconnected from its cluster, and the request needs the
+    /// cluster's state. Another node may be able to execute the request.
     Disconnected,
-    /// The node is overloaded and rejected the request. The client may send it again.
+    /// The node rejected the request because it's overloaded. The client may retry.
     Busy,
 }
 
@@ -50,9 +54,9 @@ pub enum Readiness {
 pub enum Response {
     /// Success without a result.
     Done,
-    /// Bytes: a signature, ciphertext, plaintext, wrapped key, random bytes.
+    /// A signature, a ciphertext, a plaintext, a wrapped key or random bytes.
     Bytes(Blob),
-    /// An object that the request created, changed or asked for.
+    /// The object that the request created, changed or looked up.
     Object(ObjectInfo),
     /// A key pair.
     Pair {
@@ -65,66 +69,70 @@ pub enum Response {
     Encapsulated {
         /// The secret key.
         object: ObjectInfo,
-        /// The ciphertext; not secret.
+        /// The ciphertext, which isn't secret.
         ciphertext: Blob,
     },
     /// Several new keys, or new keys together with data for the caller.
     Derived {
         /// The new keys, in the mechanism's order.
         keys: Vec<ObjectInfo>,
-        /// The data for the mechanism's parameters: a version, initialisation vectors, the output of a PRF.
+        /// The output for the mechanism's parameters: a version, initialization vectors,
+        /// or the output of a PRF.
         written: Blob,
     },
-    /// Objects found.
+    /// One page of search results.
     Found(Found),
-    /// Attributes.
+    /// The requested attributes, in the order of the request.
     Answers(Vec<AttributeResult>),
     /// A size in bytes.
     Size(u64),
     /// A new multi-part operation.
     Streaming {
-        /// Its number on this node.
+        /// The operation's ID, which is valid only on this node.
         stream: u64,
         /// The output for the first part.
         output: Blob,
     },
-    /// A ticket.
+    /// The ticket for a new or renewed login.
     Ticket(Ticket),
-    /// The cluster.
+    /// Information about the cluster.
     Cluster(ClusterInfo),
-    /// The mechanisms.
+    /// The mechanisms that the cluster's profile allows.
     Mechanisms(Vec<MechanismEntry>),
-    /// The users.
+    /// The cluster's users.
     Users(Vec<UserInfo>),
     /// The stored quorum tokens.
     QuorumTokens(Vec<QuorumTokenInfo>),
     /// The number of approvals that each service needs.
     QuorumSettings(QuorumSettings),
-    /// An object's owner.
+    /// An object's owner and ACL.
     Ownership(Ownership),
-    /// The trust anchors for clients' certificates.
+    /// The trust anchors for client certificates.
     TrustAnchors(Vec<TrustAnchorInfo>),
     /// The setting that decides whether clients need a certificate.
     MtlsEnforcement(MtlsEnforcement),
-    /// The names in an announced call. The daemon replaces this by a [`Self::Verdict`].
+    /// The names that a fault plan needs to evaluate a call notification. Clients never see this variant,
+    /// because the daemon replaces it with [`Self::Verdict`].
     CallNames {
         /// The user who is logged in.
         user: Option<UserName>,
         /// The label of the key.
         key: Option<String>,
     },
-    /// What happens to an announced call.
+    /// The fault plan's verdict on a call notification.
     Verdict(Box<Judgement>),
-    /// As [`Self::Cluster`], for a cluster with quirks. It needs protocol 14.
+    /// Like [`Self::Cluster`], for a cluster with quirks. Requires protocol 14.
     ClusterWithQuirks(Box<ClusterInfo>, QuirkNames),
-    /// A rehearsal has found no refusal, but can't rule one out. It needs protocol 14.
+    /// The result of a dry run that found no reason for CloudHSM to reject the request, but can't rule one
+    /// out. Requires protocol 14.
     NoForecast(NoForecast),
-    /// The last removal of the token. It needs protocol 18.
+    /// The last removal of the token by a fault plan. Requires protocol 18.
     LastRemoval(LastRemoval),
 }
 
 impl Response {
-    /// Returns the objects that the request created, changed or asked for by their handles.
+    /// Returns the objects that the request created, changed or looked up by handle.
+    /// Search results aren't included.
     pub fn objects(&self) -> impl Iterator<Item = &ObjectInfo> {
         let (objects, more): (&[_], &[_]) = match self {
             Self::Object(object) | Self::Encapsulated { object, .. } => (from_ref(object), &[]),
@@ -161,38 +169,39 @@ impl Response {
 /// these times can be compared after a restart of the daemon, and between the daemons of several machines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastRemoval {
-    /// When the removal began, in microseconds since 1970; 0 if this daemon has had none.
+    /// The start of the removal, in microseconds since the Unix epoch,
+    /// or 0 if this daemon has had no removal.
     pub removed_at: u64,
-    /// The daemon's current time, in the same unit.
+    /// The daemon's current time, in microseconds since the Unix epoch.
     pub now: u64,
     /// Whether the token is still out of its slot.
     pub is_removed: bool,
 }
 
-/// A trust anchor for clients' certificates.
+/// A CA whose client certificates the cluster accepts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrustAnchorInfo {
-    /// Its number, which the cluster never uses again.
+    /// The anchor's number, which the cluster never reuses.
     pub reference: u32,
     /// The certificate, in DER.
     pub certificate: Blob,
 }
 
-/// Objects found, in order of handles.
+/// One page of search results.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Found {
-    /// The objects.
+    /// The matching objects, sorted by handle.
     pub objects: Vec<ObjectInfo>,
-    /// True if there are more objects after the last one.
+    /// Whether more objects match after the last one in `objects`.
     pub more: bool,
 }
 
 /// The result of reading one attribute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AttributeResult {
-    /// Its value.
+    /// The attribute's value.
     Value(Value),
-    /// The attribute can't be read.
+    /// The attribute exists, but its value must not be revealed.
     Sensitive,
     /// The object has no such attribute.
     Invalid,
@@ -201,27 +210,27 @@ pub enum AttributeResult {
 /// A mechanism that the cluster's profile allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MechanismEntry {
-    /// The type (`CKM_*`).
+    /// The mechanism's type (`CKM_*`).
     pub kind: u64,
-    /// The smallest key size, in the mechanism's unit.
+    /// The minimum key size, in the unit that PKCS#11 specifies for the mechanism.
     pub min_key: u64,
-    /// The largest key size.
+    /// The maximum key size, in the same unit as `min_key`.
     pub max_key: u64,
-    /// `CKF_*`, with `CKF_HW`.
+    /// The mechanism's `CKF_*` flags, including `CKF_HW`.
     pub flags: u64,
 }
 
 /// Information about a user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserInfo {
-    /// Its name.
+    /// The user's name.
     pub name: UserName,
-    /// Its role.
+    /// The user's role.
     pub role: Role,
-    /// True if too many wrong passwords have locked the user.
+    /// Whether too many wrong passwords have locked the user.
     pub locked: bool,
-    /// True if the user logs in with a second factor.
+    /// Whether the user logs in with a second factor.
     pub mfa: bool,
-    /// True if the user can approve quorum tokens.
+    /// Whether the user can approve quorum tokens.
     pub quorum: bool,
 }

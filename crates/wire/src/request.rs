@@ -1,4 +1,4 @@
-//! The requests that nodes carry out. `request_properties.rs` has a table of their properties.
+//! The requests that clients send to nodes. `request_properties.rs` has a table of their properties.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{
@@ -6,6 +6,8 @@ use strongroom_model::{
     limits,
 };
 
+#[cfg(doc)]
+use crate::Response;
 use crate::calls::{AnnouncedCall, CallRecord};
 use crate::failure_report::FailureReport;
 use crate::quorum::{ChallengeKind, OwnKey, SignedChallenge};
@@ -15,160 +17,161 @@ use crate::quorum::{ChallengeKind, OwnKey, SignedChallenge};
 pub struct Login {
     /// The role to log in as.
     pub role: Role,
-    /// Under `standard`, `None` is the default crypto user, or the officer `admin`.
+    /// The user's name. With the `standard` profile, `None` selects the default crypto user or the officer
+    /// `admin`, depending on the role.
     pub user: Option<UserName>,
-    /// The password.
+    /// The user's password.
     pub password: Blob,
 }
 
 /// A request to a node.
 ///
-/// Templates have the application's attributes; the node adds defaults and applies the rules. The first part of each
-/// comment names the answer.
+/// A template contains only the attributes that the application supplied. The node adds the defaults and
+/// enforces the profile's rules.
+///
+/// The position of a variant is part of the wire format, so new variants go at the end.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Information about the cluster: [`Response::Cluster`](crate::Response::Cluster).
+    /// Returns information about the cluster as [`Response::Cluster`].
     Info,
-    /// The mechanisms of the cluster's profile: [`Response::Mechanisms`](crate::Response::Mechanisms).
+    /// Returns the mechanisms of the cluster's profile as [`Response::Mechanisms`].
     Mechanisms,
-    /// Logs in: [`Response::Ticket`](crate::Response::Ticket). The login applies to the connection from then on.
+    /// Logs the connection in, and returns a [`Response::Ticket`].
     Login(Login),
-    /// Logs out: revokes all tickets of this client instance.
+    /// Logs out, which revokes all tickets of this client instance.
     Logout,
-    /// Exchanges the connection's ticket for a new one for this client instance:
-    /// [`Response::Ticket`](crate::Response::Ticket).
+    /// Exchanges the connection's ticket for a new [`Response::Ticket`] that belongs to this client instance.
     Renew,
-    /// `C_InitToken`: deletes all objects and users, and creates the officer `admin`.
+    /// Deletes all objects and users, and creates the officer `admin` (`C_InitToken`).
     InitToken {
-        /// The officer's password. If the token is initialised, it must be the current one.
+        /// The officer's password. If the token is already initialized, this must be the current password.
         password: Blob,
-        /// The label, without padding.
+        /// The token's new label, without padding.
         label: String,
     },
-    /// `C_InitPIN`: creates the default crypto user or sets its password. Only an officer can do that.
+    /// Creates the default crypto user, or sets that user's password (`C_InitPIN`). Requires an officer.
     InitPin {
-        /// `None`: the default user.
+        /// The crypto user's name, or `None` for the default user.
         user: Option<UserName>,
         /// The new password.
         password: Blob,
     },
-    /// `C_SetPIN`: changes a user's own password.
+    /// Changes a user's own password (`C_SetPIN`).
     SetPin {
         /// The user and the current password. The user needn't be logged in.
         login: Login,
         /// The new password.
         new: Blob,
     },
-    /// Random bytes, at most `limits::MAX_RANDOM`: [`Response::Bytes`](crate::Response::Bytes).
+    /// Returns random data as [`Response::Bytes`].
     Random {
-        /// The number of bytes.
+        /// The number of bytes, at most `limits::MAX_RANDOM`.
         len: u32,
     },
-    /// The visible objects with all these attributes, in order of their handles:
-    /// [`Response::Found`](crate::Response::Found).
+    /// Returns the visible objects that match a template as [`Response::Found`], sorted by handle.
     Find {
-        /// The attributes. An empty template finds all objects.
+        /// The attributes that an object must have. An empty template matches all objects.
         template: Attributes,
-        /// Only objects with higher handles than this one.
+        /// The pagination cursor: only objects with a higher handle are returned.
         after: Option<Handle>,
-        /// The most objects in the answer. The node may send fewer.
+        /// The maximum number of objects in the response. The node may return fewer.
         limit: u32,
     },
-    /// Information about an object: [`Response::Object`](crate::Response::Object).
+    /// Returns information about an object as [`Response::Object`].
     Object {
-        /// The object.
+        /// The object to describe.
         handle: Handle,
     },
-    /// Attributes of an object: [`Response::Answers`](crate::Response::Answers), one for each type, in the same order.
+    /// Reads attributes of an object. [`Response::Answers`] has one result for each type, in the same order.
     GetAttributes {
-        /// The object.
+        /// The object to read.
         handle: Handle,
-        /// The types of the attributes.
+        /// The attributes to read.
         #[serde(deserialize_with = "at_most::<{ limits::MAX_ASKED }, _, _>")]
         types: Vec<AttributeType>,
     },
-    /// `C_SetAttributeValue`: [`Response::Object`](crate::Response::Object).
+    /// Changes attributes of an object (`C_SetAttributeValue`), and returns [`Response::Object`].
     SetAttributes {
-        /// The object.
+        /// The object to change.
         handle: Handle,
         /// The new values.
         template: Attributes,
     },
-    /// The size of an object in bytes: [`Response::Size`](crate::Response::Size).
+    /// Returns the size of an object in bytes as [`Response::Size`].
     ObjectSize {
-        /// The object.
+        /// The object to measure.
         handle: Handle,
     },
-    /// `C_CreateObject`: [`Response::Object`](crate::Response::Object).
+    /// Creates an object (`C_CreateObject`), and returns [`Response::Object`].
     Create {
         /// The object's attributes.
         template: Attributes,
     },
-    /// `C_CopyObject`: [`Response::Object`](crate::Response::Object).
+    /// Copies an object (`C_CopyObject`), and returns the copy as [`Response::Object`].
     Copy {
-        /// The object.
+        /// The object to copy.
         handle: Handle,
         /// The attributes that differ in the copy.
         template: Attributes,
     },
-    /// `C_DestroyObject`.
+    /// Destroys an object (`C_DestroyObject`).
     Destroy {
-        /// The object.
+        /// The object to destroy.
         handle: Handle,
     },
-    /// `C_GenerateKey`: [`Response::Object`](crate::Response::Object).
+    /// Generates a secret key (`C_GenerateKey`), and returns [`Response::Object`].
     GenerateKey {
-        /// The mechanism.
+        /// The key generation mechanism.
         mechanism: Mechanism,
         /// The key's template.
         template: Attributes,
     },
-    /// `C_GenerateKeyPair`: [`Response::Pair`](crate::Response::Pair).
+    /// Generates a key pair (`C_GenerateKeyPair`), and returns [`Response::Pair`].
     GeneratePair {
-        /// The mechanism.
+        /// The key pair generation mechanism.
         mechanism: Mechanism,
         /// The public key's template.
         public: Attributes,
         /// The private key's template.
         private: Attributes,
     },
-    /// Signs data: [`Response::Bytes`](crate::Response::Bytes).
+    /// Signs data, and returns the signature as [`Response::Bytes`].
     Sign {
         /// The key, the mechanism and the data.
         operation: Operation,
-        /// True if `data` is already the digest by the mechanism's hash.
+        /// Whether the client has already hashed the data with the mechanism's hash function.
         digested: bool,
     },
-    /// Verifies a signature: [`Response::Done`](crate::Response::Done), or `CKR_SIGNATURE_INVALID`.
+    /// Verifies a signature. Returns [`Response::Done`], or fails with `CKR_SIGNATURE_INVALID`.
     Verify {
         /// The key, the mechanism and the data.
         operation: Operation,
-        /// True if `data` is already the digest by the mechanism's hash.
+        /// Whether the client has already hashed the data with the mechanism's hash function.
         digested: bool,
-        /// The signature.
+        /// The signature to verify.
         signature: Blob,
     },
-    /// Signs data so that the signature contains it: [`Response::Bytes`](crate::Response::Bytes).
+    /// Creates a signature from which the data can be recovered, and returns it as [`Response::Bytes`].
     SignRecover(Operation),
-    /// Recovers the signed data from a signature, which is the operation's data:
-    /// [`Response::Bytes`](crate::Response::Bytes), or `CKR_SIGNATURE_INVALID`.
+    /// Verifies the signature in `Operation::data`. Returns the recovered data as [`Response::Bytes`], or
+    /// fails with `CKR_SIGNATURE_INVALID`.
     VerifyRecover(Operation),
-    /// Encrypts data: [`Response::Bytes`](crate::Response::Bytes).
+    /// Encrypts data, and returns the ciphertext as [`Response::Bytes`].
     Encrypt(Operation),
-    /// Decrypts data: [`Response::Bytes`](crate::Response::Bytes).
+    /// Decrypts data, and returns the plaintext as [`Response::Bytes`].
     Decrypt(Operation),
-    /// Wraps a key: [`Response::Bytes`](crate::Response::Bytes).
+    /// Wraps a key, and returns the wrapped key as [`Response::Bytes`].
     Wrap {
-        /// The mechanism.
+        /// The wrapping mechanism.
         mechanism: Mechanism,
         /// The wrapping key.
         wrapping: Handle,
         /// The key to wrap.
         key: Handle,
     },
-    /// Unwraps a key: [`Response::Object`](crate::Response::Object).
+    /// Unwraps a key, and returns the new key as [`Response::Object`].
     Unwrap {
-        /// The mechanism.
+        /// The unwrapping mechanism.
         mechanism: Mechanism,
         /// The unwrapping key.
         unwrapping: Handle,
@@ -177,219 +180,227 @@ pub enum Request {
         /// The new key's template.
         template: Attributes,
     },
-    /// Derives keys: [`Response::Object`](crate::Response::Object) or [`Response::Derived`](crate::Response::Derived).
+    /// Derives keys. Returns [`Response::Object`] or [`Response::Derived`], depending on the mechanism.
     Derive {
-        /// The mechanism.
+        /// The derivation mechanism.
         mechanism: Mechanism,
         /// The base key.
         base: Handle,
         /// The new key's template.
         template: Attributes,
     },
-    /// `C_EncapsulateKey`: [`Response::Encapsulated`](crate::Response::Encapsulated). The client knows the
-    /// ciphertext's length from the public key, so it needs no request for that.
+    /// Encapsulates a new key (`C_EncapsulateKey`), and returns [`Response::Encapsulated`].
+    ///
+    /// A length query needs no request, because the public key determines the length of the ciphertext.
     Encapsulate {
-        /// The mechanism.
+        /// The key encapsulation mechanism.
         mechanism: Mechanism,
         /// The public key.
         public: Handle,
         /// The new key's template.
         template: Attributes,
     },
-    /// `C_DecapsulateKey`: [`Response::Object`](crate::Response::Object).
+    /// Decapsulates a key (`C_DecapsulateKey`), and returns the new key as [`Response::Object`].
     Decapsulate {
-        /// The mechanism.
+        /// The key encapsulation mechanism.
         mechanism: Mechanism,
         /// The private key.
         private: Handle,
-        /// From [`Response::Encapsulated`](crate::Response::Encapsulated).
+        /// The ciphertext from [`Response::Encapsulated`].
         ciphertext: Blob,
         /// The new key's template.
         template: Attributes,
     },
-    /// Begins a multi-part operation with its first part: [`Response::Streaming`](crate::Response::Streaming). The
-    /// operation stays on this node until its last part, an error, or the end of the session.
+    /// Starts a multi-part operation with its first part, and returns [`Response::Streaming`].
+    ///
+    /// The node keeps the operation until its last part, an error, or the end of the session.
     Open {
         /// The kind of operation.
         kind: StreamKind,
         /// The key, the mechanism and the first part of the data.
         operation: Operation,
     },
-    /// Sends the next part: [`Response::Bytes`](crate::Response::Bytes), the output so far.
+    /// Continues a multi-part operation, and returns the output for this part as [`Response::Bytes`].
     Update {
-        /// From [`Response::Streaming`](crate::Response::Streaming).
+        /// The operation's ID from [`Response::Streaming`].
         stream: u64,
-        /// The part.
+        /// The next part of the data.
         data: Blob,
     },
-    /// Ends a multi-part operation: [`Response::Bytes`](crate::Response::Bytes) with the rest of the output or the
-    /// signature, or [`Response::Done`](crate::Response::Done) after a verification.
+    /// Finishes a multi-part operation. Returns the remaining output or the signature as [`Response::Bytes`],
+    /// or [`Response::Done`] after a verification.
     Finish {
-        /// From [`Response::Streaming`](crate::Response::Streaming).
+        /// The operation's ID from [`Response::Streaming`].
         stream: u64,
         /// The signature to verify; empty for other kinds of operation.
         signature: Blob,
     },
-    /// Cancels a multi-part operation. Succeeds also if the operation has ended.
+    /// Cancels a multi-part operation. Succeeds even if the operation has already ended.
     Abandon {
-        /// From [`Response::Streaming`](crate::Response::Streaming).
+        /// The operation's ID from [`Response::Streaming`].
         stream: u64,
     },
-    /// Closes the session: deletes its objects and operations on this node.
+    /// Closes the session, which deletes its objects and operations on this node.
     CloseSession,
-    /// Announces a call of a PKCS#11 function: [`Response::Verdict`](crate::Response::Verdict).
+    /// Notifies the daemon that a PKCS#11 call is about to start, and returns [`Response::Verdict`].
     Announce(AnnouncedCall),
-    /// Reports a call for a recording.
+    /// Adds a finished PKCS#11 call to the daemon's recording.
     Record(Box<CallRecord>),
-    /// `C_Login` with `CKU_CONTEXT_SPECIFIC`: authenticates the user for one use of a key in this session, on this node.
+    /// Authenticates the user for a single use of a key (`C_Login` with `CKU_CONTEXT_SPECIFIC`). The
+    /// authentication is valid only in this session and on this node.
     Confirm {
-        /// The key.
+        /// The key that the user is about to use.
         key: Handle,
         /// The password of the user who is logged in.
         password: Blob,
     },
-    /// Creates a user. Only an officer can do that.
+    /// Creates a user. Requires an officer.
     CreateUser(Login),
-    /// Deletes a user. Only an officer can do that.
+    /// Deletes a user. Requires an officer.
     DeleteUser {
         /// The user's role.
         role: Role,
         /// The user's name.
         user: UserName,
     },
-    /// Changes a user's password and unlocks the user. Users can change their own, an officer every user's.
+    /// Changes a user's password and unlocks the user. Users can change their own password, and an officer
+    /// can change any user's password.
     ChangePassword(Login),
-    /// Lists the users: [`Response::Users`](crate::Response::Users).
+    /// Returns the cluster's users as [`Response::Users`].
     ListUsers,
-    /// Activates the cluster: sets the password of the unactivated admin, who becomes the first officer. Needs no
-    /// login, and works once.
+    /// Activates the cluster by setting the password of the unactivated admin, who becomes the first officer.
+    /// This request needs no login, and succeeds only once.
     Activate {
-        /// The password.
+        /// The first officer's password.
         password: Blob,
     },
-    /// Logs in a user with a second factor: [`Response::Ticket`](crate::Response::Ticket).
+    /// Logs in with a password and a second factor, and returns a [`Response::Ticket`].
     LoginWithKey {
         /// The user and the password.
         login: Login,
-        /// Signed challenges. The node uses its own.
+        /// Signed challenges from any number of nodes. The node checks only the challenge that it issued.
         #[serde(deserialize_with = "at_most::<{ limits::MAX_CHALLENGES_SENT }, _, _>")]
         signed: Vec<SignedChallenge>,
     },
-    /// A challenge to sign: [`Response::Bytes`](crate::Response::Bytes) with 80 bytes. This node accepts it once,
-    /// within 600 seconds.
+    /// Returns a challenge of 80 bytes as [`Response::Bytes`], for a user to sign. The issuing node accepts
+    /// the signed challenge once, within 600 seconds.
     Challenge {
         /// The purpose of the challenge.
         kind: ChallengeKind,
-        /// The role of the user who will sign it.
+        /// The role of the user who will sign the challenge.
         role: Role,
         /// The user's name.
         user: UserName,
     },
-    /// Registers a key for the user's own approvals.
+    /// Registers the public key with which the current user approves quorum tokens.
     RegisterQuorumKey(OwnKey),
-    /// Sets the user's own second factor, whose key also signs approvals. With `None`, removes both. Users can remove
-    /// their own, an officer every user's; the service `user` protects the latter.
+    /// Sets the current user's second factor, whose key also signs approvals, or removes both.
+    ///
+    /// Users can remove their own key. An officer can remove any user's key, subject to the quorum of the
+    /// `user` service.
     ChangeMfa {
         /// The user's role.
         role: Role,
         /// The user's name.
         user: UserName,
-        /// The key.
+        /// The new key, or `None` to remove the current key.
         key: Option<OwnKey>,
     },
-    /// Generates a quorum token: [`Response::Bytes`](crate::Response::Bytes) with its `approval_data`.
+    /// Generates a quorum token, and returns its `approval_data` as [`Response::Bytes`].
     QuorumToken {
-        /// The service whose operation it allows.
+        /// The service in which the token allows one operation.
         service: Service,
         /// The key, if the service protects keys.
         key: Option<Handle>,
     },
-    /// Lists the quorum tokens: [`Response::QuorumTokens`](crate::Response::QuorumTokens).
+    /// Returns the stored quorum tokens as [`Response::QuorumTokens`].
     ListQuorumTokens,
-    /// Deletes the user's own quorum tokens. An officer can delete all.
+    /// Deletes the current user's quorum tokens, or those of all users.
     DeleteQuorumTokens {
-        /// True if to delete all.
+        /// Whether to delete the tokens of all users, which requires an officer.
         all: bool,
     },
-    /// The quorum settings: [`Response::QuorumSettings`](crate::Response::QuorumSettings). Needs no login.
+    /// Returns [`Response::QuorumSettings`]. This request needs no login.
     QuorumSettings,
-    /// Sets the number of approvals that a service needs. Only an officer can do that; the service `quorum` protects it.
+    /// Sets the number of approvals that a service needs. Requires an officer, and is subject to the quorum
+    /// of the `quorum` service.
     SetQuorumValue {
-        /// `user`, `quorum` or `cluster`.
+        /// The service to change: `user`, `quorum` or `cluster`.
         service: Service,
-        /// 1 to 8.
+        /// The number of approvals, from 1 to 8.
         value: u8,
     },
-    /// Sets the lifetimes of quorum tokens, in seconds. Only an officer can do that.
+    /// Sets the lifetimes of quorum tokens, in seconds. Requires an officer.
     SetQuorumTimeouts {
         /// The time for approving a token.
         generated: Option<u32>,
         /// The time for using an approved token.
         approved: Option<u32>,
     },
-    /// Shares a key with another crypto user, or ends that. Only the owner can do that.
+    /// Shares a key with another crypto user, or stops sharing it. Requires the key's owner.
     Share {
-        /// The key.
+        /// The key to share or unshare.
         handle: Handle,
-        /// The crypto user.
+        /// The crypto user who gains or loses access.
         user: UserName,
-        /// True if the user may use the key.
+        /// Whether `user` may use the key afterward.
         shared: bool,
     },
-    /// An object's owner and terms: [`Response::Ownership`](crate::Response::Ownership).
+    /// Returns an object's owner and ACL as [`Response::Ownership`].
     Ownership {
-        /// The object.
+        /// The object to describe.
         handle: Handle,
     },
-    /// Converts a session object into a token object: [`Response::Object`](crate::Response::Object).
+    /// Converts a session object into a token object, and returns [`Response::Object`].
     Persist {
         /// The session object.
         handle: Handle,
     },
-    /// Copies a user and the policies to the nodes that missed their changes. Only an officer can do that.
+    /// Copies a user and the policies to the nodes that missed their changes. Requires an officer.
     ReplicateUser {
         /// The user's role.
         role: Role,
         /// The user's name.
         user: UserName,
     },
-    /// The trust anchors for clients' certificates: [`Response::TrustAnchors`](crate::Response::TrustAnchors). Needs
-    /// no login.
+    /// Returns the trust anchors for client certificates as [`Response::TrustAnchors`].
+    /// This request needs no login.
     TrustAnchors,
-    /// Registers a trust anchor: [`Response::TrustAnchors`](crate::Response::TrustAnchors) with this one. Only an
-    /// officer can do that; the service `cluster` protects it and the other changes of clients' certificates.
+    /// Registers a trust anchor, and returns the new anchor as [`Response::TrustAnchors`].
+    ///
+    /// Requires an officer. Like the other changes to client certificate settings, it's subject to the quorum
+    /// of the `cluster` service.
     RegisterTrustAnchor {
-        /// In DER.
+        /// The CA's certificate, in DER.
         certificate: Blob,
     },
     /// Deregisters a trust anchor.
     DeregisterTrustAnchor {
-        /// Its number.
+        /// The anchor's number, from [`TrustAnchorInfo`](crate::TrustAnchorInfo).
         reference: u32,
     },
-    /// The setting that decides whether clients need a certificate:
-    /// [`Response::MtlsEnforcement`](crate::Response::MtlsEnforcement). Needs a login.
+    /// Returns whether clients need a certificate, as [`Response::MtlsEnforcement`]. Requires a login.
     MtlsEnforcement,
-    /// Sets whether clients need a certificate. Only the officer `admin` can do that.
+    /// Sets whether clients need a certificate. Requires the officer `admin`.
     SetMtlsEnforcement {
         /// The new setting.
         level: MtlsEnforcement,
     },
-    /// Encrypts a token object for a clone of its cluster: [`Response::Bytes`](crate::Response::Bytes). Its owner and
-    /// officers can do that.
+    /// Encrypts a token object for a clone of this cluster, and returns [`Response::Bytes`]. Requires the
+    /// object's owner or an officer.
     ExtractMasked {
-        /// The object.
+        /// The object to extract.
         handle: Handle,
         /// The serial number of the clone.
         to: String,
     },
-    /// Inserts an object from a clone of the cluster: [`Response::Object`](crate::Response::Object). Its owner and
-    /// officers can do that.
+    /// Inserts an object from a clone of this cluster, and returns [`Response::Object`]. Requires the
+    /// object's owner or an officer.
     InsertMasked {
-        /// From [`Request::ExtractMasked`].
+        /// The encrypted object from [`Request::ExtractMasked`].
         masked: Blob,
     },
-    /// Encrypts a user for a clone of its cluster: [`Response::Bytes`](crate::Response::Bytes). Only an officer can do that.
+    /// Encrypts a user for a clone of this cluster, and returns [`Response::Bytes`]. Requires an officer.
     ExtractMaskedUser {
         /// The user's role.
         role: Role,
@@ -398,22 +409,23 @@ pub enum Request {
         /// The serial number of the clone.
         to: String,
     },
-    /// Inserts a user from a clone of the cluster. Only an officer can do that; the service `user` protects it.
+    /// Inserts a user from a clone of this cluster. Requires an officer, and is subject to the quorum of the
+    /// `user` service.
     InsertMaskedUser {
         /// The user's role.
         role: Role,
         /// The user's name.
         user: UserName,
-        /// From [`Request::ExtractMaskedUser`].
+        /// The encrypted user from [`Request::ExtractMaskedUser`].
         masked: Blob,
     },
-    /// Changes a user's password as [`Request::ChangePassword`] does, and removes their second factor and approval
-    /// key in the same change, so that one approval is enough.
+    /// Changes a user's password like [`Request::ChangePassword`], and removes the user's second factor and
+    /// approval key. Both happen in one change, so that a single approval is enough.
     ChangePasswordAndDeregister(Login),
-    /// Generates a quorum token as [`Request::QuorumToken`] does, which outlasts the login. Any process of
-    /// the same user can use it.
+    /// Like [`Request::QuorumToken`], but the token outlives the login. Any process of the same user can use
+    /// the token.
     DetachedQuorumToken {
-        /// The service whose operation it allows.
+        /// The service in which the token allows one operation.
         service: Service,
         /// The key, if the service protects keys.
         key: Option<Handle>,
@@ -421,46 +433,46 @@ pub enum Request {
     /// Does nothing. The client only needs the revision in the reply, to check its caches. Injected faults
     /// don't apply to this request.
     Ping,
-    /// The other users' objects that [`Request::Find`] hides from a crypto user, because the user has an
-    /// object with the same label or ID: [`Response::Found`](crate::Response::Found).
+    /// Returns, as [`Response::Found`], the objects of other users that [`Request::Find`] hides because the
+    /// current crypto user has an object with the same label or ID.
     FindNamesakes {
-        /// The attributes.
+        /// The attributes that an object must have.
         template: Attributes,
-        /// Only objects with higher handles than this one.
+        /// The pagination cursor: only objects with a higher handle are returned.
         after: Option<Handle>,
-        /// The most objects in the response.
+        /// The maximum number of objects in the response.
         limit: u32,
     },
     /// Adds a call to the daemon's list of failed calls. Injected faults don't apply to this request.
     ReportFailure(Box<FailureReport>),
-    /// Asks when a fault plan last removed the token:
-    /// [`Response::LastRemoval`](crate::Response::LastRemoval). After a later removal, the daemon refuses the
-    /// requests of the client's sessions until the client has asked again. Injected faults don't apply to
-    /// this request.
+    /// Returns the time at which a fault plan last removed the token, as [`Response::LastRemoval`].
+    ///
+    /// After any later removal, the daemon rejects the requests of the client's sessions until the client has
+    /// sent this request again. Injected faults don't apply to this request.
     LastRemoval,
 }
 
-/// A key, a mechanism, and data.
+/// The inputs of a cryptographic operation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Operation {
-    /// The key.
+    /// The key to use.
     pub key: Handle,
-    /// The mechanism.
+    /// The mechanism, with its parameters.
     pub mechanism: Mechanism,
-    /// The data.
+    /// The data to sign, verify, encrypt or decrypt.
     pub data: Blob,
 }
 
 /// The kinds of multi-part operation that run on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StreamKind {
-    /// `C_EncryptUpdate`.
+    /// Multi-part encryption (`C_EncryptUpdate`).
     Encrypt,
-    /// `C_DecryptUpdate`.
+    /// Multi-part decryption (`C_DecryptUpdate`).
     Decrypt,
-    /// `C_SignUpdate`.
+    /// Multi-part signing (`C_SignUpdate`).
     Sign,
-    /// `C_VerifyUpdate`.
+    /// Multi-part verification (`C_VerifyUpdate`).
     Verify,
 }
 
@@ -471,7 +483,8 @@ mod tests {
     use super::*;
     use crate::{Approval, Envelope, Extras, Signature, SignedChallenge, decode, encode};
 
-    /// An element may take 2 bytes in a message and 50 in memory. Without a bound, a client could fill the node's memory.
+    /// An element may take 2 bytes in a message and 50 in memory. Without a bound, a client could fill the
+    /// node's memory.
     #[test]
     fn lists_in_messages_are_bounded() {
         let decodes = |extras: Extras, request: Request| {

@@ -6,29 +6,29 @@ use strongroom_model::{Algorithm, AttributeType, Attributes, Mechanism, Mechanis
 
 use crate::{Extras, Operation, Request};
 
-/// The most bytes that a request in a batch may send or receive.
+/// The maximum number of payload bytes that a batched request may send or receive.
 const MAX_BATCHED_LEN: usize = 4 * 1024;
 
-/// The properties of a request.
+/// The properties that determine how a request is routed, batched, timed and retried.
 #[derive(Clone, Copy, Debug)]
 pub struct Properties<'a> {
-    /// Carrying the request out twice changes no more than carrying it out once.
+    /// Whether executing the request twice has the same effect as executing it once.
     pub idempotent: bool,
     /// The state that the request may leave on its node until the session ends.
     pub session_state: SessionState<'a>,
     batching: Batching<'a>,
-    /// The work that takes the node's time.
+    /// The kind of work that dominates the request's duration.
     pub work: Work,
-    /// The mechanism that the work depends on.
+    /// The request's mechanism, which also affects its duration.
     pub mechanism: Option<MechanismType>,
-    /// The error for the caller if the node with the object or the operation no longer exists.
+    /// The code to return if the node that held the request's session object or operation is gone.
     pub node_gone: ReturnCode,
 }
 
-/// State on one node that ends with the session.
+/// The state that a request may leave on its node until the session is closed.
 #[derive(Clone, Copy, Debug)]
 pub enum SessionState<'a> {
-    /// None.
+    /// The request leaves no state.
     Nothing,
     /// The object that this template describes, unless it's a token object.
     Object(&'a Attributes),
@@ -40,7 +40,7 @@ pub enum SessionState<'a> {
     Operation,
 }
 
-/// Work that takes a node about the same time, if the mechanism is the same.
+/// A class of requests that take a node about the same time for the same mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
     /// Reading or changing a few records.
@@ -53,7 +53,7 @@ pub enum Work {
     Encrypt = 3,
     /// Decrypting.
     Decrypt = 4,
-    /// The first part of a multi-part operation.
+    /// Processing the first part of a multi-part operation.
     FirstPart = 5,
     /// Generating a secret key or domain parameters.
     GenerateKey = 6,
@@ -71,19 +71,20 @@ pub enum Work {
     Encapsulate = 12,
 }
 
-/// The condition for sending a request in a batch, whose other requests then wait for it.
+/// The condition under which a request may join a batch. A slow request would delay the rest of its batch.
 #[derive(Clone, Copy, Debug)]
 enum Batching<'a> {
     Never,
-    /// If it has at most [`MAX_BATCHED_LEN`] bytes; this is their number.
+    /// Allowed if this number of payload bytes is at most [`MAX_BATCHED_LEN`].
     IfSmall(usize),
-    /// If the operation is quick, too.
+    /// Allowed if the operation is quick, and this number of additional bytes is at most [`MAX_BATCHED_LEN`].
     IfQuick(&'a Operation, usize),
 }
 
 impl Request {
     /// Returns the properties of the request.
     #[rustfmt::skip]
+    #[expect(clippy::too_many_lines, reason = "a table with one row for each kind of request")]
     pub fn properties(&self) -> Properties<'_> {
         use Batching::{IfQuick, IfSmall, Never};
         use SessionState::{DerivedKeys, KeyPair, Nothing, Object};
@@ -93,9 +94,8 @@ impl Request {
         const OBJECT: ReturnCode = ReturnCode::OBJECT_HANDLE_INVALID;
         const KEY: ReturnCode = ReturnCode::KEY_HANDLE_INVALID;
 
+        // Each row has these six columns. `node_gone` is the error if the request's node no longer exists.
         let (idempotent, session_state, batching, work, mechanism, node_gone) = match self {
-            // kind                                  idempotent, session state, batching, work, mechanism, error if
-            // the node is gone
             Self::Info                               => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Ping                               => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Mechanisms                         => (YES, Nothing, Never, Work::Records, None, DEVICE),
@@ -105,7 +105,7 @@ impl Request {
             Self::Renew                              => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::CloseSession                       => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::Confirm { .. }                     => (NO, Nothing, Never, Work::Password, None, DEVICE),
-            // The daemon counts them.
+            // The next three requests aren't idempotent, because the daemon counts each one.
             Self::Announce(_)                        => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::Record(_)                          => (NO, Nothing, Never, Work::Records, None, DEVICE),
             Self::ReportFailure(_)                   => (NO, Nothing, Never, Work::Records, None, DEVICE),
@@ -176,37 +176,44 @@ impl Request {
             Self::MtlsEnforcement                    => (YES, Nothing, Never, Work::Records, None, DEVICE),
             Self::SetMtlsEnforcement { .. }          => (NO, Nothing, Never, Work::Records, None, DEVICE),
         };
+
         let mechanism = mechanism.map(|mechanism| mechanism.kind);
         Properties { idempotent, session_state, batching, work, mechanism, node_gone }
     }
 
-    /// Reports whether a client may repeat the request on another node when the answer was lost.
+    /// Returns whether a client may retry the request on another node after the response was lost.
     pub fn is_idempotent(&self) -> bool {
         self.properties().idempotent
     }
 
-    /// Reports whether the request may leave an object or a multi-part operation on its node until the session ends.
+    /// Returns whether the request may leave an object or a multi-part operation on its node until the
+    /// session is closed.
     pub fn leaves_session_state(&self) -> bool {
         !matches!(self.properties().session_state, SessionState::Nothing)
     }
 
-    /// Reports whether the request creates an object that exists on one node only. A copy counts as one unless its
-    /// template says otherwise. The copy of a token object isn't one, but treating it so does no harm.
+    /// Returns whether the request creates a session object, which exists on only one node.
+    ///
+    /// A copy counts as a session object unless its template sets `CKA_TOKEN`. That is inexact for the copy
+    /// of a token object, but does no harm.
     pub fn makes_session_object(&self) -> bool {
-        let session = |template: &Attributes| template.bool(AttributeType::TOKEN) != Some(true);
         match self.properties().session_state {
             SessionState::Nothing | SessionState::Operation => false,
-            SessionState::Object(template) => session(template),
-            SessionState::KeyPair(public, private) => session(public) || session(private),
-            SessionState::DerivedKeys(template, mechanism) => {
-                session(template)
-                    || matches!(&mechanism.params, Params::Kbkdf(params) if params.further.iter().any(session))
+            SessionState::Object(template) => is_session_template(template),
+            SessionState::KeyPair(public, private) => {
+                is_session_template(public) || is_session_template(private)
             }
+            SessionState::DerivedKeys(template, mechanism) => match &mechanism.params {
+                Params::Kbkdf(params) => {
+                    is_session_template(template) || params.further.iter().any(is_session_template)
+                }
+                _ => is_session_template(template),
+            },
         }
     }
 
-    /// Reports whether other requests may wait for this one on the same connection. It then takes at most a millisecond of a
-    /// node's time, is idempotent, and leaves nothing on the node.
+    /// Returns whether the request may share a batch with other requests. A batchable request takes at most a
+    /// millisecond of the node's time, is idempotent, and leaves no state on the node.
     pub fn may_be_batched(&self) -> bool {
         match self.properties().batching {
             Batching::Never => false,
@@ -215,7 +222,8 @@ impl Request {
         }
     }
 
-    /// Returns whether the request is sent beside an application's call, whose result doesn't depend on it.
+    /// Returns whether the request is only bookkeeping, so that its result doesn't affect the
+    /// application's call.
     #[inline]
     pub fn is_beside_call(&self, extras: Option<&Extras>) -> bool {
         matches!(self, Self::Ping | Self::Record(_) | Self::ReportFailure(_) | Self::LastRemoval)
@@ -224,8 +232,8 @@ impl Request {
 }
 
 impl Work {
-    /// Returns how many times `call_timeout_ms` a node may take. Nobody can predict how long it takes to find primes and
-    /// domain parameters, and some derivations are slow on purpose.
+    /// Returns the factor by which `call_timeout_ms` is multiplied for this kind of work. The time to find
+    /// primes and domain parameters is unpredictable, and some derivations are slow on purpose.
     pub const fn time_limit_factor(self) -> u32 {
         match self {
             Self::GenerateKey | Self::GenerateKeyPair | Self::Derive => 10,
@@ -244,29 +252,36 @@ impl Work {
 }
 
 impl Operation {
-    /// Reports whether the operation works on little data with a fast algorithm. RSA isn't fast. ECDSA with the
-    /// largest curves isn't either, but callers who sign with those expect to wait.
+    /// Returns whether the operation applies a fast algorithm to a small amount of data.
+    ///
+    /// RSA doesn't count as fast. ECDSA does, even though it's slow on the largest curves, because callers
+    /// who choose those curves expect to wait.
     fn is_quick(&self) -> bool {
-        let more = match &self.mechanism.params {
+        let params_len = match &self.mechanism.params {
             Params::Gcm { iv, aad, .. } => iv.len() + aad.len(),
             _ => 0,
         };
-        let algorithm = self.mechanism.kind.spec().map(|spec| spec.algorithm);
-        self.data.len() + more <= MAX_BATCHED_LEN
-            && matches!(
-                algorithm,
-                Some(
-                    Algorithm::Ecdsa
-                        | Algorithm::Hmac
-                        | Algorithm::AesEcb
-                        | Algorithm::AesCbc
-                        | Algorithm::AesCbcPad
-                        | Algorithm::AesCtr
-                        | Algorithm::AesGcm
-                        | Algorithm::AesCmac
-                )
-            )
+        if self.data.len() + params_len > MAX_BATCHED_LEN {
+            return false;
+        }
+
+        let Some(spec) = self.mechanism.kind.spec() else { return false };
+        matches!(
+            spec.algorithm,
+            Algorithm::Ecdsa
+                | Algorithm::Hmac
+                | Algorithm::AesEcb
+                | Algorithm::AesCbc
+                | Algorithm::AesCbcPad
+                | Algorithm::AesCtr
+                | Algorithm::AesGcm
+                | Algorithm::AesCmac
+        )
     }
+}
+
+fn is_session_template(template: &Attributes) -> bool {
+    template.bool(AttributeType::TOKEN) != Some(true)
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Takes the content out of a [`Response`] whose kind the request determines.
+//! Accessors that unwrap the variant of [`Response`] that a caller expects for its request.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use crate::{
     Response, Ticket, TrustAnchorInfo, UserInfo,
 };
 
-/// A node's response doesn't match the request. The node may have another version.
+/// The error for a response that doesn't match its request, for example because the node has another version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnexpectedResponse;
 
@@ -27,9 +27,10 @@ impl From<UnexpectedResponse> for Error {
     }
 }
 
+/// Defines one accessor for each row of the form `name -> Type: pattern => content;`.
 macro_rules! accessors {
     ($($(#[$doc:meta])* $name:ident -> $type:ty: $pattern:pat => $content:expr;)*) => {
-        /// Each of these methods fails if the response is of another kind.
+        /// Each accessor fails with [`UnexpectedResponse`] if the response is a different variant.
         impl Response {$(
             $(#[$doc])*
             #[inline]
@@ -45,7 +46,7 @@ accessors! {
     into_done -> (): Self::Done => ();
     /// Returns a signature, a ciphertext, a plaintext, a wrapped key or random bytes.
     into_bytes -> Blob: Self::Bytes(bytes) => bytes;
-    /// Returns the object that the request created, changed or asked for.
+    /// Returns the object that the request created, changed or looked up.
     into_object -> ObjectInfo: Self::Object(object) => object;
     /// Returns the public and the private key of a new pair.
     into_pair -> (ObjectInfo, ObjectInfo): Self::Pair { public, private } => (public, private);
@@ -53,17 +54,17 @@ accessors! {
     into_encapsulated -> (ObjectInfo, Blob): Self::Encapsulated { object, ciphertext } => (object, ciphertext);
     /// Returns the result of a search.
     into_found -> Found: Self::Found(found) => found;
-    /// Returns the requested attributes, in their order.
+    /// Returns the requested attributes, in the order of the request.
     into_attributes -> Vec<AttributeResult>: Self::Answers(attributes) => attributes;
     /// Returns a size in bytes.
     into_size -> u64: Self::Size(size) => size;
-    /// Returns the number of a new multi-part operation, and the output for its first part.
+    /// Returns the ID of a new multi-part operation, and the output for its first part.
     into_stream -> (u64, Blob): Self::Streaming { stream, output } => (stream, output);
     /// Returns the ticket of a login.
     into_ticket -> Ticket: Self::Ticket(ticket) => ticket;
     /// Returns the mechanisms of the cluster.
     into_mechanisms -> Vec<MechanismEntry>: Self::Mechanisms(mechanisms) => mechanisms;
-    /// Returns trust anchors for the certificates of clients.
+    /// Returns the trust anchors for client certificates.
     into_trust_anchors -> Vec<TrustAnchorInfo>: Self::TrustAnchors(anchors) => anchors;
     /// Returns whether the cluster requires client certificates.
     into_mtls_enforcement -> MtlsEnforcement: Self::MtlsEnforcement(level) => level;
@@ -78,7 +79,7 @@ accessors! {
 }
 
 impl Response {
-    /// Returns the description of the cluster.
+    /// Returns the description of the cluster, with the full set of quirks if the node sent their names.
     pub fn into_cluster(self) -> Result<ClusterInfo, UnexpectedResponse> {
         match self {
             Self::Cluster(cluster) => Ok(cluster),

@@ -1,8 +1,10 @@
-//! The handshake with the daemon of a token in SoftHSM's place, which precedes each connection to its nodes.
+//! The handshake with a token's daemon in SoftHSM mode, which precedes each connection to the token's nodes.
 //!
-//! The daemon sends a [`Greeting`], the client a [`Request`], and the daemon an [`Answer`]. A daemon that is
-//! ending closes the connection instead. These messages never change, because `strongroom softhsm on` copies
-//! the module, which then outlives upgrades of the command.
+//! The daemon sends a [`Greeting`], the client sends a [`Request`], and the daemon finishes with an
+//! [`Answer`]. A daemon that is shutting down closes the connection instead.
+//!
+//! The encoding of these messages never changes. `strongroom softhsm on` installs a copy of the module, and
+//! that copy must keep working after the command has been upgraded.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::PathBuf;
@@ -14,64 +16,65 @@ use strongroom_model::{Blob, Role, wipe};
 
 use crate::{Frames, Stream, decode, encode};
 
-/// The socket of the handshake, in the daemon's home directory.
+/// The path of the handshake's socket, relative to the daemon's home directory.
 pub const SOCKET: &str = "s/gate.sock";
 /// The name of the token's cluster.
 pub const CLUSTER: &str = "token";
-/// The number of its nodes.
+/// The number of nodes in the token's cluster.
 pub const NODES: u16 = 2;
-/// What a new daemon reports to the process that has started it, unless it fails.
+/// The line that a new daemon sends to the process that started it, if the start succeeded.
 pub const READY: &str = "ready";
-/// The variable with [`Run::folder`].
+/// The environment variable that contains [`Run::folder`].
 pub const RUN_VARIABLE: &str = "STRONGROOM_SOFTHSM_RUN";
-/// How the name of that folder begins. It's in the run's home directory.
+/// The prefix of the name of [`Run::folder`], which is a subdirectory of the run's home directory.
 pub const RUN_FOLDER_PREFIX: &str = "softhsm-";
-/// The variable with [`Run::exploration`].
+/// The environment variable that contains [`Run::exploration`].
 pub const EXPLORE_VARIABLE: &str = "STRONGROOM_EXPLORE";
 
-/// The longest message, in bytes.
+/// The maximum length of a handshake message, in bytes.
 const MAX_MESSAGE: usize = 32 * 1024;
 
 /// The daemon's first message.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Greeting {
-    /// Shows that the daemon's user can read the token.
+    /// The proof that the daemon's OS user can read the token.
     pub proof: [u8; 32],
 }
 
-/// What a client wants.
+/// The client's request for access to the token's nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Request {
-    /// Shows that the client's user can read the token.
+    /// The proof that the client's OS user can read the token.
     pub proof: [u8; 32],
-    /// The `run` or `explore` that the client belongs to.
+    /// The `strongroom run` or `strongroom explore` under which the client runs, if any.
     pub run: Option<Run>,
-    /// The PIN of the client's login to a token that SoftHSM wrote, which a new daemon must decrypt.
+    /// The role and PIN of the client's login, for a token that SoftHSM wrote. A newly started daemon needs
+    /// the PIN to decrypt such a token.
     pub pin: Option<(Role, Blob)>,
 }
 
-/// A `strongroom run`, or one run of `strongroom explore`.
+/// An invocation of `strongroom run`, or a single run within `strongroom explore`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Run {
-    /// The folder with its settings.
+    /// The directory with the run's settings.
     pub folder: PathBuf,
-    /// The folder in which `explore` numbers clusters.
+    /// The directory in which `strongroom explore` assigns numbers to clusters.
     pub exploration: Option<PathBuf>,
 }
 
-/// The permission to connect to the nodes.
+/// The daemon's permission for the client to connect to the nodes.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Admission {
     /// A `client.toml` whose first cluster has the options for this token, such as a twin.
     pub client_config: Option<PathBuf>,
-    /// What the user must be told.
+    /// A warning that the client must print for the user.
     pub warning: Option<String>,
 }
 
-/// The daemon's last message. An error is one line for the user.
+/// The daemon's last message of the handshake. An error is a single line for the user.
 pub type Answer = Result<Admission, String>;
 
-/// Sends a message.
+/// Sends a handshake message, and wipes its encoding because it may contain a PIN.
 pub fn send(stream: &mut Stream, message: &impl Serialize) -> io::Result<()> {
     let mut frame = Vec::new();
     let sent = encode(message, &mut frame).and_then(|()| stream.write_all(&frame));
@@ -79,7 +82,7 @@ pub fn send(stream: &mut Stream, message: &impl Serialize) -> io::Result<()> {
     sent
 }
 
-/// Receives a message within a time. Returns `None` if the peer has closed the connection.
+/// Receives a handshake message within `timeout`. Returns `None` if the peer has closed the connection.
 pub fn receive<T: DeserializeOwned>(stream: &mut Stream, timeout: Duration) -> io::Result<Option<T>> {
     let mut reader = DeadlineReader { stream, deadline: Instant::now() + timeout };
     match Frames::new().next(&mut reader, MAX_MESSAGE) {
@@ -88,7 +91,7 @@ pub fn receive<T: DeserializeOwned>(stream: &mut Stream, timeout: Duration) -> i
     }
 }
 
-/// A reader whose deadline neither signals nor a slow sender can move.
+/// A reader with a fixed deadline, which neither signals nor a slow sender can extend.
 struct DeadlineReader<'a> {
     stream: &'a mut Stream,
     deadline: Instant,
@@ -97,8 +100,10 @@ struct DeadlineReader<'a> {
 impl Read for DeadlineReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            let left = self.deadline.checked_duration_since(Instant::now()).ok_or(ErrorKind::TimedOut)?;
-            self.stream.set_read_timeout(Some(left))?;
+            let remaining =
+                self.deadline.checked_duration_since(Instant::now()).ok_or(ErrorKind::TimedOut)?;
+            self.stream.set_read_timeout(Some(remaining))?;
+
             match self.stream.read(buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 read => return read,

@@ -1,42 +1,56 @@
-//! A file through which a daemon tells all local clients at once that it wants to know about their calls.
+//! The layout of the watch page: a memory-mapped file through which a daemon signals to all local clients
+//! that it has a fault plan or is recording calls.
 //!
-//! Clients look at it before each call of a PKCS#11 function, so it's memory that they share, not a message.
+//! Clients check the page before every PKCS#11 call, which is why it's shared memory and not a message. The
+//! page is an array of 32-bit words.
 
 use std::ops::Range;
 
-/// The name of the file, beside the sockets of the nodes.
+/// The name of the watch page's file, in the directory of the nodes' sockets.
 pub const WATCH_FILE: &str = "watch";
 
-/// The index of the word with the flags below, and from [`NEXT_PLAN`] on the number of plans so far.
+/// The index of the word with the flags, such as [`HAS_PLAN`]. The bits from [`NEXT_PLAN`] upward count the
+/// fault plans that have been installed.
 pub const FLAGS_WORD: usize = 0;
 /// The index of the word that counts the removals of tokens. When it changes, modules send
-/// [`Request::LastRemoval`](crate::Request::LastRemoval). The count continues after the daemon's restart.
+/// [`Request::LastRemoval`](crate::Request::LastRemoval). The count survives a restart of the daemon.
 pub const REMOVALS_WORD: usize = 1;
-/// The indexes of the words that list functions, if [`LISTS_FUNCTIONS`] is set. See [`function_bit`].
+/// The indexes of the words that form a bitmap of the functions affected by fault plans. The bitmap is valid
+/// only if [`LISTS_FUNCTIONS`] is set. [`function_bit`] returns a function's position.
 pub const FUNCTION_WORDS: Range<usize> = 2..66;
 
-/// A cluster of the daemon has a fault plan: clients announce calls ([`Request::Announce`](crate::Request::Announce)).
+/// The flag for a daemon in which some cluster has a fault plan. Clients must then send
+/// [`Request::Announce`](crate::Request::Announce) before each call.
 pub const HAS_PLAN: u32 = 1;
-/// Calls are recorded: clients report them ([`Request::Record`](crate::Request::Record)).
+/// The flag for a daemon that is recording calls. Clients must then send
+/// [`Request::Record`](crate::Request::Record) after each call.
 pub const IS_RECORDED: u32 = 2;
-/// Always set. Modules from before protocol 18 report the calls that they refuse only if they see this flag
-/// ([`CallRecord::refusal`](crate::CallRecord::refusal)).
+/// A flag that is always set. Modules older than protocol 18 report the calls that they reject only if they
+/// see this flag ([`CallRecord::refusal`](crate::CallRecord::refusal)).
 pub const ACCEPTS_REFUSALS: u32 = 4;
-/// The plans affect only the functions in [`FUNCTION_WORDS`], so clients needn't announce other calls.
+/// The flag for fault plans that affect only the functions in [`FUNCTION_WORDS`]. Clients can then skip the
+/// notification for all other functions.
 pub const LISTS_FUNCTIONS: u32 = 8;
 
-/// Added to the flags with each plan, so that clients notice a new one.
+/// The increment that the daemon adds to the flags word for each new fault plan, so that clients notice it.
 pub const NEXT_PLAN: u32 = 1 << 8;
 
-/// Returns the index of the word that lists a function, and the mask of the function's bit.
+/// Returns the position of a function in the bitmap, as the index of a word and a bit mask.
 ///
-/// The position comes from the FNV-1a hash of the name, so that all versions of module and daemon agree on
-/// it. If two names had the same bit, clients would only announce more calls than necessary.
+/// The position comes from the FNV-1a hash of the function's name, so that all versions of the module and the
+/// daemon agree on it. A collision is harmless: clients would only send more notifications than necessary.
 pub fn function_bit(name: &str) -> (usize, u32) {
-    let hash =
-        name.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    let hash = fnv1a(name);
     let word = (hash / u32::BITS) as usize % FUNCTION_WORDS.len();
     (FUNCTION_WORDS.start + word, 1 << (hash % u32::BITS))
+}
+
+/// Computes the 32-bit FNV-1a hash of a string.
+fn fnv1a(text: &str) -> u32 {
+    const OFFSET_BASIS: u32 = 0x811c_9dc5;
+    const PRIME: u32 = 0x0100_0193;
+
+    text.bytes().fold(OFFSET_BASIS, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(PRIME))
 }
 
 #[cfg(test)]

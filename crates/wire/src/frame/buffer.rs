@@ -1,4 +1,4 @@
-//! The memory of a buffer.
+//! The storage behind the frame reader's buffer.
 
 use std::io;
 use std::ops::{Deref, DerefMut};
@@ -6,37 +6,39 @@ use std::ops::{Deref, DerefMut};
 use memmap2::MmapMut;
 use strongroom_model::wipe;
 
-/// A buffer of at least this many bytes is mapped separately.
-const LONG: usize = 256 * 1024;
+/// The size in bytes from which a buffer gets its own memory mapping.
+const MIN_MAPPED_LEN: usize = 256 * 1024;
 
-/// Bytes that are zero at first. A long buffer is mapped separately, so it takes memory only where something was
-/// written, and the operating system gets it back at once. An allocator with many threads would keep much of it.
+/// A zero-initialized byte buffer.
+///
+/// A large buffer is an anonymous mapping. It consumes memory only for pages that have been written, and
+/// dropping it returns those pages to the operating system immediately. In a process with many threads, the
+/// allocator would retain much of that memory.
 pub(super) enum Buffer {
-    Short(Vec<u8>),
-    Long(MmapMut),
+    Heap(Vec<u8>),
+    Mapped(MmapMut),
 }
 
 impl Buffer {
-    /// Creates a buffer of any length.
+    /// Creates a buffer on the heap or in its own mapping, depending on `len`.
     ///
     /// # Errors
     ///
-    /// Those of `mmap(2)`, such as `OutOfMemory`.
+    /// Returns the errors of `mmap(2)`, such as `OutOfMemory`.
     pub(super) fn zeroed(len: usize) -> io::Result<Self> {
-        if len < LONG { Ok(Self::short(len)) } else { MmapMut::map_anon(len).map(Self::Long) }
+        if len < MIN_MAPPED_LEN { Ok(Self::on_heap(len)) } else { MmapMut::map_anon(len).map(Self::Mapped) }
     }
 
-    /// Creates a short buffer.
-    pub(super) fn short(len: usize) -> Self {
-        Self::Short(vec![0; len])
+    pub(super) fn on_heap(len: usize) -> Self {
+        Self::Heap(vec![0; len])
     }
 
-    /// Wipes the buffer. Only the bytes before `touched` were written. In a long buffer the others take no memory,
-    /// and wiping them would allocate it.
+    /// Wipes the buffer, of which only the first `touched` bytes have ever been written. The rest of a mapped
+    /// buffer is skipped, because wiping it would allocate its pages.
     pub(super) fn wipe(&mut self, touched: usize) {
         match self {
-            Self::Short(bytes) => wipe(bytes),
-            Self::Long(bytes) => wipe(&mut bytes[..touched]),
+            Self::Heap(bytes) => wipe(bytes),
+            Self::Mapped(bytes) => wipe(&mut bytes[..touched]),
         }
     }
 }
@@ -46,8 +48,8 @@ impl Deref for Buffer {
 
     fn deref(&self) -> &[u8] {
         match self {
-            Self::Short(bytes) => bytes,
-            Self::Long(bytes) => bytes,
+            Self::Heap(bytes) => bytes,
+            Self::Mapped(bytes) => bytes,
         }
     }
 }
@@ -55,14 +57,14 @@ impl Deref for Buffer {
 impl DerefMut for Buffer {
     fn deref_mut(&mut self) -> &mut [u8] {
         match self {
-            Self::Short(bytes) => bytes,
-            Self::Long(bytes) => bytes,
+            Self::Heap(bytes) => bytes,
+            Self::Mapped(bytes) => bytes,
         }
     }
 }
 
 impl Default for Buffer {
     fn default() -> Self {
-        Self::short(0)
+        Self::on_heap(0)
     }
 }

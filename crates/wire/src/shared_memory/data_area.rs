@@ -1,10 +1,11 @@
-//! The data area: a part of the shared memory for the long data at the end of a message.
+//! The data area: the part of the shared memory that carries the long payload at the end of a message.
 //!
-//! The frame of such a message has an empty blob in place of the data, so neither end copies the data into a frame or
-//! out of one. The node answers in the same area, whose cache lines its core already has. The ends can't collide: the
-//! client sends such a request by itself, and the node uses the area only to answer one.
+//! The message's frame has an empty blob in place of the payload, so neither side copies the payload into or
+//! out of a frame. The node writes the reply's payload to the same area, because those cache lines are
+//! already on its core. The two sides can't collide: the client never batches a request with a long payload,
+//! and the node writes to the area only in reply to such a request.
 //!
-//! The area takes memory once it's used, so the node tells each client how much of it the client may use.
+//! Pages of the area consume memory once they are touched, so the node limits how much each client may use.
 
 use std::cell::Cell;
 use std::io;
@@ -14,21 +15,24 @@ use strongroom_model::Blob;
 use vm_memory::VolatileSlice;
 
 use super::SharedMemoryChannel;
-use super::memory::{DATA_CAPACITY, REQUESTS, Word};
+use super::memory::{DATA_CAPACITY, Word};
 use crate::Stream;
 
-/// What one end knows about the data area.
+/// One side's private state of the data area.
 #[derive(Debug, Default)]
 pub(super) struct DataArea {
-    /// How many bytes the node allows. The client reads that from the memory.
+    /// The number of bytes that the node allows the client to use. Only the node's side sets this field. The
+    /// client reads the limit from the shared memory.
     allowed: usize,
-    /// The length of the data that came with the last message, until it's taken.
+    /// The length of the payload that came with the last message, until the payload is taken.
     unread: usize,
-    /// The length of the request's data that the node has taken. Its answer overwrites or wipes that.
-    to_answer: usize,
+    /// The length of the request payload that the node has taken but not yet wiped. Writing the reply
+    /// overwrites or wipes those bytes.
+    awaiting_reply: usize,
 }
 
-/// The memory in which a caller wants the data of an answer. That saves a copy if the data comes through the data area.
+/// A caller's output buffer for the payload of a reply. A payload in the data area is moved directly into
+/// this buffer, which saves a copy.
 #[derive(Debug)]
 pub struct Destination<'a> {
     memory: VolatileSlice<'a>,
@@ -36,37 +40,44 @@ pub struct Destination<'a> {
 }
 
 impl<'a> Destination<'a> {
-    /// Wraps the memory.
+    /// Wraps an output buffer that has no content yet.
     pub const fn new(memory: VolatileSlice<'a>) -> Self {
         Self { memory, filled: Cell::new(0) }
     }
 
-    /// Returns the length of the data in it. If that is 0, the answer has its data itself.
+    /// Returns the number of bytes written to the buffer. If it's 0, the payload is in the reply itself.
     pub fn filled(&self) -> usize {
         self.filled.get()
     }
 }
 
 impl SharedMemoryChannel {
-    /// Allows the client to use so many bytes of the data area, up to [`DATA_CAPACITY`]. Only the node calls this.
+    /// Allows the client to use `len` bytes of the data area, up to [`DATA_CAPACITY`].
+    /// Only the node calls this.
     pub fn allow_data(&mut self, len: usize) {
         self.data_area.allowed = len.min(DATA_CAPACITY);
-        self.memory.word(self.outbox, Word::DataRoom).store(self.data_area.allowed as u32, Ordering::Relaxed);
+        self.memory
+            .word(self.outbox, Word::DataLimit)
+            .store(self.data_area.allowed as u32, Ordering::Relaxed);
     }
 
-    /// Returns how many bytes [`Self::write_with_data`] takes now.
+    /// Returns the maximum length of the payload that [`Self::write_with_data`] currently accepts.
     pub fn data_room(&self) -> usize {
-        if self.inbox == REQUESTS {
-            return if self.data_area.to_answer > 0 { self.data_area.allowed } else { 0 };
+        // The node may use the area only to reply to a request that used it.
+        if self.is_node() {
+            return if self.data_area.awaiting_reply > 0 { self.data_area.allowed } else { 0 };
         }
-        (self.memory.word(self.inbox, Word::DataRoom).load(Ordering::Relaxed) as usize).min(DATA_CAPACITY)
+
+        let allowed = self.memory.word(self.inbox, Word::DataLimit).load(Ordering::Relaxed);
+        (allowed as usize).min(DATA_CAPACITY)
     }
 
-    /// Sends a frame, and the data for the empty blob at its end. The data must fit into [`Self::data_room`].
+    /// Sends a frame, and passes the payload for the frame's final empty blob through the data area. The
+    /// payload must not be longer than [`Self::data_room`].
     ///
     /// # Errors
     ///
-    /// As [`Self::write_all`].
+    /// Fails in the same cases as [`Self::write_all`].
     pub fn write_with_data<'s>(
         &mut self,
         socket: impl Fn() -> Option<&'s Stream>,
@@ -76,57 +87,68 @@ impl SharedMemoryChannel {
         self.write(socket, [frame, &[]], data)
     }
 
-    /// Returns the data that came with the last message. The client wipes it in the memory at once, the node when it
-    /// answers. Data that fits into `destination` goes there, and the blob is empty.
+    /// Takes the payload that came with the last message, if there is one.
+    ///
+    /// A payload that fits into `destination` is moved there, and the returned blob is empty. The client
+    /// wipes the data area immediately, and the node wipes it when it replies.
     ///
     /// # Errors
     ///
-    /// None in practice: the length was checked when the message came.
+    /// Doesn't fail in practice, because the payload's length was checked when the message arrived.
     pub fn take_data(&mut self, destination: Option<&Destination<'_>>) -> io::Result<Option<Blob>> {
         let len = std::mem::take(&mut self.data_area.unread);
         if len == 0 {
             return Ok(None);
         }
-        if let Some(destination) = destination.filter(|destination| len <= destination.memory.len()) {
+
+        if let Some(destination) = destination
+            && len <= destination.memory.len()
+        {
             self.memory.move_data(len, destination.memory)?;
             destination.filled.set(len);
             return Ok(Some(Blob::new()));
         }
+
         let data = self.memory.copy_data(len)?;
-        if self.inbox == REQUESTS {
-            self.data_area.to_answer = len.max(self.data_area.to_answer);
+        if self.is_node() {
+            self.data_area.awaiting_reply = len.max(self.data_area.awaiting_reply);
         } else {
             self.memory.wipe_data(0..len)?;
         }
         Ok(Some(data))
     }
 
-    /// Records the length of the data that comes with a message. Returns false if the other end may not send so much.
+    /// Records the length of an incoming message's payload. Returns `false` if the length exceeds the limit.
     pub(super) fn expect_data(&mut self, len: usize) -> bool {
-        let most = self.max_data();
-        self.data_area.unread = if len <= most { len } else { 0 };
-        len <= most
+        let is_allowed = len <= self.max_data();
+        self.data_area.unread = if is_allowed { len } else { 0 };
+        is_allowed
     }
 
-    /// Returns how much of the data area can be in use. The node touches no more, since that would take
-    /// memory.
+    /// Returns how many bytes of the data area can be in use. The node never touches pages beyond the limit
+    /// that it has set, because touching them would allocate memory.
     pub(super) fn max_data(&self) -> usize {
-        if self.inbox == REQUESTS { self.data_area.allowed } else { DATA_CAPACITY }
+        if self.is_node() { self.data_area.allowed } else { DATA_CAPACITY }
     }
 
-    /// Returns how much of the data area the node may wipe. After its answer, the data there is the client's
-    /// to read.
-    pub(super) fn unanswered_data(&self) -> usize {
-        let is_unanswered = self.has_message() || self.data_area.unread > 0 || self.data_area.to_answer > 0;
-        if is_unanswered { self.max_data() } else { 0 }
+    /// Returns how many bytes of the data area the node may wipe. The result is 0 once the node has replied,
+    /// because the client may still have to read the reply's payload.
+    pub(super) fn wipeable_data_len(&self) -> usize {
+        let has_pending_request =
+            self.has_message() || self.data_area.unread > 0 || self.data_area.awaiting_reply > 0;
+        if has_pending_request { self.max_data() } else { 0 }
     }
 
-    /// Writes the data for the next message, which may have none.
+    /// Writes the payload of the next message, which may be empty, and wipes what remains of
+    /// the request's payload.
     pub(super) fn put_data(&mut self, data: &[u8]) -> io::Result<()> {
         if !data.is_empty() {
             self.memory.put_data(data)?;
         }
-        self.memory.wipe_data(data.len()..std::mem::take(&mut self.data_area.to_answer))?;
+
+        let request_len = std::mem::take(&mut self.data_area.awaiting_reply);
+        self.memory.wipe_data(data.len()..request_len)?;
+
         self.memory.word(self.outbox, Word::DataLen).store(data.len() as u32, Ordering::Relaxed);
         Ok(())
     }

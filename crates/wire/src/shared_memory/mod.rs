@@ -1,21 +1,24 @@
-//! Memory that a client and a node on one machine share. Most messages go through it instead of the socket.
+//! A transport through memory that a client and a node on the same machine share. Most messages use the
+//! shared memory instead of the socket.
 //!
-//! The memory has one buffer for each direction. What one end writes at once, requests or answers, is a *message*.
-//! The writer copies it into the buffer, increments [`Word::Posted`], and wakes the reader if it sleeps. The reader
-//! copies the message out, wipes it, and frees the buffer. If a message is longer than [`CAPACITY`], the buffer has
-//! only its length, and the content goes through the socket, which has larger buffers. Long data at the end of a message
-//! can go through a third part of the memory (`data_area.rs`).
+//! The memory has one buffer for each direction. A *message* is whatever one side writes at once, so it can
+//! contain several requests or replies. The writer copies the message into the buffer, increments
+//! [`Word::Posted`], and wakes the reader if necessary. The reader copies the message out, wipes it, and
+//! frees the buffer.
 //!
-//! The client decides how both ends sleep ([`WakePolicy`]), which affects their speed.
+//! A message longer than [`CAPACITY`] goes through the socket, which has larger buffers, and the shared
+//! memory carries only its length. A long payload at the end of a message can go through a third part of the
+//! memory (`data_area.rs`).
 //!
-//! The socket introduces the client, and the connection ends with it. Both ends use it only when they need to, since
-//! the application may have closed the client's. A reader first sleeps on a futex for [`FUTEX_SLEEP`], which is the
-//! cheapest way to be woken. Then it sleeps on the socket, where it notices if the other end has gone. The writer
-//! wakes it there by sending one byte.
+//! The handshake takes place on the socket, and closing the socket ends the connection. Otherwise both sides
+//! avoid the socket, since the application may have closed the client's descriptor. A reader first sleeps on
+//! a futex for [`FUTEX_TIMEOUT`], because a futex has the cheapest wake-up. After that it sleeps on the
+//! socket, where it notices if the peer is gone, and the writer wakes it by sending one byte. The client can
+//! make both sides skip the futex ([`WakePolicy`]), which affects only speed.
 //!
-//! Neither end trusts what the other writes. Each keeps the values that control its own actions in its own memory,
-//! copies data before using it, and waits no longer than for a socket. The memory can't shrink, so reading it can't
-//! fail.
+//! Neither side trusts what the peer writes. Each side keeps its own state in private memory, copies data
+//! before using it, and waits no longer than it would for a socket. The shared memory is sealed against
+//! shrinking, so accessing it can't fault.
 
 mod data_area;
 mod memory;
@@ -34,30 +37,35 @@ use strongroom_os::shared_memory::{seal, sleep_on, wake};
 
 use data_area::DataArea;
 pub use data_area::Destination;
-use memory::{ANSWERS, BufferOffset, Memory, REQUESTS, Word};
+use memory::{BufferOffset, Memory, REPLIES, REQUESTS, Word};
 pub use memory::{CAPACITY, DATA_CAPACITY};
 pub use wake_policy::WakePolicy;
 
 use crate::Stream;
 
-/// A flag in a message's length: the content comes through the socket.
+/// The flag in [`Word::Len`] for a message whose content goes through the socket.
 const BY_SOCKET: u32 = 1 << 31;
-/// How long a reader sleeps on the futex, where it doesn't notice if the other end has gone.
-const FUTEX_SLEEP: Duration = Duration::from_millis(5);
+/// The maximum duration of one sleep on a futex. It's short, because a thread on a futex doesn't notice that
+/// the peer is gone.
+const FUTEX_TIMEOUT: Duration = Duration::from_millis(5);
 
-/// The reader's state, for the writer.
+// The values of `Word::Reader`, from which the writer learns how to wake the reader.
 const AWAKE: u32 = 0;
 const SLEEPS_ON_FUTEX: u32 = 1;
 const SLEEPS_ON_SOCKET: u32 = 2;
 
-/// The result of looking for a message.
+/// The result of checking the inbox for a new message.
 enum Incoming {
     Message,
     Nothing,
+    /// The peer has closed the connection.
     End,
 }
 
-/// One end of the shared memory.
+/// The client's or the node's side of a shared memory connection.
+///
+/// Methods that may need the connection's socket take a `socket` function. The function returns `None` if the
+/// application has closed or replaced the socket's descriptor.
 #[derive(Debug)]
 pub struct SharedMemoryChannel {
     memory: Memory,
@@ -67,40 +75,41 @@ pub struct SharedMemoryChannel {
     received: u32,
     /// The number of sent messages.
     posted: u32,
-    /// The unread part of the last message, in the buffer.
+    /// The part of the current message that is still unread in the inbox.
     unread: Range<usize>,
-    /// The number of unread bytes that come through the socket.
-    by_socket: usize,
+    /// The number of bytes of the current message that are still to be read from the socket.
+    unread_on_socket: usize,
     data_area: DataArea,
     wake_policy: WakePolicy,
-    /// How long the other end may take to read.
+    /// The maximum time that a write waits for the peer to read the previous message.
     write_timeout: Option<Duration>,
-    /// True if the other end has gone.
+    /// Whether the peer has closed the connection.
     closed: bool,
 }
 
 impl SharedMemoryChannel {
-    /// Creates the memory and returns the node's end. The node sends its descriptor to the client.
+    /// Creates the shared memory and returns the node's side. The node then sends
+    /// [`Self::file`] to the client.
     ///
     /// # Errors
     ///
-    /// Those of `memfd_create(2)`, `ftruncate(2)` and `mmap(2)`.
+    /// Returns the errors of `memfd_create(2)`, `ftruncate(2)` and `mmap(2)`.
     pub fn create() -> io::Result<Self> {
-        Ok(Self::at_end(Memory::create()?, REQUESTS, ANSWERS))
+        Ok(Self::new(Memory::create()?, REQUESTS, REPLIES))
     }
 
-    /// Opens the client's end of a node's memory.
+    /// Maps the shared memory that a node has sent, and returns the client's side.
     ///
     /// # Errors
     ///
-    /// Those of `mmap(2)`.
+    /// Returns the errors of `mmap(2)`.
     pub fn open(file: File) -> io::Result<Self> {
         let memory = Memory::open(file)?;
         seal(memory.file());
-        Ok(Self::at_end(memory, ANSWERS, REQUESTS))
+        Ok(Self::new(memory, REPLIES, REQUESTS))
     }
 
-    fn at_end(memory: Memory, inbox: BufferOffset, outbox: BufferOffset) -> Self {
+    fn new(memory: Memory, inbox: BufferOffset, outbox: BufferOffset) -> Self {
         Self {
             memory,
             inbox,
@@ -108,7 +117,7 @@ impl SharedMemoryChannel {
             received: 0,
             posted: 0,
             unread: 0..0,
-            by_socket: 0,
+            unread_on_socket: 0,
             data_area: DataArea::default(),
             wake_policy: WakePolicy::default(),
             write_timeout: None,
@@ -116,150 +125,174 @@ impl SharedMemoryChannel {
         }
     }
 
-    /// Returns the file of the memory.
+    /// Returns the file that backs the shared memory.
     pub fn file(&self) -> &File {
         self.memory.file()
     }
 
-    /// Sets how long the other end may take to read a message before writing fails with `WouldBlock`; `None`: without limit.
-    pub fn set_write_timeout(&mut self, limit: Option<Duration>) {
-        self.write_timeout = limit;
+    /// Sets how long a write waits for the peer to read the previous message before it fails with
+    /// `WouldBlock`. With `None`, a write waits indefinitely.
+    pub fn set_write_timeout(&mut self, timeout: Option<Duration>) {
+        self.write_timeout = timeout;
     }
 
-    /// Sets how both ends sleep from the next message on. Only the client calls this.
+    /// Sets how both sides sleep, starting with the next message. Only the client calls this.
     pub fn set_wake_policy(&mut self, wake_policy: WakePolicy) {
         self.wake_policy = wake_policy;
     }
 
-    /// Returns the current policy.
+    /// Returns the current wake policy. The node adopts the policy of each message that it receives.
     pub fn wake_policy(&self) -> WakePolicy {
         self.wake_policy
     }
 
-    /// Reads without waiting. Returns `None` if no data has come, and 0 at the end of the connection.
+    /// Reads without blocking. Returns `None` if no data is available,
+    /// and `Some(0)` at the end of the connection.
     ///
     /// # Errors
     ///
-    /// `ConnectionReset` if the other end has gone without reading the last message, `InvalidData` for a malformed
-    /// message, and those of `recv(2)`.
+    /// Returns `ConnectionReset` if the peer has closed the connection without reading the last message,
+    /// `InvalidData` for a malformed message, and the errors of `recv(2)`.
     pub fn try_read<'s>(
         &mut self,
         socket: impl Fn() -> Option<&'s Stream>,
         buffer: &mut [u8],
     ) -> io::Result<Option<usize>> {
-        if self.by_socket == 0 && self.unread.is_empty() {
-            match self.begin_message()? {
+        if self.unread_on_socket == 0 && self.unread.is_empty() {
+            match self.start_next_message()? {
                 Incoming::Message => {}
                 Incoming::Nothing => return Ok(None),
                 Incoming::End => return Ok(Some(0)),
             }
         }
-        if self.by_socket > 0 {
-            return Ok(self.read_from(socket(), buffer));
+
+        if self.unread_on_socket > 0 {
+            return Ok(self.read_from_socket(socket(), buffer));
         }
+
         let len = buffer.len().min(self.unread.len());
         let part = self.unread.start..self.unread.start + len;
         self.memory.take(self.inbox, part, &mut buffer[..len])?;
         self.unread.start += len;
+
         if self.unread.is_empty() {
-            self.free();
+            self.free_inbox();
         }
         Ok(Some(len))
     }
 
-    fn read_from(&mut self, socket: Option<&Stream>, buffer: &mut [u8]) -> Option<usize> {
-        let len = buffer.len().min(self.by_socket);
+    /// Reads part of a message that was too long for the shared memory, without blocking.
+    fn read_from_socket(&mut self, socket: Option<&Stream>, buffer: &mut [u8]) -> Option<usize> {
+        let len = buffer.len().min(self.unread_on_socket);
         let Some(socket) = socket else { return Some(0) };
-        // An error is the end of the connection. The other end has read the last message, since this is its answer.
+
+        // Report any error as a plain end of the connection. `ConnectionReset` would claim that the peer
+        // never read our last message, but the peer is in the middle of replying to it.
         let read = socket.try_read(&mut buffer[..len]).unwrap_or(Some(0))?;
-        self.by_socket -= read;
+        self.unread_on_socket -= read;
         Some(read)
     }
 
-    fn begin_message(&mut self) -> io::Result<Incoming> {
-        match (self.closed, self.has_message()) {
-            (true, _) if self.was_taken() => return Ok(Incoming::End),
-            (true, _) => return Err(io::ErrorKind::ConnectionReset.into()),
-            (false, false) => return Ok(Incoming::Nothing),
-            (false, true) => {}
+    /// Checks the inbox for a new message. If there is one, validates its control words
+    /// and marks it as taken.
+    fn start_next_message(&mut self) -> io::Result<Incoming> {
+        if self.closed {
+            return if self.was_taken() {
+                Ok(Incoming::End)
+            } else {
+                Err(io::ErrorKind::ConnectionReset.into())
+            };
         }
-        let [posted, len, data_len, wake_policy] = [Word::Posted, Word::Len, Word::DataLen, Word::WakePolicy]
-            .map(|word| self.memory.word(self.inbox, word).load(Ordering::Acquire));
+        if !self.has_message() {
+            return Ok(Incoming::Nothing);
+        }
+
+        let [posted, len_and_flag, data_len, wake_policy] =
+            [Word::Posted, Word::Len, Word::DataLen, Word::WakePolicy]
+                .map(|word| self.memory.word(self.inbox, word).load(Ordering::Acquire));
         self.received = self.received.wrapping_add(1);
-        self.wake_policy = WakePolicy::of_word(wake_policy);
-        let by_socket = len & BY_SOCKET != 0;
-        let size = (len & !BY_SOCKET) as usize;
-        let fits = (by_socket || size <= CAPACITY) && self.expect_data(data_len as usize);
-        if posted != self.received || size == 0 || !fits {
+        self.wake_policy = WakePolicy::from_word(wake_policy);
+
+        let is_on_socket = len_and_flag & BY_SOCKET != 0;
+        let len = (len_and_flag & !BY_SOCKET) as usize;
+        let fits = (is_on_socket || len <= CAPACITY) && self.expect_data(data_len as usize);
+        if posted != self.received || len == 0 || !fits {
             let message = "the message in the shared memory is malformed";
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
+
         self.memory.word(self.inbox, Word::Taken).store(self.received, Ordering::Release);
-        if by_socket {
-            self.by_socket = size;
-            self.free();
+        if is_on_socket {
+            self.unread_on_socket = len;
+            self.free_inbox();
         } else {
-            self.unread = 0..size;
+            self.unread = 0..len;
         }
         Ok(Incoming::Message)
     }
 
-    /// Waits until there is data to read, the other end has gone, or `limit` has passed.
+    /// Waits until there is data to read, the peer has closed the connection, or `timeout` has passed.
     ///
     /// # Errors
     ///
-    /// `TimedOut`, and those of `poll(2)`.
+    /// Returns `TimedOut`, and the errors of `poll(2)`.
     pub fn wait<'s>(
         &mut self,
         socket: impl Fn() -> Option<&'s Stream>,
-        limit: Option<Duration>,
+        timeout: Option<Duration>,
     ) -> io::Result<()> {
-        let readable = |left| match socket() {
-            Some(socket) => socket.wait_readable(left),
-            None => Ok(()),
-        };
-        if self.by_socket > 0 {
-            return readable(limit);
+        if self.unread_on_socket > 0 {
+            return wait_readable(socket(), timeout);
         }
         if self.closed || !self.unread.is_empty() || self.has_message() {
             return Ok(());
         }
-        let reader = self.memory.word(self.inbox, Word::Reader);
+
+        // Sleep briefly on the futex first.
+        let reader_state = self.memory.word(self.inbox, Word::Reader);
         let mut slept = Duration::ZERO;
         if self.wake_policy != WakePolicy::NearWaker {
-            slept = limit.map_or(FUTEX_SLEEP, |limit| limit.min(FUTEX_SLEEP));
-            reader.store(SLEEPS_ON_FUTEX, Ordering::SeqCst);
+            slept = timeout.map_or(FUTEX_TIMEOUT, |timeout| timeout.min(FUTEX_TIMEOUT));
+            reader_state.store(SLEEPS_ON_FUTEX, Ordering::SeqCst);
             sleep_on(self.memory.word(self.inbox, Word::Posted), self.received, slept);
             if self.has_message() {
-                reader.store(AWAKE, Ordering::Relaxed);
+                reader_state.store(AWAKE, Ordering::Relaxed);
                 return Ok(());
             }
         }
-        reader.store(SLEEPS_ON_SOCKET, Ordering::SeqCst);
-        let left = limit.map(|limit| limit.saturating_sub(slept));
-        let waited = if self.has_message() { Ok(()) } else { readable(left) };
-        let got_wake_byte =
-            reader.compare_exchange(SLEEPS_ON_SOCKET, AWAKE, Ordering::SeqCst, Ordering::SeqCst).is_err();
-        if got_wake_byte {
-            return self.read_wake_byte(socket(), limit);
+
+        // Sleep on the socket for the remaining time, so that a closed connection ends the wait.
+        reader_state.store(SLEEPS_ON_SOCKET, Ordering::SeqCst);
+        let remaining = timeout.map(|timeout| timeout.saturating_sub(slept));
+        let wait_result = if self.has_message() { Ok(()) } else { wait_readable(socket(), remaining) };
+
+        // A writer that has reset the state also sends a wake byte, which must not stay in the socket.
+        let was_woken_by_writer = reader_state
+            .compare_exchange(SLEEPS_ON_SOCKET, AWAKE, Ordering::SeqCst, Ordering::SeqCst)
+            .is_err();
+        if was_woken_by_writer {
+            return self.read_wake_byte(socket(), timeout);
         }
-        waited?;
-        // The socket has something else than a wake byte: the end of the connection.
+
+        // If the socket is readable without a wake byte or a message, the peer has closed the connection.
+        wait_result?;
         self.closed = !self.has_message();
         Ok(())
     }
 
-    /// Reads the byte with which the writer wakes this end. It may take a moment to come.
-    fn read_wake_byte(&mut self, socket: Option<&Stream>, limit: Option<Duration>) -> io::Result<()> {
+    /// Consumes the byte that the writer sends to wake this side. The byte may not have arrived yet.
+    fn read_wake_byte(&mut self, socket: Option<&Stream>, timeout: Option<Duration>) -> io::Result<()> {
         let Some(socket) = socket else {
             self.closed = true;
             return Ok(());
         };
+
         loop {
             match socket.try_read(&mut [0]) {
                 Ok(Some(1)) => return Ok(()),
-                Ok(None) => socket.wait_readable(limit)?,
-                // The writer has gone before it sent the byte. It then counts the message as not sent.
+                Ok(None) => socket.wait_readable(timeout)?,
+                // The connection closed before the writer could send the byte. The writer then treats its
+                // message as not sent, so this side must not process the message.
                 Ok(_) | Err(_) => {
                     self.closed = true;
                     return Ok(());
@@ -268,8 +301,8 @@ impl SharedMemoryChannel {
         }
     }
 
-    /// Stops reading for good, after a timeout. An unread message is wiped, and the other end wipes later
-    /// ones.
+    /// Stops reading permanently, after a timeout. Wipes any unread message, and makes the peer wipe the
+    /// messages that it writes later.
     pub fn abandon(&self) {
         self.memory.word(self.inbox, Word::Abandoned).store(1, Ordering::SeqCst);
         if self.has_message() || !self.unread.is_empty() {
@@ -277,9 +310,10 @@ impl SharedMemoryChannel {
         }
     }
 
-    fn free(&self) {
+    /// Marks the inbox as free for the next message, and wakes a writer that is waiting for it.
+    fn free_inbox(&self) {
         self.memory.word(self.inbox, Word::Freed).store(self.received, Ordering::SeqCst);
-        if self.memory.word(self.inbox, Word::WantsRoom).load(Ordering::SeqCst) != 0 {
+        if self.memory.word(self.inbox, Word::WriterWaiting).load(Ordering::SeqCst) != 0 {
             wake(self.memory.word(self.inbox, Word::Freed));
         }
     }
@@ -287,14 +321,19 @@ impl SharedMemoryChannel {
     fn has_message(&self) -> bool {
         self.memory.word(self.inbox, Word::Posted).load(Ordering::SeqCst) != self.received
     }
+
+    /// Returns whether this is the node's side of the channel.
+    fn is_node(&self) -> bool {
+        self.inbox == REQUESTS
+    }
 }
 
 impl Drop for SharedMemoryChannel {
-    /// The node's end wipes a request that it hasn't answered, because the client may keep the memory. The
-    /// client's end wipes nothing: in a forked child, the messages are the parent's.
+    /// The node's side wipes any request that has no reply yet, because the client may keep the memory
+    /// mapped. The client's side wipes nothing, because in a forked child the messages belong to the parent.
     fn drop(&mut self) {
-        if self.inbox == REQUESTS {
-            self.memory.wipe_message(REQUESTS, self.unanswered_data());
+        if self.is_node() {
+            self.memory.wipe_message(REQUESTS, self.wipeable_data_len());
         }
     }
 }
@@ -302,5 +341,14 @@ impl Drop for SharedMemoryChannel {
 impl Identify for SharedMemoryChannel {
     fn identity(&self) -> io::Result<Identity> {
         self.file().identity()
+    }
+}
+
+/// Waits until the socket is readable. Returns immediately if the application has taken over the descriptor,
+/// which callers then treat as a closed connection.
+fn wait_readable(socket: Option<&Stream>, timeout: Option<Duration>) -> io::Result<()> {
+    match socket {
+        Some(socket) => socket.wait_readable(timeout),
+        None => Ok(()),
     }
 }

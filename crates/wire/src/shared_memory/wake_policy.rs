@@ -1,21 +1,24 @@
-//! The ways in which client and node sleep.
+//! The choice between sleeping on a futex and sleeping on the socket.
 
-/// The way in which a thread sleeps while it waits for a message.
+/// The way in which a thread sleeps while it waits for a message in the shared memory.
 ///
-/// With a single caller, or with more callers than cores, both ends sleep on a futex, the cheapest way to be woken.
-/// The woken thread runs on any free core. With several callers, but no more than cores, they sleep on the socket.
-/// The scheduler then runs the woken thread on the waker's core, since it expects the waker to sleep next, and the
-/// other callers keep their cores.
+/// With a single caller, or with more callers than cores, both sides sleep on a futex, which has the cheapest
+/// wake-up. The woken thread then runs on any free core.
+///
+/// With several callers but no more callers than cores, both sides sleep on the socket. The scheduler expects
+/// a thread that writes to a socket to sleep next, so it runs the woken thread on the waker's core. The other
+/// callers keep their cores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WakePolicy {
-    /// On the futex.
+    /// Sleep on the futex, and wake up on any free core.
     #[default]
     Anywhere,
-    /// On the socket.
+    /// Sleep on the socket, and wake up on the waker's core.
     NearWaker,
 }
 
 impl WakePolicy {
+    /// Encodes the policy for its control word in the shared memory.
     pub(super) const fn to_word(self) -> u32 {
         match self {
             Self::Anywhere => 0,
@@ -23,8 +26,8 @@ impl WakePolicy {
         }
     }
 
-    /// Reads the other end's word. An unknown value counts as the default.
-    pub(super) const fn of_word(word: u32) -> Self {
+    /// Decodes the control word that the peer has written. An unknown value selects the default policy.
+    pub(super) const fn from_word(word: u32) -> Self {
         match word {
             1 => Self::NearWaker,
             _ => Self::Anywhere,

@@ -1,4 +1,4 @@
-//! Writes messages, and wakes their reader.
+//! The writing half of a [`SharedMemoryChannel`]: posts messages, and wakes the reader.
 
 use std::io::{self, Write};
 use std::sync::atomic::Ordering;
@@ -7,7 +7,7 @@ use std::time::Instant;
 use strongroom_os::shared_memory::{sleep_on, wake};
 
 use super::memory::{CAPACITY, Word};
-use super::{AWAKE, BY_SOCKET, FUTEX_SLEEP, SLEEPS_ON_FUTEX, SLEEPS_ON_SOCKET, SharedMemoryChannel};
+use super::{AWAKE, BY_SOCKET, FUTEX_TIMEOUT, SLEEPS_ON_FUTEX, SLEEPS_ON_SOCKET, SharedMemoryChannel};
 use crate::Stream;
 
 impl SharedMemoryChannel {
@@ -15,18 +15,19 @@ impl SharedMemoryChannel {
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if the other end doesn't read, `BrokenPipe` if it has gone, `InvalidData` if it claims to have
-    /// read a message that wasn't sent, and those of `send(2)`. [`Self::was_taken`] then reports whether it has begun
+    /// Returns `WouldBlock` if the peer doesn't read the previous message in time, `BrokenPipe` if the peer
+    /// is gone, `InvalidData` if the peer claims to have read a message that wasn't sent, and the errors of
+    /// `send(2)`. After an error, [`Self::was_taken`] shows whether the peer has started
     /// to read this message.
     pub fn write_all<'s>(&mut self, socket: impl Fn() -> Option<&'s Stream>, bytes: &[u8]) -> io::Result<()> {
         self.write(socket, [bytes, &[]], &[])
     }
 
-    /// Sends a message that consists of two parts.
+    /// Sends the concatenation of two slices as one message.
     ///
     /// # Errors
     ///
-    /// As [`Self::write_all`].
+    /// Fails in the same cases as [`Self::write_all`].
     pub fn write_both<'s>(
         &mut self,
         socket: impl Fn() -> Option<&'s Stream>,
@@ -36,55 +37,63 @@ impl SharedMemoryChannel {
         self.write(socket, [first, second], &[])
     }
 
-    /// Sends a message that consists of two parts, and its data for the data area.
+    /// Sends the concatenation of two slices as one message, and passes `data` through the data area.
     pub(super) fn write<'s>(
         &mut self,
         socket: impl Fn() -> Option<&'s Stream>,
         [first, second]: [&[u8]; 2],
         data: &[u8],
     ) -> io::Result<()> {
-        let socket = || socket().ok_or(io::ErrorKind::BrokenPipe);
         let len = match u32::try_from(first.len() + second.len()) {
             Ok(0) => return Ok(()),
             Ok(len @ ..BY_SOCKET) => len,
             _ => return Err(io::ErrorKind::InvalidInput.into()),
         };
-        self.wait_for_room(socket)?;
+
+        self.wait_for_free_outbox(&socket)?;
         self.put_data(data)?;
+
         if len as usize <= CAPACITY {
             self.memory.put(self.outbox, [first, second])?;
-            return self.post(socket, len);
+            return self.post(&socket, len);
         }
-        self.post(socket, len | BY_SOCKET)?;
-        socket()?.write_both(first, second)
+
+        self.post(&socket, len | BY_SOCKET)?;
+        socket().ok_or(io::ErrorKind::BrokenPipe)?.write_both(first, second)
     }
 
-    /// Announces a message. `len`: its length, with the flag [`BY_SOCKET`] if it isn't in the memory.
-    fn post<'s>(
-        &mut self,
-        socket: impl Fn() -> Result<&'s Stream, io::ErrorKind>,
-        len: u32,
-    ) -> io::Result<()> {
+    /// Publishes a message to the reader. `len` includes the flag [`BY_SOCKET`] if the content isn't in the
+    /// shared memory.
+    fn post<'s>(&mut self, socket: impl Fn() -> Option<&'s Stream>, len: u32) -> io::Result<()> {
         self.memory.word(self.outbox, Word::Len).store(len, Ordering::Relaxed);
         self.memory.word(self.outbox, Word::WakePolicy).store(self.wake_policy.to_word(), Ordering::Relaxed);
         self.posted = self.posted.wrapping_add(1);
         self.memory.word(self.outbox, Word::Posted).store(self.posted, Ordering::SeqCst);
-        // Either this end sees the flag, or the other one sees the message after setting it.
+
+        // If the reader abandons the channel concurrently, `SeqCst` ensures that one side wipes the message:
+        // either this load sees the flag, or the reader sees the message after setting the flag.
         if self.memory.word(self.outbox, Word::Abandoned).load(Ordering::SeqCst) != 0 {
             self.memory.wipe_message(self.outbox, self.max_data());
         }
+
         self.wake_reader(socket)
     }
 
-    fn wake_reader<'s>(&self, socket: impl Fn() -> Result<&'s Stream, io::ErrorKind>) -> io::Result<()> {
-        let reader = self.memory.word(self.outbox, Word::Reader);
-        match reader.load(Ordering::SeqCst) {
+    /// Wakes the reader through the futex or the socket, depending on where it sleeps.
+    fn wake_reader<'s>(&self, socket: impl Fn() -> Option<&'s Stream>) -> io::Result<()> {
+        let reader_state = self.memory.word(self.outbox, Word::Reader);
+        match reader_state.load(Ordering::SeqCst) {
             SLEEPS_ON_FUTEX => wake(self.memory.word(self.outbox, Word::Posted)),
             SLEEPS_ON_SOCKET => {
-                let claimed =
-                    reader.compare_exchange(SLEEPS_ON_SOCKET, AWAKE, Ordering::SeqCst, Ordering::SeqCst);
-                if claimed.is_ok() {
-                    socket()?.write_all(&[0])?;
+                // The reader expects a wake byte only if the writer is the one who resets the state.
+                let reset = reader_state.compare_exchange(
+                    SLEEPS_ON_SOCKET,
+                    AWAKE,
+                    Ordering::SeqCst,
+                    Ordering::SeqCst,
+                );
+                if reset.is_ok() {
+                    socket().ok_or(io::ErrorKind::BrokenPipe)?.write_all(&[0])?;
                 }
             }
             _ => {}
@@ -92,41 +101,46 @@ impl SharedMemoryChannel {
         Ok(())
     }
 
-    /// Waits until the other end has read the last message. It has if both ends write in turns.
-    fn wait_for_room<'s>(&self, socket: impl Fn() -> Result<&'s Stream, io::ErrorKind>) -> io::Result<()> {
+    /// Waits until the peer has read the previous message. No wait is needed if
+    /// requests and replies alternate.
+    fn wait_for_free_outbox<'s>(&self, socket: impl Fn() -> Option<&'s Stream>) -> io::Result<()> {
         let freed = self.memory.word(self.outbox, Word::Freed);
         if freed.load(Ordering::Acquire) == self.posted {
             return Ok(());
         }
-        let wants_room = self.memory.word(self.outbox, Word::WantsRoom);
-        let begun = Instant::now();
+
+        let writer_waiting = self.memory.word(self.outbox, Word::WriterWaiting);
+        let started = Instant::now();
         loop {
-            wants_room.store(1, Ordering::SeqCst);
-            let now = freed.load(Ordering::SeqCst);
-            if now == self.posted {
-                wants_room.store(0, Ordering::Relaxed);
+            writer_waiting.store(1, Ordering::SeqCst);
+            let freed_count = freed.load(Ordering::SeqCst);
+            if freed_count == self.posted {
+                writer_waiting.store(0, Ordering::Relaxed);
                 return Ok(());
             }
-            // A client may write anything there. The node must not loop for it.
-            if now != self.posted.wrapping_sub(1) {
+
+            // An honest reader is at most one message behind. A hostile client could keep changing the count,
+            // which would make the node spin in this loop.
+            if freed_count != self.posted.wrapping_sub(1) {
                 return Err(io::ErrorKind::InvalidData.into());
             }
-            sleep_on(freed, now, FUTEX_SLEEP);
-            if socket()?.is_over() {
+
+            sleep_on(freed, freed_count, FUTEX_TIMEOUT);
+            if socket().is_none_or(Stream::is_over) {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
-            if self.write_timeout.is_some_and(|limit| begun.elapsed() >= limit) {
+            if self.write_timeout.is_some_and(|timeout| started.elapsed() >= timeout) {
                 return Err(io::ErrorKind::WouldBlock.into());
             }
         }
     }
 
-    /// Wakes the other end, so that it notices the closed socket.
+    /// Wakes a peer that sleeps on the futex, so that it notices the closed socket without delay.
     pub fn hang_up(&self) {
         wake(self.memory.word(self.outbox, Word::Posted));
     }
 
-    /// Reports whether the other end has begun to read the last message.
+    /// Returns whether the peer has started to read the last message that this side sent.
     pub fn was_taken(&self) -> bool {
         self.memory.word(self.outbox, Word::Taken).load(Ordering::Acquire) == self.posted
     }

@@ -1,31 +1,34 @@
-//! Reads certificates of all X.509 versions.
+//! A parser for certificates of any X.509 version.
 //!
-//! webpki reads version 3 only. AWS CloudHSM's guide signs the cluster's certificate with `openssl x509 -req` and no
-//! extensions, which makes a certificate of version 1 before OpenSSL 3.2.
+//! Certificate validation with webpki requires version 3. AWS CloudHSM's guide signs the cluster's
+//! certificate with `openssl x509 -req` and no extensions, which produces a version 1 certificate before
+//! OpenSSL 3.2.
 
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::asn1::{AnyRef, BitStringRef, ObjectIdentifier};
 use x509_cert::der::oid::db::DB;
 use x509_cert::der::{Decode, Encode, Reader, SliceReader};
 
-/// A certificate. All fields are in DER. Like those of rustls, they have neither tag nor length, unless their comment
-/// says so.
+/// The fields of a certificate that are needed to verify it.
+///
+/// Byte fields contain DER. Following the convention of rustls, they omit the outer tag and length unless
+/// their comment says otherwise.
 #[derive(Debug)]
 pub(crate) struct Certificate {
-    /// The signed part, with tag and length.
-    pub(crate) signed: Vec<u8>,
+    /// The signed part of the certificate (`TBSCertificate`), with tag and length.
+    pub(crate) tbs: Vec<u8>,
     pub(crate) signature_algorithm: Vec<u8>,
     pub(crate) signature: Vec<u8>,
     pub(crate) issuer: Vec<u8>,
-    /// Seconds since 1970.
+    /// The start of the validity period, in seconds since the Unix epoch.
     pub(crate) not_before: u64,
-    /// Seconds since 1970.
+    /// The end of the validity period, in seconds since the Unix epoch.
     pub(crate) not_after: u64,
     /// The SubjectPublicKeyInfo, with tag and length.
     pub(crate) public_key_info: Vec<u8>,
 }
 
-/// A public key with its algorithm, as the fields of [`Certificate`].
+/// The two fields of a SubjectPublicKeyInfo, each in DER without its tag and length.
 #[derive(Debug)]
 pub(crate) struct PublicKey<'a> {
     pub(crate) algorithm: &'a [u8],
@@ -33,34 +36,37 @@ pub(crate) struct PublicKey<'a> {
 }
 
 impl Certificate {
-    /// Reads a certificate in DER. Returns `None` if it's malformed.
-    pub(crate) fn read(der: &[u8]) -> Option<Self> {
+    /// Parses a certificate in DER. Returns `None` if it's malformed.
+    pub(crate) fn parse(der: &[u8]) -> Option<Self> {
         let certificate = CertificateInner::<Raw>::from_der(der).ok()?;
-        let signed = certificate.tbs_certificate();
-        // RFC 5280, section 4.1.1.2: the algorithm is in both parts, so that the signature protects it.
-        if signed.signature() != certificate.signature_algorithm() {
+        let tbs = certificate.tbs_certificate();
+
+        // The algorithm appears both inside and outside the signed part, so that the signature protects it.
+        // The two must match (RFC 5280, section 4.1.1.2).
+        if tbs.signature() != certificate.signature_algorithm() {
             return None;
         }
+
         Some(Self {
-            signature_algorithm: content(certificate.signature_algorithm())?,
+            signature_algorithm: der_content(certificate.signature_algorithm())?,
             signature: certificate.signature().as_bytes()?.to_vec(),
-            issuer: content(signed.issuer())?,
-            not_before: signed.validity().not_before.to_unix_duration().as_secs(),
-            not_after: signed.validity().not_after.to_unix_duration().as_secs(),
-            public_key_info: signed.subject_public_key_info().to_der().ok()?,
-            signed: signed.to_der().ok()?,
+            issuer: der_content(tbs.issuer())?,
+            not_before: tbs.validity().not_before.to_unix_duration().as_secs(),
+            not_after: tbs.validity().not_after.to_unix_duration().as_secs(),
+            public_key_info: tbs.subject_public_key_info().to_der().ok()?,
+            tbs: tbs.to_der().ok()?,
         })
     }
 
-    /// Returns the certificate's public key.
+    /// Returns the certificate's public key, or `None` if the key is malformed.
     pub(crate) fn public_key(&self) -> Option<PublicKey<'_>> {
-        PublicKey::read(AnyRef::from_der(&self.public_key_info).ok()?.value())
+        PublicKey::parse(AnyRef::from_der(&self.public_key_info).ok()?.value())
     }
 }
 
 impl<'a> PublicKey<'a> {
-    /// Reads the content of a SubjectPublicKeyInfo.
-    pub(crate) fn read(content: &'a [u8]) -> Option<Self> {
+    /// Parses a SubjectPublicKeyInfo whose outer tag and length have been removed.
+    pub(crate) fn parse(content: &'a [u8]) -> Option<Self> {
         let mut reader = SliceReader::new(content).ok()?;
         let algorithm: AnyRef<'a> = reader.decode().ok()?;
         let key: BitStringRef<'a> = reader.decode().ok()?;
@@ -68,7 +74,8 @@ impl<'a> PublicKey<'a> {
     }
 }
 
-/// Returns the name of the algorithm in the content of an AlgorithmIdentifier, or else its object identifier.
+/// Returns a name for the content of an AlgorithmIdentifier, for error messages. An unknown algorithm is
+/// named by its OID.
 pub(crate) fn algorithm_name(identifier: &[u8]) -> String {
     let Ok(oid) = SliceReader::new(identifier).and_then(|mut reader| reader.decode::<ObjectIdentifier>())
     else {
@@ -77,8 +84,8 @@ pub(crate) fn algorithm_name(identifier: &[u8]) -> String {
     DB.by_oid(&oid).map_or_else(|| oid.to_string(), str::to_owned)
 }
 
-/// Encodes a value without its tag and length.
-fn content(value: &impl Encode) -> Option<Vec<u8>> {
+/// Encodes a value in DER, without its outer tag and length.
+fn der_content(value: &impl Encode) -> Option<Vec<u8>> {
     let der = value.to_der().ok()?;
     Some(AnyRef::from_der(&der).ok()?.value().to_vec())
 }
@@ -122,7 +129,7 @@ IQCsvrTa/ja0da5IgjayKIrBeG0f5eal35Tb/43t6bsuXQ==
     #[test]
     fn certificates_of_all_versions_are_read() {
         let (ca, certificate) =
-            (Certificate::read(&der(CA)).unwrap(), Certificate::read(&der(VERSION_1)).unwrap());
+            (Certificate::parse(&der(CA)).unwrap(), Certificate::parse(&der(VERSION_1)).unwrap());
         assert_eq!(certificate.issuer, ca.issuer);
         // 21 December 2026, 12:15:28 UTC.
         assert_eq!(certificate.not_before, 1_797_855_328);
@@ -130,7 +137,7 @@ IQCsvrTa/ja0da5IgjayKIrBeG0f5eal35Tb/43t6bsuXQ==
         assert_eq!(certificate.public_key().unwrap().key.len(), 65);
         // What is signed is encoded as it was.
         let original = der(VERSION_1);
-        assert!(original.windows(certificate.signed.len()).any(|part| part == certificate.signed));
+        assert!(original.windows(certificate.tbs.len()).any(|part| part == certificate.tbs));
     }
 
     #[test]
@@ -138,8 +145,8 @@ IQCsvrTa/ja0da5IgjayKIrBeG0f5eal35Tb/43t6bsuXQ==
         let good = der(VERSION_1);
         let longer = [good.as_ref(), &[0]].concat();
         for bad in [&[][..], &[0x30], &[0x30, 2, 0], &good[..good.len() - 1], &longer[..]] {
-            assert!(Certificate::read(bad).is_none(), "{bad:?}");
+            assert!(Certificate::parse(bad).is_none(), "{bad:?}");
         }
-        assert!(PublicKey::read(&[0x30, 0x84, 0, 0, 0, 1, 0]).is_none());
+        assert!(PublicKey::parse(&[0x30, 0x84, 0, 0, 0, 1, 0]).is_none());
     }
 }

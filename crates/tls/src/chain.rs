@@ -1,4 +1,5 @@
-//! Checks that a certificate chains to a trusted one, and that the other end has its private key.
+//! Verifies that the peer's certificate chains to a trust anchor, and that the peer has the certificate's
+//! private key.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::WebPkiSupportedAlgorithms;
@@ -13,32 +14,25 @@ use crate::TlsError;
 use crate::certificate::{Certificate, PublicKey};
 use crate::provider;
 
-/// Trusted certificates, and the algorithms for checking others.
+/// A set of trust anchors, and the signature algorithms for verifying certificates against them.
 #[derive(Clone, Debug)]
 pub(crate) struct Anchors {
     anchors: Vec<TrustAnchor<'static>>,
-    /// The algorithms for the signatures of handshakes.
+    /// The algorithms for handshake signatures.
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
-    /// The algorithms for the signatures of certificates. The first that matches a signature is used.
+    /// The algorithms for certificate signatures. The first one that matches a signature is used.
     certificate_algorithms: Vec<&'static dyn SignatureVerificationAlgorithm>,
 }
 
 impl Anchors {
-    /// Reads trusted certificates in DER.
+    /// Parses trusted certificates in DER.
     pub(crate) fn new(certificates: &[Vec<u8>]) -> Result<Self, TlsError> {
-        let anchor = |der: &Vec<u8>| {
-            let der = CertificateDer::from(der.as_slice());
-            webpki::anchor_from_trusted_cert(&der).map(|anchor| anchor.to_owned())
-        };
-        let anchors = certificates.iter().map(anchor).collect::<Result<_, _>>().map_err(|error| {
-            TlsError::Unusable(format!("a trusted certificate isn't a valid X.509 certificate ({error:?})"))
-        })?;
-
+        let anchors = certificates.iter().map(|der| parse_anchor(der)).collect::<Result<_, _>>()?;
         let algorithms = provider().signature_verification_algorithms;
         Ok(Self { anchors, algorithms, certificate_algorithms: algorithms.all.to_vec() })
     }
 
-    /// Adds algorithms for the signatures of certificates. They take precedence over the provider's.
+    /// Adds algorithms for certificate signatures, which take precedence over the provider's algorithms.
     pub(crate) fn with_algorithms(
         mut self,
         algorithms: &[&'static dyn SignatureVerificationAlgorithm],
@@ -47,7 +41,7 @@ impl Anchors {
         self
     }
 
-    /// Checks that a certificate chains to a trusted one and is valid now.
+    /// Verifies that a certificate chains to a trust anchor, and is valid at the time `now`.
     pub(crate) fn verify(
         &self,
         certificate: &CertificateDer<'_>,
@@ -55,104 +49,117 @@ impl Anchors {
         now: UnixTime,
         usage: KeyUsage,
     ) -> Result<(), Error> {
-        match EndEntityCert::try_from(certificate) {
-            Ok(read) => read
-                .verify_for_usage(
-                    &self.certificate_algorithms,
-                    &self.anchors,
-                    intermediates,
-                    now,
-                    usage,
-                    None,
-                    None,
-                )
-                .map(drop)
-                .map_err(|error| wrong(&error)),
-            Err(webpki::Error::UnsupportedCertVersion) => self.verify_v1(certificate, now),
-            Err(error) => Err(wrong(&error)),
-        }
+        let end_entity = match EndEntityCert::try_from(certificate) {
+            Ok(end_entity) => end_entity,
+            Err(webpki::Error::UnsupportedCertVersion) => return self.verify_v1(certificate, now),
+            Err(error) => return Err(to_rustls_error(&error)),
+        };
+
+        end_entity
+            .verify_for_usage(
+                &self.certificate_algorithms,
+                &self.anchors,
+                intermediates,
+                now,
+                usage,
+                None,
+                None,
+            )
+            .map(drop)
+            .map_err(|error| to_rustls_error(&error))
     }
 
-    /// Checks a certificate of version 1. A trusted certificate must have signed it directly.
-    fn verify_v1(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
-        let read = Certificate::read(certificate).ok_or(CertificateError::BadEncoding)?;
-        let is_known = |known: &&dyn SignatureVerificationAlgorithm| {
-            is(known.signature_alg_id(), &read.signature_algorithm)
-        };
-        if !self.certificate_algorithms.iter().any(is_known) {
-            return Err(unsupported_algorithm(&read.signature_algorithm).into());
+    /// Verifies a version 1 certificate, which a trust anchor must have signed directly.
+    fn verify_v1(&self, der: &CertificateDer<'_>, now: UnixTime) -> Result<(), Error> {
+        let certificate = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
+
+        let algorithm = &certificate.signature_algorithm;
+        if !self.certificate_algorithms.iter().any(|known| matches_id(known.signature_alg_id(), algorithm)) {
+            return Err(unsupported_algorithm(algorithm).into());
         }
 
-        let signed_by = |anchor: &&TrustAnchor<'_>| {
-            anchor.subject.as_ref() == read.issuer
-                && PublicKey::read(anchor.subject_public_key_info.as_ref())
-                    .is_some_and(|key| is_signed(&self.certificate_algorithms, &key, &read))
-        };
-        if !self.anchors.iter().any(|anchor| signed_by(&anchor)) {
+        if !self.anchors.iter().any(|anchor| self.is_issued_by(&certificate, anchor)) {
             return Err(CertificateError::UnknownIssuer.into());
         }
-        match now.as_secs() {
-            now if now < read.not_before => Err(CertificateError::NotValidYet.into()),
-            now if now > read.not_after => Err(CertificateError::Expired.into()),
-            _ => Ok(()),
+
+        if now.as_secs() < certificate.not_before {
+            return Err(CertificateError::NotValidYet.into());
         }
+        if now.as_secs() > certificate.not_after {
+            return Err(CertificateError::Expired.into());
+        }
+        Ok(())
+    }
+
+    /// Returns whether a certificate names `anchor` as its issuer, and has a valid signature by
+    /// the anchor's key.
+    fn is_issued_by(&self, certificate: &Certificate, anchor: &TrustAnchor<'_>) -> bool {
+        if anchor.subject.as_ref() != certificate.issuer {
+            return false;
+        }
+        let Some(key) = PublicKey::parse(anchor.subject_public_key_info.as_ref()) else { return false };
+
+        self.certificate_algorithms.iter().any(|candidate| {
+            matches_id(candidate.signature_alg_id(), &certificate.signature_algorithm)
+                && matches_id(candidate.public_key_alg_id(), key.algorithm)
+                && candidate.verify_signature(key.key, &certificate.tbs, &certificate.signature).is_ok()
+        })
     }
 }
 
-/// Checks a handshake's signature in TLS 1.2.
+/// Verifies the peer's signature in a TLS 1.2 handshake. The certificate may have any X.509 version.
 pub(crate) fn verify_tls12(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
     algorithms: &WebPkiSupportedAlgorithms,
 ) -> Result<HandshakeSignatureValid, Error> {
-    let read = Certificate::read(certificate).ok_or(CertificateError::BadEncoding)?;
-    let key = read.public_key().ok_or(CertificateError::BadEncoding)?;
+    let certificate = Certificate::parse(certificate).ok_or(CertificateError::BadEncoding)?;
+    let key = certificate.public_key().ok_or(CertificateError::BadEncoding)?;
+
     let (_, candidates) = algorithms
         .mapping
         .iter()
         .find(|(scheme, _)| *scheme == signed.scheme)
         .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-    let right = |candidate: &&&dyn SignatureVerificationAlgorithm| {
-        is(candidate.public_key_alg_id(), key.algorithm)
+
+    let is_valid = candidates.iter().any(|candidate| {
+        matches_id(candidate.public_key_alg_id(), key.algorithm)
             && candidate.verify_signature(key.key, message, signed.signature()).is_ok()
-    };
-    match candidates.iter().any(|candidate| right(&candidate)) {
-        true => Ok(HandshakeSignatureValid::assertion()),
-        false => Err(CertificateError::BadSignature.into()),
+    });
+    if !is_valid {
+        return Err(CertificateError::BadSignature.into());
     }
+    Ok(HandshakeSignatureValid::assertion())
 }
 
-/// Checks a handshake's signature in TLS 1.3.
+/// Verifies the peer's signature in a TLS 1.3 handshake. The certificate may have any X.509 version.
 pub(crate) fn verify_tls13(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
     algorithms: &WebPkiSupportedAlgorithms,
 ) -> Result<HandshakeSignatureValid, Error> {
-    let read = Certificate::read(certificate).ok_or(CertificateError::BadEncoding)?;
-    let key = SubjectPublicKeyInfoDer::from(read.public_key_info);
+    let certificate = Certificate::parse(certificate).ok_or(CertificateError::BadEncoding)?;
+    let key = SubjectPublicKeyInfoDer::from(certificate.public_key_info);
     rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, algorithms)
 }
 
-/// Checks a certificate's signature with the signer's public key.
-fn is_signed(
-    algorithms: &[&dyn SignatureVerificationAlgorithm],
-    key: &PublicKey<'_>,
-    certificate: &Certificate,
-) -> bool {
-    algorithms.iter().any(|candidate| {
-        is(candidate.signature_alg_id(), &certificate.signature_algorithm)
-            && is(candidate.public_key_alg_id(), key.algorithm)
-            && candidate.verify_signature(key.key, &certificate.signed, &certificate.signature).is_ok()
-    })
+fn parse_anchor(der: &[u8]) -> Result<TrustAnchor<'static>, TlsError> {
+    match webpki::anchor_from_trusted_cert(&CertificateDer::from(der)) {
+        Ok(anchor) => Ok(anchor.to_owned()),
+        Err(error) => Err(TlsError::Unusable(format!(
+            "a trusted certificate isn't a valid X.509 certificate ({error:?})"
+        ))),
+    }
 }
 
-fn is(known: AlgorithmIdentifier, found: &[u8]) -> bool {
-    known.as_ref() == found
+/// Returns whether `encoded`, the content of an AlgorithmIdentifier in DER, identifies the `known` algorithm.
+fn matches_id(known: AlgorithmIdentifier, encoded: &[u8]) -> bool {
+    known.as_ref() == encoded
 }
 
-/// Returns the error for the content of an AlgorithmIdentifier.
+/// Builds the error for an unsupported signature algorithm, given the content of its AlgorithmIdentifier.
 fn unsupported_algorithm(identifier: &[u8]) -> CertificateError {
     CertificateError::UnsupportedSignatureAlgorithmContext {
         signature_algorithm_id: identifier.to_vec(),
@@ -160,23 +167,25 @@ fn unsupported_algorithm(identifier: &[u8]) -> CertificateError {
     }
 }
 
-/// Converts an error of webpki, so that rustls sends the right alert.
-fn wrong(error: &webpki::Error) -> Error {
-    use webpki::Error as Wrong;
+/// Converts a webpki error to the matching rustls error, so that rustls sends the right alert.
+fn to_rustls_error(error: &webpki::Error) -> Error {
+    use webpki::Error as PkiError;
+
     match error {
-        Wrong::BadDer | Wrong::BadDerTime | Wrong::TrailingData(_) => CertificateError::BadEncoding,
-        Wrong::CertNotValidYet { .. } => CertificateError::NotValidYet,
-        Wrong::CertExpired { .. } => CertificateError::Expired,
-        // The second is a CA with the name of a trusted one, and another key. `verify_v1` says the same.
-        Wrong::UnknownIssuer | Wrong::InvalidSignatureForPublicKey => CertificateError::UnknownIssuer,
-        Wrong::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
-        Wrong::UnsupportedSignatureAlgorithmContext(context) => {
+        PkiError::BadDer | PkiError::BadDerTime | PkiError::TrailingData(_) => CertificateError::BadEncoding,
+        PkiError::CertNotValidYet { .. } => CertificateError::NotValidYet,
+        PkiError::CertExpired { .. } => CertificateError::Expired,
+        // An invalid signature means that the issuer has the name of a trust anchor but a different key.
+        // `verify_v1` reports that case as an unknown issuer too.
+        PkiError::UnknownIssuer | PkiError::InvalidSignatureForPublicKey => CertificateError::UnknownIssuer,
+        PkiError::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
+        PkiError::UnsupportedSignatureAlgorithmContext(context) => {
             unsupported_algorithm(&context.signature_algorithm_id)
         }
-        Wrong::UnsupportedSignatureAlgorithmForPublicKeyContext(context) => {
+        PkiError::UnsupportedSignatureAlgorithmForPublicKeyContext(context) => {
             unsupported_algorithm(&context.signature_algorithm_id)
         }
-        Wrong::UnsupportedCriticalExtension => CertificateError::UnhandledCriticalExtension,
+        PkiError::UnsupportedCriticalExtension => CertificateError::UnhandledCriticalExtension,
         other => CertificateError::Other(rustls::OtherError(std::sync::Arc::new(other.clone()))),
     }
     .into()

@@ -1,33 +1,35 @@
-//! Tries certificates as a handshake would, so that a command can refuse those that no handshake would
-//! accept.
+//! Checks certificates by the same rules as a handshake, so that a command can reject an unusable certificate
+//! before it's installed.
 
 use std::time::Duration;
 
 use rustls::pki_types::UnixTime;
 use webpki::KeyUsage;
 
+use crate::HandshakeError;
 use crate::TlsError;
 use crate::chain::Anchors;
-use crate::session::why;
 
 /// Checks that a node can load a certificate (DER) as a trust anchor.
 ///
 /// # Errors
 ///
-/// [`TlsError::Unusable`].
+/// Returns [`TlsError::Unusable`] if the certificate is malformed.
 pub fn check_trust_anchor(anchor: &[u8]) -> Result<(), TlsError> {
     Anchors::new(&[anchor.to_vec()]).map(drop)
 }
 
 /// Checks that a client which trusts `anchor` accepts a node with `certificate`. Both are in DER, and `now`
-/// is in seconds since 1970.
+/// is in seconds since the Unix epoch.
 ///
 /// # Errors
 ///
-/// [`TlsError::Unusable`], with the reason that the client would give.
+/// Returns [`TlsError::Unusable`] with the reason that the client would report.
 pub fn check_node_certificate(certificate: &[u8], anchor: &[u8], now: u64) -> Result<(), TlsError> {
+    let anchors = Anchors::new(&[anchor.to_vec()])?;
     let now = UnixTime::since_unix_epoch(Duration::from_secs(now));
-    let verified =
-        Anchors::new(&[anchor.to_vec()])?.verify(&certificate.into(), &[], now, KeyUsage::server_auth());
-    verified.map_err(|error| TlsError::Unusable(format!("the node {}", why(&error))))
+
+    anchors
+        .verify(&certificate.into(), &[], now, KeyUsage::server_auth())
+        .map_err(|error| TlsError::Unusable(format!("the node {}", HandshakeError::from_rustls(&error))))
 }

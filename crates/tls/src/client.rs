@@ -13,30 +13,31 @@ use webpki::KeyUsage;
 use crate::chain::{Anchors, verify_tls12, verify_tls13};
 use crate::{Pair, Session, TlsError, provider, versions};
 
-/// The settings of a client: the nodes that it trusts, and its own certificate.
+/// A client's TLS configuration: the CAs that it trusts, and its own certificate.
 ///
-/// The node's certificate must chain to the customer's CA and be valid now. The client ignores the name in it, since
-/// all nodes of a cluster have the same certificate, whatever their addresses (AWS CloudHSM User Guide, "Initialize
-/// the cluster in AWS CloudHSM": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>).
+/// A node's certificate must chain to the customer's CA and be currently valid. The client doesn't check the
+/// host name, because all nodes of a cluster share one certificate regardless of their addresses (AWS
+/// CloudHSM User Guide, "Initialize the cluster in AWS CloudHSM":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/initialize-cluster.html>).
 #[derive(Clone, Debug)]
 pub struct ClientTls(Arc<ClientConfig>);
 
 impl ClientTls {
-    /// Creates settings that trust the certificates in `anchors` (DER). The client shows `own` to nodes that ask for
-    /// a certificate. `tls12` also allows TLS 1.2.
+    /// Creates a configuration that trusts the certificates in `anchors` (DER). The client presents
+    /// `identity` to nodes that request a certificate. `tls12` allows TLS 1.2 in addition to TLS 1.3.
     ///
     /// # Errors
     ///
-    /// [`TlsError::Unusable`] for a malformed certificate.
-    pub fn new(anchors: &[Vec<u8>], own: Option<Pair>, tls12: bool) -> Result<Self, TlsError> {
-        let unusable = |error: Error| TlsError::Unusable(error.to_string());
+    /// Returns [`TlsError::Unusable`] if a certificate is malformed.
+    pub fn new(anchors: &[Vec<u8>], identity: Option<Pair>, tls12: bool) -> Result<Self, TlsError> {
         let builder = ClientConfig::builder_with_provider(provider())
             .with_protocol_versions(versions(tls12))
-            .map_err(unusable)?
+            .map_err(TlsError::unusable)?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(NodeVerifier(Anchors::new(anchors)?)));
-        let mut config = match own {
-            Some(Pair(own)) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own))),
+            .with_custom_certificate_verifier(Arc::new(NodeVerifier { anchors: Anchors::new(anchors)? }));
+
+        let mut config = match identity {
+            Some(Pair(key)) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
             None => builder.with_no_client_auth(),
         };
         config.resumption = Resumption::disabled();
@@ -44,21 +45,23 @@ impl ClientTls {
         Ok(Self(Arc::new(config)))
     }
 
-    /// Begins a session with a node.
+    /// Creates a session for a new connection to a node. The caller then runs [`Session::handshake`].
     ///
     /// # Errors
     ///
-    /// [`TlsError::Unusable`] if the operating system provides no random bytes.
+    /// Returns [`TlsError::Unusable`] if the operating system provides no random bytes.
     pub fn session(&self, node: IpAddr) -> Result<Session, TlsError> {
         let name = ServerName::IpAddress(node.into());
-        ClientConnection::new(Arc::clone(&self.0), name)
-            .map(|connection| Session::new(connection.into()))
-            .map_err(|error| TlsError::Unusable(error.to_string()))
+        let connection = ClientConnection::new(Arc::clone(&self.0), name).map_err(TlsError::unusable)?;
+        Ok(Session::new(connection.into()))
     }
 }
 
+/// Verifies a node's certificate chain, without checking the host name.
 #[derive(Debug)]
-struct NodeVerifier(Anchors);
+struct NodeVerifier {
+    anchors: Anchors,
+}
 
 impl ServerCertVerifier for NodeVerifier {
     fn verify_server_cert(
@@ -69,7 +72,7 @@ impl ServerCertVerifier for NodeVerifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.0.verify(certificate, intermediates, now, KeyUsage::server_auth())?;
+        self.anchors.verify(certificate, intermediates, now, KeyUsage::server_auth())?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -79,7 +82,7 @@ impl ServerCertVerifier for NodeVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12(message, certificate, signed, &self.0.algorithms)
+        verify_tls12(message, certificate, signed, &self.anchors.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -88,10 +91,10 @@ impl ServerCertVerifier for NodeVerifier {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13(message, certificate, signed, &self.0.algorithms)
+        verify_tls13(message, certificate, signed, &self.anchors.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.algorithms.supported_schemes()
+        self.anchors.algorithms.supported_schemes()
     }
 }

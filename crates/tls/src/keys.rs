@@ -12,32 +12,39 @@ use strongroom_text::objects;
 use crate::certificate::Certificate;
 use crate::{TlsError, provider};
 
-/// The largest file with a chain or a key.
+/// The maximum size of a file with a certificate chain or a key.
 const MAX_FILE_MIB: u64 = 1;
-/// The largest trust store. Some systems print each certificate as text, too.
+/// The maximum size of a trust store. It's generous, because some systems add a text
+/// dump of each certificate.
 const MAX_TRUST_STORE_MIB: u64 = 16;
-/// The most certificates in a chain.
-const MAX_CHAIN: usize = 64;
+/// The maximum number of certificates in a chain.
+const MAX_CHAIN_LEN: usize = 64;
 
-/// Reads a chain of certificates. Returns at least one, in DER.
+/// The PEM labels of private keys.
+const KEY_LABELS: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
+/// The PEM labels of certificates. OpenSSL's `TRUSTED CERTIFICATE` is left out on purpose, because a block
+/// with that label can also mark a CA as distrusted.
+const CERTIFICATE_LABELS: [&str; 2] = ["CERTIFICATE", "X509 CERTIFICATE"];
+
+/// Reads a certificate chain. Returns at least one certificate, in DER.
 ///
 /// # Errors
 ///
-/// [`TlsError`], which names the file.
+/// Fails if the file is unreadable, or has no certificates or too many. The error names the file.
 pub fn certificates(file: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
     let chain = read_certificates(file, MAX_FILE_MIB)?;
-    if chain.len() > MAX_CHAIN {
-        let why = format!("it has more than {MAX_CHAIN} certificates");
-        return Err(TlsError::Invalid { file: file.to_owned(), why });
+    if chain.len() > MAX_CHAIN_LEN {
+        return Err(TlsError::invalid(file, format_args!("it has more than {MAX_CHAIN_LEN} certificates")));
     }
     Ok(chain)
 }
 
-/// Reads trusted certificates, which can be all those of a system. Returns at least one, in DER.
+/// Reads a trust store, which may be as large as a system's CA bundle.
+/// Returns at least one certificate, in DER.
 ///
 /// # Errors
 ///
-/// [`TlsError`], which names the file.
+/// Fails if the file is unreadable or has no certificates. The error names the file.
 pub fn trust_store(file: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
     read_certificates(file, MAX_TRUST_STORE_MIB)
 }
@@ -47,83 +54,107 @@ pub fn trust_store(file: &Path) -> Result<Vec<Vec<u8>>, TlsError> {
 pub struct Pair(pub(crate) Arc<CertifiedKey>);
 
 impl Pair {
-    /// Reads a certificate and its private key from files. Intermediate certificates follow the certificate. The
-    /// key has no passphrase.
+    /// Reads a certificate and its private key from files. Any intermediate certificates must follow the
+    /// certificate in its file. The key must not have a passphrase.
     ///
     /// # Errors
     ///
-    /// [`TlsError`], which names the file.
+    /// Fails if a file is unreadable or invalid, or if the key doesn't match the certificate. The error names
+    /// the file.
     pub fn read(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
         let chain = certificates(certificate)?;
-        let invalid = |why: String| TlsError::Invalid { file: key.to_owned(), why };
-        let is_key = |label: &str| ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"].contains(&label);
-        let found =
-            objects(&read(key, MAX_FILE_MIB)?, |block| is_key(block.label()) && !block.is_encrypted())
-                .map_err(|why| invalid(format!("it {why}")))?;
-        let parsed = found.first().and_then(|der| PrivateKeyDer::try_from(der.as_slice()).ok());
-        let parsed = parsed.ok_or_else(|| {
-            invalid(format!(
-                "it has no private key without a passphrase; `openssl pkey -in {} -out new.key` saves one without it",
-                strongroom_os::terminal::quoted_path(key)
-            ))
-        })?;
-        let key = parsed.clone_key();
-        Self::of(chain, key).map_err(invalid)
+        let private_key = read_private_key(key)?;
+        Self::from_parts(chain, private_key).map_err(|error| TlsError::invalid(key, error))
     }
 
-    /// Creates a pair from a chain in DER, which begins with the certificate itself, and the private key as PKCS#8.
+    /// Creates a pair from a chain in DER, which starts with the end-entity certificate, and a PKCS#8 key.
     ///
     /// # Errors
     ///
-    /// [`TlsError::Unusable`].
+    /// Returns [`TlsError::Unusable`] if the key is unsupported or doesn't match the certificate, or if the
+    /// certificate is missing or malformed.
     pub fn new(chain: Vec<Vec<u8>>, key: &[u8]) -> Result<Self, TlsError> {
         let key = PrivateKeyDer::Pkcs8(key.to_vec().into());
-        Self::of(chain, key).map_err(TlsError::Unusable)
+        Self::from_parts(chain, key).map_err(TlsError::unusable)
     }
 
-    fn of(chain: Vec<Vec<u8>>, key: PrivateKeyDer<'static>) -> Result<Self, String> {
-        let signer = provider().key_provider.load_private_key(key).map_err(|_| {
-            "the key isn't supported for TLS; use RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519"
-                .to_owned()
-        })?;
-        let first = chain.first().ok_or_else(|| "there is no certificate for the key".to_owned())?;
-        let certified = Certificate::read(first).ok_or_else(|| "the certificate is malformed".to_owned())?;
-        if let Some(public) = signer.public_key()
-            && public.as_ref() != certified.public_key_info
+    fn from_parts(chain: Vec<Vec<u8>>, key: PrivateKeyDer<'static>) -> Result<Self, PairError> {
+        let signer = provider().key_provider.load_private_key(key).map_err(|_| PairError::UnsupportedKey)?;
+
+        let end_entity = chain.first().ok_or(PairError::NoCertificate)?;
+        let end_entity = Certificate::parse(end_entity).ok_or(PairError::MalformedCertificate)?;
+        if let Some(public_key) = signer.public_key()
+            && public_key.as_ref() != end_entity.public_key_info
         {
-            return Err("the key doesn't belong to the certificate".to_owned());
+            return Err(PairError::KeyMismatch);
         }
+
         let chain = chain.into_iter().map(CertificateDer::from).collect();
         Ok(Self(Arc::new(CertifiedKey::new(chain, signer))))
     }
 }
 
-/// Omits the key.
+/// Omits the private key.
 impl fmt::Debug for Pair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pair").finish_non_exhaustive()
     }
 }
 
-fn read_certificates(file: &Path, limit_mib: u64) -> Result<Vec<Vec<u8>>, TlsError> {
-    let invalid = |why: String| TlsError::Invalid { file: file.to_owned(), why };
-    // OpenSSL's `TRUSTED CERTIFICATE` is left out, because such a block can also say that a CA is distrusted.
-    let found = objects(&read(file, limit_mib)?, |block| {
-        ["CERTIFICATE", "X509 CERTIFICATE"].contains(&block.label())
-    })
-    .map_err(|why| invalid(format!("it {why}")))?;
-    if found.is_empty() {
-        return Err(invalid("it has no certificate in PEM (-----BEGIN CERTIFICATE-----)".to_owned()));
-    }
-    Ok(found.iter().map(|der| der.to_vec()).collect())
+/// The reason why a chain and a key don't form a [`Pair`].
+#[derive(Debug)]
+enum PairError {
+    UnsupportedKey,
+    NoCertificate,
+    MalformedCertificate,
+    KeyMismatch,
 }
 
-/// Reads a small file into memory that is wiped.
-fn read(file: &Path, limit_mib: u64) -> Result<Blob, TlsError> {
-    let content = strongroom_os::files::read_regular(file, limit_mib);
-    content
+impl fmt::Display for PairError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::UnsupportedKey => {
+                "the key isn't supported for TLS; use RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519"
+            }
+            Self::NoCertificate => "there is no certificate for the key",
+            Self::MalformedCertificate => "the certificate is malformed",
+            Self::KeyMismatch => "the key doesn't belong to the certificate",
+        })
+    }
+}
+
+/// Reads the first private key in a file that has no passphrase.
+fn read_private_key(file: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let content = read_file(file, MAX_FILE_MIB)?;
+    let keys = objects(&content, |block| KEY_LABELS.contains(&block.label()) && !block.is_encrypted())
+        .map_err(|error| TlsError::invalid(file, format_args!("it {error}")))?;
+
+    let Some(key) = keys.first().and_then(|der| PrivateKeyDer::try_from(der.as_slice()).ok()) else {
+        let reason = format!(
+            "it has no private key without a passphrase; `openssl pkey -in {} -out new.key` saves one without it",
+            strongroom_os::terminal::quoted_path(file)
+        );
+        return Err(TlsError::invalid(file, reason));
+    };
+    Ok(key.clone_key())
+}
+
+fn read_certificates(file: &Path, limit_mib: u64) -> Result<Vec<Vec<u8>>, TlsError> {
+    let content = read_file(file, limit_mib)?;
+    let certificates = objects(&content, |block| CERTIFICATE_LABELS.contains(&block.label()))
+        .map_err(|error| TlsError::invalid(file, format_args!("it {error}")))?;
+
+    if certificates.is_empty() {
+        return Err(TlsError::invalid(file, "it has no certificate in PEM (-----BEGIN CERTIFICATE-----)"));
+    }
+    Ok(certificates.iter().map(|der| der.to_vec()).collect())
+}
+
+/// Reads a file of at most `limit_mib` MiB into memory that is wiped when it's dropped.
+fn read_file(file: &Path, limit_mib: u64) -> Result<Blob, TlsError> {
+    strongroom_os::files::read_regular(file, limit_mib)
         .map(Blob::from)
-        .map_err(|error| TlsError::Unreadable { file: file.to_owned(), why: error.to_string() })
+        .map_err(|error| TlsError::Unreadable { file: file.to_owned(), reason: error.to_string() })
 }
 
 #[cfg(test)]

@@ -1,15 +1,15 @@
-//! A buffer between a socket and rustls. rustls asks for 4 KiB at a time, so each full record would take five
-//! system calls.
+//! A read buffer between a socket and rustls. rustls reads 4 KiB at a time, so without this buffer each
+//! full-size TLS record would take five system calls.
 
 use std::io::{self, Read};
 use std::ops::Range;
 
-/// The size of the buffer: two full records, and the beginning of another.
+/// The size of the buffer, which holds two full-size TLS records and the start of a third.
 const CAPACITY: usize = 36 * 1024;
 
 /// Encrypted bytes that the socket has delivered, and that rustls hasn't read yet.
 pub(crate) struct ReadAhead {
-    /// Empty until the connection carries long messages, because most connections never do.
+    /// Stays empty until the connection carries a long message, because most connections never do.
     buffer: Vec<u8>,
     unread: Range<usize>,
 }
@@ -19,7 +19,7 @@ impl ReadAhead {
         Self { buffer: Vec::new(), unread: 0..0 }
     }
 
-    /// Returns a reader of the buffered bytes and then those of `source`.
+    /// Returns a reader that yields the buffered bytes first, and refills the buffer from `source`.
     pub(crate) fn reader(&mut self, source: impl Read) -> impl Read {
         Reader { ahead: self, source }
     }
@@ -33,6 +33,8 @@ struct Reader<'a, R> {
 impl<R: Read> Read for Reader<'_, R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let ReadAhead { buffer, unread } = self.ahead;
+
+        // Read directly until a read fills `out` completely, which indicates a long message.
         if buffer.is_empty() {
             let read = self.source.read(out)?;
             if read == out.len() {
@@ -44,6 +46,7 @@ impl<R: Read> Read for Reader<'_, R> {
         if unread.start == unread.end {
             *unread = 0..self.source.read(buffer)?;
         }
+
         let copied = (&buffer[unread.clone()]).read(out)?;
         unread.start += copied;
         Ok(copied)

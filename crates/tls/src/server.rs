@@ -13,61 +13,63 @@ use webpki::KeyUsage;
 use crate::chain::{Anchors, verify_tls12, verify_tls13};
 use crate::{Pair, Session, TlsError, provider, versions};
 
-/// The clients that a node accepts.
+/// A node's policy for client certificates.
 #[derive(Clone, Debug, Default)]
 pub struct ClientTrust {
     /// The trusted certificates (DER) that a client's certificate must chain to.
     pub anchors: Vec<Vec<u8>>,
-    /// True if the node rejects a client without such a certificate.
+    /// Whether the node rejects a client that has no certificate from one of the `anchors`.
     pub enforced: bool,
-    /// Algorithms for the signatures of those certificates, besides *ring*'s. The daemon has more than the
-    /// libraries.
+    /// Signature algorithms for client certificates, in addition to those of *ring*. The daemon supports more
+    /// algorithms than the client libraries do.
     pub algorithms: &'static [&'static dyn SignatureVerificationAlgorithm],
 }
 
-/// The settings of a node: its certificate, and the clients that it accepts.
+/// A node's TLS configuration: its certificate, and the clients that it accepts.
 #[derive(Clone, Debug)]
 pub struct ServerTls(Arc<ServerConfig>);
 
 impl ServerTls {
-    /// Creates settings for a node with the certificate `own` that accepts the clients in `trust`. `tls12` also
-    /// allows TLS 1.2.
+    /// Creates the configuration of a node that presents `identity`, and accepts clients according to
+    /// `trust`. `tls12` allows TLS 1.2 in addition to TLS 1.3.
     ///
     /// # Errors
     ///
-    /// [`TlsError::Unusable`] for a malformed certificate.
-    pub fn new(own: Pair, trust: &ClientTrust, tls12: bool) -> Result<Self, TlsError> {
+    /// Returns [`TlsError::Unusable`] if a certificate is malformed.
+    pub fn new(identity: Pair, trust: &ClientTrust, tls12: bool) -> Result<Self, TlsError> {
         let anchors = Anchors::new(&trust.anchors)?.with_algorithms(trust.algorithms);
         let verifier = Arc::new(ClientVerifier { anchors, enforced: trust.enforced });
+
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(versions(tls12))
-            .map_err(|error| TlsError::Unusable(error.to_string()))?
+            .map_err(TlsError::unusable)?
             .with_client_cert_verifier(verifier)
-            .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.0)));
-        // Connections last long, so resumption would save little. Without it the node checks the client's certificate
-        // each time.
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity.0)));
+
+        // Disable session resumption, so that the node verifies the client's certificate on every connection.
+        // Connections are long-lived, so resumption would save little.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
         Ok(Self(Arc::new(config)))
     }
 
-    /// Returns the settings for a server that isn't a node.
+    /// Returns the underlying rustls configuration, for servers other than nodes.
     pub fn config(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.0)
     }
 
-    /// Begins a session with a client.
+    /// Creates a session for a new connection from a client. The caller then runs [`Session::handshake`].
     ///
     /// # Errors
     ///
-    /// [`TlsError::Unusable`] if the operating system provides no random bytes.
+    /// Returns [`TlsError::Unusable`] if the operating system provides no random bytes.
     pub fn session(&self) -> Result<Session, TlsError> {
-        ServerConnection::new(Arc::clone(&self.0))
-            .map(|connection| Session::new(connection.into()))
-            .map_err(|error| TlsError::Unusable(error.to_string()))
+        let connection = ServerConnection::new(Arc::clone(&self.0)).map_err(TlsError::unusable)?;
+        Ok(Session::new(connection.into()))
     }
 }
 
+/// Applies a [`ClientTrust`] policy during handshakes.
 #[derive(Debug)]
 struct ClientVerifier {
     anchors: Anchors,
@@ -80,8 +82,8 @@ impl ClientCertVerifier for ClientVerifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        // Without hints, a client sends the certificate that it has, and an unauthenticated client doesn't learn
-        // which CAs the cluster trusts.
+        // Without hints, a client sends the certificate that it has, and an unauthenticated client doesn't
+        // learn which CAs the cluster trusts.
         &[]
     }
 
@@ -91,7 +93,8 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        // Otherwise any certificate is accepted, also the one that comes with each client of AWS CloudHSM.
+        // Without enforcement, the node accepts any certificate, including the default certificate that ships
+        // with AWS CloudHSM's client.
         if self.enforced {
             self.anchors.verify(certificate, intermediates, now, KeyUsage::client_auth())?;
         }

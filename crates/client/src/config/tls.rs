@@ -37,18 +37,18 @@ impl Tls {
     pub fn load(files: TlsFiles) -> Result<Self, TlsError> {
         let anchors = trust_store(&files.ca)?;
         if anchors.len() > MAX_ANCHORS {
-            let why = format!(
+            let reason = format!(
                 "it has more than {MAX_ANCHORS} certificates, like a system's trust store. A node's host name isn't \
                  checked, so any customer of these CAs could pose as a node: name only the cluster's customerCA.crt"
             );
-            return Err(TlsError::Invalid { file: files.ca, why });
+            return Err(TlsError::Invalid { file: files.ca, reason });
         }
         let own = match &files.own {
             Some((certificate, key)) => Some(Pair::read(certificate, key)?),
             None => None,
         };
         let ready = ClientTls::new(&anchors, own, files.tls12).map_err(|error| match error {
-            TlsError::Unusable(why) => TlsError::Invalid { file: files.ca.clone(), why },
+            TlsError::Unusable(reason) => TlsError::Invalid { file: files.ca.clone(), reason },
             error => error,
         })?;
         Ok(Self { files, ready })

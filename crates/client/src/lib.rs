@@ -37,7 +37,7 @@ pub use config::{
     ADDRESS_PLACEHOLDER, AddressRecord, CLOUDHSM_CLI_FILE, CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE,
     CLOUDHSM_JCE_FILE, CLOUDHSM_KSP_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE, CONFIG_VARIABLE, Caller,
     Choice, ClusterConfig, Config, ConfigError, EcPoint, Endpoint, HOME_VARIABLE, Logging, MAX_CONFIG_MIB,
-    Resolver, Retry, STARTED_VARIABLE, Step, Tls, TlsFiles,
+    ParseEndpointError, Resolver, Retry, STARTED_VARIABLE, Step, Tls, TlsFiles,
 };
 pub use crypto_user::{CallError, CryptoUser, KeyIdentifier, KeyQuery, UserOptions};
 pub use output::json::to_json;

@@ -1,33 +1,33 @@
-//! The format of `client.toml`.
+//! Parses and validates `client.toml`. This example has all settings:
 //!
 //! ```toml
 //! [[cluster]]
 //! name = "default"
-//! nodes = ["unix:/var/lib/strongroom/s/default-0.sock"] # a relative path begins at this file's directory
+//! nodes = ["unix:/var/lib/strongroom/s/default-0.sock"] # relative paths start at this file's directory
 //! reconnect_ms = 3000     # how long a call waits for a daemon to restart
-//! call_timeout_ms = 60000 # timeout of a call; generating or deriving keys gets ten times as long; 0: none
+//! call_timeout_ms = 60000 # 0 disables it; key generation and derivation get ten times as long
 //! retry = "standard"      # "off": never send a request twice
-//! spin_us = 200           # how long to busy-wait for an answer before sleeping; 0: don't
-//! prefer_listed = false   # true: use other nodes of the cluster only while none of the listed ones can be reached
-//! shared_memory = true    # use shared memory for nodes on this machine; false: their sockets only
-//! ec_point = "der"        # CKA_EC_POINT of Ed25519, Ed448, X25519 and X448 keys: in a DER OCTET STRING, or "raw"
-//! # create and use token keys only if at least two nodes have them; default: only under `cloudhsm`
+//! spin_us = 200           # how long to busy-wait for a response before sleeping; 0 disables it
+//! prefer_listed = false   # true: use discovered nodes only while no listed node is reachable
+//! shared_memory = true    # false: use only the sockets of nodes on this machine
+//! ec_point = "der"        # CKA_EC_POINT of Ed25519, Ed448, X25519 and X448 keys: "der" or "raw"
+//! # Create and use token keys only if at least two nodes have them. The default depends on the profile.
 //! key_availability_check = true
 //! clear_key_extraction = false # true: the Java provider returns the values of extractable keys
 //! ecdh_without_kdf = false     # true: the module and the Java provider offer ECDH without a KDF
-//! certificate_storage = false  # true: the module can store certificates under `cloudhsm`
-//! twin = "device.toml"         # the module imitates the device of this file from `strongroom probe`
-//! weak_defaults = false        # true: also where the device protects keys less
+//! certificate_storage = false  # true: the module can store certificates with the `cloudhsm` profile
+//! twin = "device.toml"         # imitate the device that `strongroom probe` described in this file
+//! weak_defaults = false        # true: also imitate defaults that weaken the protection of keys
 //!
 //! [[cluster]]
 //! name = "far"
 //! servers = [{ host = "10.0.1.5", port = 2223 }] # nodes to reach over TLS; the default port is 2223
-//! ca_file = "customerCA.crt" # the CA that signed the cluster's certificate; relative paths begin at this file's directory
-//! client_cert = "client.crt" # the client's own certificate, for nodes that ask for one, and its private key
-//! client_key = "client.key"
-//! tls12 = false              # true: allow TLS 1.2, too
-//! cluster_id = "far"         # reject nodes of clusters with another name
-//! connect_at_initialize = false # true: learn the quirks of `cloudhsm` in C_Initialize
+//! ca_file = "customerCA.crt"    # the CA that signed the cluster's certificate
+//! client_cert = "client.crt"    # the client's certificate, for nodes that request one
+//! client_key = "client.key"     # the private key of that certificate
+//! tls12 = false                 # true: also allow TLS 1.2
+//! cluster_id = "far"            # reject nodes of a cluster with a different name
+//! connect_at_initialize = false # true: fetch the quirks of the `cloudhsm` profile in C_Initialize
 //! ```
 
 use std::collections::BTreeSet;
@@ -35,60 +35,106 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use strongroom_model::limits::DEFAULT_PORT;
-use strongroom_text::Spanned;
+use strongroom_text::{ParseError, Spanned};
+use strongroom_tls::TlsError;
 use strongroom_wire::Availability;
 
-use super::tls::resolve;
+use super::paths::{RelativePathError, resolve_path};
 use super::{
-    CALL_TIMEOUT_MS, ClusterConfig, Config, EcPoint, Endpoint, RECONNECT_MS, Retry, SPIN_US, Tls, TlsFiles,
+    ClusterConfig, Config, DEFAULT_CALL_TIMEOUT_MS, DEFAULT_RECONNECT_MS, DEFAULT_SPIN_US, EcPoint, Endpoint,
+    ParseEndpointError, Retry, Tls, TlsFiles,
 };
 
-/// The longest `spin_us`. Longer polling costs more than the sleep that it saves.
+/// The maximum of `spin_us`. Busy-waiting any longer costs more than the sleep that it avoids.
 const MAX_SPIN_US: u64 = 1000;
-/// The folder of the sockets in a home directory.
-const SOCKETS: &str = "s";
+/// The name of the subdirectory of a home directory that contains the nodes' sockets.
+const SOCKET_DIRECTORY: &str = "s";
 
-/// Reads the file's text. Relative paths begin at `folder`.
-pub(super) fn parse(text: &str, folder: Option<&Path>) -> Result<Config, String> {
+/// A mistake in `client.toml`.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FileError {
+    #[error(transparent)]
+    Syntax(#[from] ParseError),
+    #[error("there is no cluster; add a [[cluster]] table with a name and nodes")]
+    NoCluster,
+    #[error("cluster {name:?} at line {line}: {error}")]
+    Cluster { name: String, line: usize, error: ClusterError },
+}
+
+/// A mistake in one `[[cluster]]` table.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ClusterError {
+    #[error("an earlier cluster has this name; rename or remove one")]
+    DuplicateName,
+    #[error(
+        "it has no nodes; add at least one, as \"unix:/path/of/socket\" in `nodes` or as \
+         {{ host = \"ADDRESS\" }} in `servers`"
+    )]
+    NoNodes,
+    #[error("spin_us is {0}; it may be 0 to {max}", max = MAX_SPIN_US)]
+    SpinTooLong(u64),
+    #[error("client_cert and client_key belong together: set both or neither")]
+    IncompleteClientCertificate,
+    #[error(
+        "it has servers, but no ca_file: set ca_file to the certificate of the CA that signed the cluster's"
+    )]
+    NoCaFile,
+    #[error("{0}; correct ca_file, client_cert or client_key")]
+    Tls(#[from] TlsError),
+    #[error(transparent)]
+    Endpoint(#[from] ParseEndpointError),
+    #[error(transparent)]
+    RelativePath(#[from] RelativePathError),
+}
+
+/// Parses the file's text, and loads the certificates that it names. Relative paths start at `directory`.
+pub(super) fn parse(text: &str, directory: Option<&Path>) -> Result<Config, FileError> {
     let clusters = parse_tables(text, |table| {
-        let tls = table.tls_files(folder)?.map(Tls::load).transpose();
-        let tls = tls.map_err(|error| format!("{error}; correct ca_file, client_cert or client_key"))?;
-        Ok(ClusterConfig { tls, ..table.check(folder)? })
+        let tls = table.tls_files(directory)?.map(Tls::load).transpose()?;
+        Ok(ClusterConfig { tls, ..table.into_config(directory)? })
     })?;
     Ok(Config { clusters, logging: None })
 }
 
-/// Does the checks of [`parse`] that need no other file.
-pub(super) fn check_settings(text: &str, folder: Option<&Path>) -> Result<(), String> {
-    parse_tables(text, |table| table.tls_files(folder).and_then(|_| table.check(folder))).map(drop)
+/// Validates the file's text like [`parse`], but doesn't load the certificates.
+pub(super) fn check_settings(text: &str, directory: Option<&Path>) -> Result<(), FileError> {
+    parse_tables(text, |table| {
+        table.tls_files(directory)?;
+        table.into_config(directory)
+    })?;
+    Ok(())
 }
 
-/// Converts each table, and adds its name and line to the errors of `convert`.
+/// Converts each `[[cluster]]` table with `convert`, and adds the table's name and line to any error.
 fn parse_tables(
     text: &str,
-    convert: impl Fn(Table) -> Result<ClusterConfig, String>,
-) -> Result<Vec<ClusterConfig>, String> {
-    let file: File = strongroom_text::from_toml(text).map_err(|error| error.to_string())?;
+    convert: impl Fn(Table) -> Result<ClusterConfig, ClusterError>,
+) -> Result<Vec<ClusterConfig>, FileError> {
+    let file: File = strongroom_text::from_toml(text)?;
     if file.cluster.is_empty() {
-        return Err("there is no cluster; add a [[cluster]] table with a name and nodes".to_owned());
+        return Err(FileError::NoCluster);
     }
 
     let mut names = BTreeSet::new();
     let mut clusters = Vec::new();
     for table in file.cluster {
-        let start = table.span().start;
+        let offset = table.span().start;
         let name = table.get_ref().name.clone();
-        let locate = |problem: String| {
-            let line = text.bytes().take(start).filter(|byte| *byte == b'\n').count() + 1;
-            format!("cluster {name:?} at line {line}: {problem}")
-        };
 
-        if !names.insert(name.clone()) {
-            return Err(locate("an earlier cluster has this name; rename or remove one".to_owned()));
-        }
-        clusters.push(convert(table.into_inner()).map_err(locate)?);
+        let is_unique = names.insert(name.clone());
+        let cluster = if is_unique { convert(table.into_inner()) } else { Err(ClusterError::DuplicateName) };
+        clusters.push(cluster.map_err(|error| FileError::Cluster {
+            name,
+            line: line_at(text, offset),
+            error,
+        })?);
     }
     Ok(clusters)
+}
+
+/// Returns the number of the line that contains the byte at `offset`, counting from 1.
+fn line_at(text: &str, offset: usize) -> usize {
+    text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
 }
 
 #[derive(Deserialize)]
@@ -98,6 +144,7 @@ struct File {
     cluster: Vec<Spanned<Table>>,
 }
 
+/// One `[[cluster]]` table. [`ClusterConfig`] documents the settings.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Table {
@@ -148,29 +195,32 @@ struct Server {
 }
 
 impl Table {
-    /// Returns the cluster without its certificates.
-    fn check(self, folder: Option<&Path>) -> Result<ClusterConfig, String> {
+    /// Validates the table and converts it, except for the TLS settings.
+    fn into_config(self, directory: Option<&Path>) -> Result<ClusterConfig, ClusterError> {
         if self.nodes.is_empty() && self.servers.is_empty() {
-            return Err("it has no nodes; add at least one, as \"unix:/path/of/socket\" in `nodes` or as \
-                        { host = \"ADDRESS\" } in `servers`"
-                .to_owned());
+            return Err(ClusterError::NoNodes);
         }
-        let spin_us = self.spin_us.unwrap_or(SPIN_US);
+        let spin_us = self.spin_us.unwrap_or(DEFAULT_SPIN_US);
         if spin_us > MAX_SPIN_US {
-            return Err(format!("spin_us is {spin_us}; it may be 0 to {MAX_SPIN_US}"));
+            return Err(ClusterError::SpinTooLong(spin_us));
         }
 
-        let sockets = self.nodes.iter().map(|node| socket(node, folder));
-        let servers = (self.servers.into_iter())
-            .map(|Server { host, port }| Ok(Endpoint::Tcp { host, port: port.unwrap_or(DEFAULT_PORT) }));
+        let mut nodes = Vec::new();
+        for address in &self.nodes {
+            nodes.push(parse_socket(address, directory)?);
+        }
+        for Server { host, port } in self.servers {
+            nodes.push(Endpoint::Tcp { host, port: port.unwrap_or(DEFAULT_PORT) });
+        }
+
         Ok(ClusterConfig {
             name: self.name,
             file: None,
-            nodes: sockets.chain(servers).collect::<Result<_, _>>()?,
+            nodes,
             cluster_id: self.cluster_id,
             tls: None,
-            reconnect_ms: self.reconnect_ms.unwrap_or(RECONNECT_MS),
-            call_timeout_ms: self.call_timeout_ms.unwrap_or(CALL_TIMEOUT_MS),
+            reconnect_ms: self.reconnect_ms.unwrap_or(DEFAULT_RECONNECT_MS),
+            call_timeout_ms: self.call_timeout_ms.unwrap_or(DEFAULT_CALL_TIMEOUT_MS),
             retry: self.retry,
             spin_us,
             prefer_listed: self.prefer_listed,
@@ -179,7 +229,7 @@ impl Table {
             clear_key_extraction: self.clear_key_extraction,
             ecdh_without_kdf: self.ecdh_without_kdf,
             certificate_storage: self.certificate_storage,
-            twin: self.twin.map(|file| resolve(folder, &file)).transpose()?,
+            twin: self.twin.map(|file| resolve_path(directory, &file)).transpose()?,
             weak_defaults: self.weak_defaults,
             token: None,
             connect_at_initialize: self.connect_at_initialize,
@@ -191,39 +241,52 @@ impl Table {
         })
     }
 
-    fn tls_files(&self, folder: Option<&Path>) -> Result<Option<TlsFiles>, String> {
+    /// Returns the resolved paths of the certificates, or `None` if the cluster doesn't use TLS.
+    fn tls_files(&self, directory: Option<&Path>) -> Result<Option<TlsFiles>, ClusterError> {
         let own = match (&self.client_cert, &self.client_key) {
-            (Some(certificate), Some(key)) => Some((resolve(folder, certificate)?, resolve(folder, key)?)),
+            (Some(certificate), Some(key)) => {
+                Some((resolve_path(directory, certificate)?, resolve_path(directory, key)?))
+            }
             (None, None) => None,
-            _ => return Err("client_cert and client_key belong together: set both or neither".to_owned()),
+            _ => return Err(ClusterError::IncompleteClientCertificate),
         };
+
         match &self.ca_file {
-            Some(ca) => Ok(Some(TlsFiles { ca: resolve(folder, ca)?, own, tls12: self.tls12 })),
+            Some(ca) => Ok(Some(TlsFiles { ca: resolve_path(directory, ca)?, own, tls12: self.tls12 })),
             None if self.servers.is_empty() => Ok(None),
-            None => Err(
-                "it has servers, but no ca_file: set ca_file to the certificate of the CA that signed the cluster's"
-                    .to_owned(),
-            ),
+            None => Err(ClusterError::NoCaFile),
         }
     }
 }
 
-/// Reads an entry of `nodes`.
-fn socket(text: &str, folder: Option<&Path>) -> Result<Endpoint, String> {
-    let path = text.strip_prefix("unix:").filter(|path| !path.is_empty() && !path.contains('\0'));
-    let (Some(path), Some(folder)) = (path.map(Path::new), folder) else { return text.parse() };
-    // The daemon writes absolute paths, because released modules read no others. They lead nowhere if its home
-    // directory is a volume that is mounted elsewhere.
-    let is_moved = |sockets: &Path| {
-        sockets.is_absolute()
-            && sockets.ends_with(SOCKETS)
-            && !sockets.exists()
-            && folder.join(SOCKETS).is_dir()
+/// Parses an entry of `nodes`. A relative socket path starts at `directory`.
+fn parse_socket(address: &str, directory: Option<&Path>) -> Result<Endpoint, ParseEndpointError> {
+    let Some(directory) = directory else { return address.parse() };
+    let path = match address.strip_prefix("unix:") {
+        Some(path) if !path.is_empty() && !path.contains('\0') => Path::new(path),
+        // The strict parser has the error messages for malformed addresses.
+        _ => return address.parse(),
     };
-    Ok(Endpoint::Unix(match path.file_name() {
-        Some(name) if path.parent().is_some_and(is_moved) => folder.join(SOCKETS).join(name),
-        _ => folder.join(path),
-    }))
+
+    if let Some(name) = path.file_name()
+        && let Some(socket_directory) = path.parent()
+        && is_mounted_elsewhere(socket_directory, directory)
+    {
+        return Ok(Endpoint::Unix(directory.join(SOCKET_DIRECTORY).join(name)));
+    }
+    Ok(Endpoint::Unix(directory.join(path)))
+}
+
+/// Returns whether a configured socket directory is missing because the daemon's home directory is a volume
+/// that this client sees at `config_directory`.
+///
+/// The daemon writes absolute socket paths, because released modules don't accept relative ones. Those paths
+/// are wrong wherever the volume has a different mount point.
+fn is_mounted_elsewhere(socket_directory: &Path, config_directory: &Path) -> bool {
+    socket_directory.is_absolute()
+        && socket_directory.ends_with(SOCKET_DIRECTORY)
+        && !socket_directory.exists()
+        && config_directory.join(SOCKET_DIRECTORY).is_dir()
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! The configuration file of AWS CloudHSM's client, as its `configure` tools write it (AWS CloudHSM User
-//! Guide, "AWS CloudHSM Client SDK 5 configuration syntax":
+//! Parses the JSON configuration file of AWS CloudHSM's client, which AWS's `configure` tools write (AWS
+//! CloudHSM User Guide, "AWS CloudHSM Client SDK 5 configuration syntax":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/configure-tool-syntax5.html>).
 //!
-//! Unknown keys are ignored, since each version of that client has others.
+//! Unknown keys are ignored, because the set of keys differs between versions of AWS's client.
 
 use std::path::{Path, PathBuf};
 
@@ -10,32 +10,71 @@ use serde::{Deserialize, Serialize};
 use strongroom_model::limits::DEFAULT_PORT;
 use strongroom_os::files::stamp;
 use strongroom_os::places::client::CLOUDHSM_CERTIFICATES;
+use strongroom_text::ParseError;
+use strongroom_tls::TlsError;
 use strongroom_wire::Availability;
 
-use super::file::read_aws_file;
-use super::tls::{Tls, TlsFiles, resolve};
-use super::{ClusterConfig, Config, Endpoint, Logging, Retry};
+use super::paths::{RelativePathError, resolve_path};
+use super::tls::{Tls, TlsFiles};
+use super::{ClusterConfig, Config, ConfigError, Endpoint, Logging, Retry, text_file};
 
-/// The command that changes such a file, unless the user runs it under the name of a tool of AWS.
-pub(super) const CONFIGURE: &str = "strongroom configure";
-/// The address in a file that AWS's packages have installed. Scripts replace it.
+/// The command that error messages suggest for editing the file, unless the program runs under an AWS name.
+pub(super) const DEFAULT_TOOL: &str = "strongroom configure";
+/// The placeholder for the HSM's address in the file that AWS's packages install. Setup scripts replace it.
 pub const ADDRESS_PLACEHOLDER: &str = "%%HSM_IP_ADDRESS%%";
 
+/// A mistake in an AWS configuration file. `tool` is the command that the message suggests for correcting it.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FileError<'a> {
+    #[error("{error}; `{tool} --config FILE.cfg -a ADDRESS` writes such a file")]
+    Syntax { error: ParseError, tool: &'a str },
+    #[error("\"clusters\" is empty; `{tool}` adds one")]
+    NoCluster { tool: &'a str },
+    #[error("\"clusters\" has {name:?} twice; remove one with `{tool} remove-cluster`")]
+    DuplicateCluster { name: String, tool: &'a str },
+    #[error("cluster {name:?}: {error}")]
+    Cluster { name: String, error: ClusterError<'a> },
+}
+
+/// A mistake in one entry of `"clusters"`.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ClusterError<'a> {
+    #[error("\"servers\" has none that is enabled; `{tool} -a ADDRESS` adds one")]
+    NoServer { tool: &'a str },
+    #[error(
+        "\"hsm_ca_file\" is missing: set it to the certificate of the CA that signed the cluster's, with \
+         `{tool} --hsm-ca-cert FILE`"
+    )]
+    NoCaFile { tool: &'a str },
+    #[error("\"hsm_ca_file\": {0}")]
+    RelativeCaFile(RelativePathError),
+    #[error("{certificate_setting:?} and {key_setting:?} belong together: set both or neither")]
+    IncompleteClientCertificate { certificate_setting: &'static str, key_setting: &'static str },
+    #[error(transparent)]
+    RelativePath(#[from] RelativePathError),
+    #[error("{error}; `{tool} --hsm-ca-cert FILE`, --server-client-cert-file and -key-file set others")]
+    Tls { error: TlsError, tool: &'a str },
+}
+
+/// The content of an AWS configuration file, before its clusters are validated.
 #[derive(Deserialize)]
 pub(super) struct File {
     clusters: Vec<Entry>,
     #[serde(default)]
     logging: Option<Logging>,
-    /// AWS's client doesn't have this key.
+    /// Strongroom's own extension, which AWS's client doesn't have.
     strongroom: Option<AddressRecord>,
 }
 
-/// When a file got its addresses. `configure` stores this if it changes only options, because the new time of
-/// the file would make `strongroom run` take an earlier address for its own.
+/// A record of the time at which a file's addresses were set.
+///
+/// `strongroom run` ignores addresses that were set before the run, and normally infers that from the file's
+/// timestamp. When `configure` changes only options, it stores this record, so that the new timestamp doesn't
+/// make an old address look like the run's own.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AddressRecord {
     addresses: Vec<String>,
-    /// In the unit of a file's `Stamp`. It's a string, because tools for JSON round such large numbers.
+    /// The time in the unit of a file's `Stamp`. It's a string, because JSON tools round such large numbers.
     address_time: String,
 }
 
@@ -66,75 +105,90 @@ struct Options {
     enable_clear_key_extraction_in_software: bool,
     enable_ecdh_without_kdf: bool,
     enable_certificate_storage: bool,
-    /// AWS's client doesn't have this option.
+    /// Strongroom's own option, which AWS's client doesn't have.
     connect_at_initialize: Option<bool>,
 }
 
 #[derive(Deserialize)]
 struct Server {
     hostname: String,
-    #[serde(default = "port")]
+    #[serde(default = "default_port")]
     port: u16,
-    #[serde(default = "enabled")]
+    #[serde(default = "default_enable")]
     enable: bool,
 }
 
-const fn port() -> u16 {
+const fn default_port() -> u16 {
     DEFAULT_PORT
 }
 
-const fn enabled() -> bool {
+const fn default_enable() -> bool {
     true
 }
 
-/// Reads the file's text. Relative paths begin at `folder`. Errors advise to run `tool`.
-pub(super) fn parse(text: &str, folder: Option<&Path>, tool: &str) -> Result<Config, String> {
-    File::parse(text, tool)?.check(folder, tool)
+/// Parses the file's text, and loads the certificates that it names. Relative paths start at `directory`.
+/// Error messages suggest the command `tool`.
+pub(super) fn parse<'a>(
+    text: &str,
+    directory: Option<&Path>,
+    tool: &'a str,
+) -> Result<Config, FileError<'a>> {
+    File::parse(text, tool)?.into_config(directory, tool)
 }
 
-/// Adds the options of files to a configuration from elsewhere. If they disagree, the first file wins.
+/// Applies the options and log settings of AWS files to a configuration that came from a different file. If
+/// the AWS files disagree, the first one wins.
 pub(super) fn add_options(files: Vec<File>, config: &mut Config) {
     for entry in files.iter().rev().filter_map(|file| file.clusters.first()) {
         for cluster in &mut config.clusters {
             entry.cluster.options.apply(cluster);
         }
     }
-    config.logging = config.logging.take().or_else(|| files.into_iter().find_map(|file| file.logging));
+
+    if config.logging.is_none() {
+        config.logging = files.into_iter().find_map(|file| file.logging);
+    }
 }
 
 impl AddressRecord {
-    /// Returns the record for `text`, which is about to replace the file at `path` and adds no address to it.
-    /// Returns `None` if there is no address.
+    /// Returns the record to store in `text`, which is about to replace the file at `path` without adding an
+    /// address. Returns `None` if `text` has no address, or if the existing file can't be read.
     pub fn for_change(path: &Path, text: &str) -> Option<Self> {
-        let recorded = read_aws_file(path, CONFIGURE).ok()?.recorded_address_time();
-        let time = recorded.or_else(|| Some(stamp(path).ok()?.changed))?;
+        let time = match File::read(path, DEFAULT_TOOL).ok()?.recorded_address_time() {
+            Some(recorded) => recorded,
+            None => stamp(path).ok()?.changed,
+        };
 
-        let changed = File::parse(text, CONFIGURE).ok().filter(File::has_address)?;
-        Some(Self { addresses: changed.addresses(), address_time: time.to_string() })
+        let new_file = File::parse(text, DEFAULT_TOOL).ok().filter(File::has_address)?;
+        Some(Self { addresses: new_file.addresses(), address_time: time.to_string() })
     }
 }
 
 impl File {
-    pub(super) fn parse(text: &str, tool: &str) -> Result<Self, String> {
-        strongroom_text::from_json(text)
-            .map_err(|error| format!("{error}; `{tool} --config FILE.cfg -a ADDRESS` writes such a file"))
+    /// Reads and parses a file, without validating its clusters.
+    pub(super) fn read(path: &Path, tool: &str) -> Result<Self, ConfigError> {
+        let text = text_file::read(path)?;
+        Self::parse(&text, tool).map_err(|error| ConfigError::invalid(Some(path), error))
     }
 
-    pub(super) fn check(self, folder: Option<&Path>, tool: &str) -> Result<Config, String> {
+    fn parse<'a>(text: &str, tool: &'a str) -> Result<Self, FileError<'a>> {
+        strongroom_text::from_json(text).map_err(|error| FileError::Syntax { error, tool })
+    }
+
+    fn into_config<'a>(self, directory: Option<&Path>, tool: &'a str) -> Result<Config, FileError<'a>> {
         if self.clusters.is_empty() {
-            return Err(format!("\"clusters\" is empty; `{tool}` adds one"));
+            return Err(FileError::NoCluster { tool });
         }
 
         let mut clusters: Vec<ClusterConfig> = Vec::new();
-        for (at, Entry { cluster }) in self.clusters.into_iter().enumerate() {
-            let name = cluster.cluster_id.clone().unwrap_or_else(|| format!("cloudhsm-{}", at + 1));
-            if clusters.iter().any(|other| other.name == name) {
-                return Err(format!(
-                    "\"clusters\" has {name:?} twice; remove one with `{tool} remove-cluster`"
-                ));
+        for (index, Entry { cluster }) in self.clusters.into_iter().enumerate() {
+            let name = cluster.cluster_id.clone().unwrap_or_else(|| format!("cloudhsm-{}", index + 1));
+            if clusters.iter().any(|earlier| earlier.name == name) {
+                return Err(FileError::DuplicateCluster { name, tool });
             }
-            let checked = cluster.check(&name, folder, tool);
-            clusters.push(checked.map_err(|problem| format!("cluster {name:?}: {problem}"))?);
+
+            let config = cluster.into_config(&name, directory, tool);
+            clusters.push(config.map_err(|error| FileError::Cluster { name, error })?);
         }
         Ok(Config { clusters, logging: self.logging })
     }
@@ -143,27 +197,29 @@ impl File {
         !self.addresses().is_empty()
     }
 
-    /// Returns the time in the file's [`AddressRecord`], unless somebody has changed the addresses since.
+    /// Returns the time in the file's [`AddressRecord`], unless the addresses have been edited since the
+    /// record was written.
     pub(super) fn recorded_address_time(&self) -> Option<i128> {
         let record = self.strongroom.as_ref().filter(|record| record.addresses == self.addresses())?;
         record.address_time.parse().ok()
     }
 
-    /// Returns the options of the first cluster that differ from their defaults.
+    /// Returns the names of the first cluster's options that differ from their defaults.
     pub(super) fn option_names(&self) -> Vec<&'static str> {
         let Some(Entry { cluster: Cluster { options, .. } }) = self.clusters.first() else {
             return Vec::new();
         };
-        let all = [
+        let settings = [
             (options.disable_key_availability_check, "disable_key_availability_check"),
             (options.retry_mode == Some(Retry::Off), "retry_mode off"),
             (options.enable_clear_key_extraction_in_software, "enable_clear_key_extraction_in_software"),
             (options.enable_ecdh_without_kdf, "enable_ecdh_without_kdf"),
             (options.enable_certificate_storage, "enable_certificate_storage"),
         ];
-        all.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name).collect()
+        settings.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name).collect()
     }
 
+    /// Returns the addresses of all servers as `HOST:PORT`, except for placeholders.
     fn addresses(&self) -> Vec<String> {
         let servers = self.clusters.iter().flat_map(|entry| &entry.cluster.servers);
         let configured = servers.filter(|server| server.hostname != ADDRESS_PLACEHOLDER);
@@ -184,67 +240,80 @@ impl Options {
 }
 
 impl Cluster {
-    fn check(self, name: &str, folder: Option<&Path>, tool: &str) -> Result<ClusterConfig, String> {
-        let enabled = self.servers.into_iter().filter(|server| server.enable);
-        let nodes: Vec<Endpoint> =
-            enabled.map(|server| Endpoint::Tcp { host: server.hostname, port: server.port }).collect();
+    fn into_config<'a>(
+        self,
+        name: &str,
+        directory: Option<&Path>,
+        tool: &'a str,
+    ) -> Result<ClusterConfig, ClusterError<'a>> {
+        let nodes: Vec<Endpoint> = self
+            .servers
+            .iter()
+            .filter(|server| server.enable)
+            .map(|server| Endpoint::Tcp { host: server.hostname.clone(), port: server.port })
+            .collect();
         if nodes.is_empty() {
-            return Err(format!("\"servers\" has none that is enabled; `{tool} -a ADDRESS` adds one"));
+            return Err(ClusterError::NoServer { tool });
         }
-        let Some(ca) = self.hsm_ca_file else {
-            return Err(format!(
-                "\"hsm_ca_file\" is missing: set it to the certificate of the CA that signed the cluster's, with \
-                        `{tool} --hsm-ca-cert FILE`"
-            ));
-        };
-        let ca = resolve(folder, &ca).map_err(|problem| format!("\"hsm_ca_file\": {problem}"))?;
-        // AWS CloudHSM has two layers of TLS, Strongroom one. The certificate for the inner layer identifies
-        // the client to the HSM.
-        let inner = pair(
-            self.client_cert_hsm_tls_file,
-            self.client_key_hsm_tls_file,
-            ["client_cert_hsm_tls_file", "client_key_hsm_tls_file"],
-        )?;
-        let outer =
-            pair(self.client_cert_path, self.client_key_path, ["client_cert_path", "client_key_path"])?;
-        let outer = outer.filter(|(certificate, _)| !is_bundled(certificate));
-        let own = match inner.or(outer) {
-            Some((certificate, key)) => Some((resolve(folder, &certificate)?, resolve(folder, &key)?)),
-            None => None,
-        };
-        let tls = Tls::load(TlsFiles { ca, own, tls12: false }).map_err(|error| {
-            format!(
-                "{error}; `{tool} --hsm-ca-cert FILE`, --server-client-cert-file and -key-file set others"
-            )
-        })?;
 
-        let mut cluster = ClusterConfig {
+        let ca = self.hsm_ca_file.as_deref().ok_or(ClusterError::NoCaFile { tool })?;
+        let ca = resolve_path(directory, ca).map_err(ClusterError::RelativeCaFile)?;
+        let own = self.client_certificate(directory)?;
+        let tls = Tls::load(TlsFiles { ca, own, tls12: false })
+            .map_err(|error| ClusterError::Tls { error, tool })?;
+
+        let mut config = ClusterConfig {
             availability: Availability::TwoNodes,
             cluster_id: self.cluster_id,
             tls: Some(tls),
             connect_at_initialize: self.options.connect_at_initialize.unwrap_or(true),
             ..ClusterConfig::new(name, nodes)
         };
-        self.options.apply(&mut cluster);
-        Ok(cluster)
+        self.options.apply(&mut config);
+        Ok(config)
+    }
+
+    /// Returns the resolved paths of the certificate and the key that the client presents to nodes.
+    ///
+    /// AWS CloudHSM has two layers of TLS, each with its own client certificate, and Strongroom has one
+    /// layer. The inner layer's certificate takes precedence, because it identifies the client to the HSM.
+    fn client_certificate(
+        &self,
+        directory: Option<&Path>,
+    ) -> Result<Option<(PathBuf, PathBuf)>, ClusterError<'static>> {
+        let inner = both_or_neither(
+            self.client_cert_hsm_tls_file.as_deref(),
+            self.client_key_hsm_tls_file.as_deref(),
+            ["client_cert_hsm_tls_file", "client_key_hsm_tls_file"],
+        )?;
+        let outer = both_or_neither(
+            self.client_cert_path.as_deref(),
+            self.client_key_path.as_deref(),
+            ["client_cert_path", "client_key_path"],
+        )?;
+        let outer = outer.filter(|(certificate, _)| !is_missing_aws_default(certificate));
+
+        let Some((certificate, key)) = inner.or(outer) else { return Ok(None) };
+        Ok(Some((resolve_path(directory, certificate)?, resolve_path(directory, key)?)))
     }
 }
 
-/// Returns the certificate and its key, or `None` without them. One without the other is an error.
-fn pair(
-    certificate: Option<PathBuf>,
-    key: Option<PathBuf>,
-    [cert_key, key_key]: [&str; 2],
-) -> Result<Option<(PathBuf, PathBuf)>, String> {
+/// Pairs a certificate with its key. If only one of them is set, the error names the two settings.
+fn both_or_neither<'a>(
+    certificate: Option<&'a Path>,
+    key: Option<&'a Path>,
+    [certificate_setting, key_setting]: [&'static str; 2],
+) -> Result<Option<(&'a Path, &'a Path)>, ClusterError<'static>> {
     match (certificate, key) {
         (Some(certificate), Some(key)) => Ok(Some((certificate, key))),
         (None, None) => Ok(None),
-        _ => Err(format!("{cert_key:?} and {key_key:?} belong together: set both or neither")),
+        _ => Err(ClusterError::IncompleteClientCertificate { certificate_setting, key_setting }),
     }
 }
 
-/// Reports whether the certificate comes with AWS CloudHSM's client, and that client isn't installed.
-fn is_bundled(certificate: &Path) -> bool {
+/// Returns whether the path names a default certificate of AWS CloudHSM's client, which doesn't exist because
+/// that client isn't installed.
+fn is_missing_aws_default(certificate: &Path) -> bool {
     CLOUDHSM_CERTIFICATES.iter().any(|bundled| certificate == Path::new(bundled)) && !certificate.exists()
 }
 
@@ -266,7 +335,8 @@ mod tests {
             r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h"}],"hsm_ca_file":"/none.crt"}}]}"#,
             r#"{"clusters":[{"cluster":{"servers":[{"hostname":"h","port":70000}]}}]}"#,
         ];
-        let errors = files.map(|text| format!("{text}\n=> {}\n", parse(text, None, CONFIGURE).unwrap_err()));
+        let errors =
+            files.map(|text| format!("{text}\n=> {}\n", parse(text, None, DEFAULT_TOOL).unwrap_err()));
         insta::assert_snapshot!("errors", errors.join("\n"));
     }
 }

@@ -1,4 +1,4 @@
-//! Why there is no configuration, and what to do about it.
+//! The errors for a missing or invalid configuration, with hints on how to fix them.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
@@ -6,72 +6,98 @@ use std::{fmt, fs, io};
 use strongroom_model::{Error, ReturnCode};
 use strongroom_os::terminal::quoted_path;
 
-use super::FILE;
+use super::FILE_NAME;
 
-/// The reason why there is no configuration.
+/// The reason why a configuration can't be loaded.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
     /// No configuration file exists.
     #[error(
-        "no {FILE} found; looked for {}. {}, or set STRONGROOM_CONFIG to the path of the file",
-        Listed(looked),
-        remedy_for_search(looked)
+        "no {FILE_NAME} found; looked for {}. {}, or set STRONGROOM_CONFIG to the path of the file",
+        join_paths(looked),
+        not_found_hint(looked)
     )]
     NotFound {
         /// The paths that the client tried.
         looked: Vec<PathBuf>,
     },
-    /// The file of a program under one of AWS's names is missing, or has no address.
+    /// The program runs under one of AWS's names, and its AWS configuration file is
+    /// missing or has no address.
     #[error(
         "{} names no HSM: run `{tool} -a ADDRESS`, or start the program with `strongroom run --profile cloudhsm` \
          and without sudo, which drops the run's variables",
         path.display()
     )]
     NoAddress {
-        /// The file.
+        /// The path of the AWS configuration file.
         path: PathBuf,
-        /// The command that changes it.
+        /// The command that edits the file.
         tool: &'static str,
     },
-    /// A file that can't be read.
-    #[error("can't read {}: {source}; {}", path.display(), remedy_for_file(path, source))]
+    /// The configuration file can't be read.
+    #[error("can't read {}: {source}; {}", path.display(), read_error_hint(path, source))]
     Read {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The reason.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The configuration has a mistake.
-    #[error("{}: {message}", Origin(path))]
+    /// The configuration has a syntax error or an invalid setting.
+    #[error("{}: {message}", describe_origin(path.as_deref()))]
     Invalid {
-        /// The file; `None` if the text isn't from a file.
+        /// The path of the file, or `None` if the text didn't come from a file.
         path: Option<PathBuf>,
-        /// The mistake.
+        /// What is wrong, and how to correct it.
         message: String,
     },
 }
 
+/// The reason why a string isn't the address of a local node.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ParseEndpointError {
+    /// The string doesn't start with `unix:`.
+    #[error(
+        "{0:?} isn't the address of a node; write \"unix:\" and the path of its socket, or list hosts in `servers`"
+    )]
+    NoScheme(String),
+    /// The socket's path is relative, or contains a NUL byte.
+    #[error("{text:?}: the path of a node's socket must begin with {}", root.display())]
+    NotAbsolute {
+        /// The rejected address.
+        text: String,
+        /// The root directory of this system, such as `/` or `C:\`.
+        root: PathBuf,
+    },
+}
+
 impl ConfigError {
-    /// Returns the line of a mistake in the file, if it has one.
-    pub fn line(&self) -> Option<usize> {
-        let Self::Invalid { message, .. } = self else { return None };
-        // The parsers of TOML and JSON both write "at line 6".
-        message.split_once("at line ")?.1.split([',', ' ', ':']).next()?.parse().ok()
+    /// Creates [`Self::Invalid`] from the error of a file format's parser.
+    pub(super) fn invalid(path: Option<&Path>, error: impl fmt::Display) -> Self {
+        Self::Invalid { path: path.map(Path::to_owned), message: error.to_string() }
     }
 
-    /// Returns the cause in a few words, for a slot's description, which has 64 bytes.
+    /// Returns the line number of the mistake in the file, if the message has one.
+    pub fn line(&self) -> Option<usize> {
+        let Self::Invalid { message, .. } = self else { return None };
+
+        // The TOML and JSON parsers both report a position in the form "at line 6".
+        let (_, position) = message.split_once("at line ")?;
+        position.split([',', ' ', ':']).next()?.parse().ok()
+    }
+
+    /// Summarizes the error in a few words, for the 64 bytes of a PKCS#11 slot description.
     pub fn summary(&self) -> String {
-        let name = |path: &Path| path.file_name().unwrap_or(path.as_os_str()).display().to_string();
         match self {
-            Self::NotFound { looked } => match looked.iter().find_map(|path| closed_folder(path)) {
-                Some(folder) => format!("no {FILE}; can't access {}", folder.display()),
-                None => format!("no {FILE} found"),
+            Self::NotFound { looked } => match looked.iter().find_map(|path| inaccessible_ancestor(path)) {
+                Some(directory) => format!("no {FILE_NAME}; can't access {}", directory.display()),
+                None => format!("no {FILE_NAME} found"),
             },
-            Self::NoAddress { path, .. } => format!("{} names no HSM", name(path)),
-            Self::Read { path, source } => format!("can't read {}: {source}", name(path)),
+            Self::NoAddress { path, .. } => format!("{} names no HSM", file_name(path)),
+            Self::Read { path, source } => format!("can't read {}: {source}", file_name(path)),
             Self::Invalid { path, message } => {
-                let name = path.as_deref().map_or_else(|| FILE.to_owned(), name);
+                let name = path.as_deref().map_or_else(|| FILE_NAME.to_owned(), file_name);
                 match self.line() {
                     Some(line) => format!("error in {name}, line {line}"),
                     None => format!("{name}: {}", message.lines().next().unwrap_or_default()),
@@ -87,56 +113,54 @@ impl From<ConfigError> for Error {
     }
 }
 
-struct Listed<'a>(&'a [PathBuf]);
+fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or(path.as_os_str()).display().to_string()
+}
 
-impl fmt::Display for Listed<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, path) in self.0.iter().enumerate() {
-            write!(f, "{}{}", if at == 0 { "" } else { ", " }, path.display())?;
-        }
-        Ok(())
+fn join_paths(paths: &[PathBuf]) -> String {
+    let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
+    paths.join(", ")
+}
+
+fn describe_origin(path: Option<&Path>) -> String {
+    match path {
+        Some(path) => path.display().to_string(),
+        None => "the configuration".to_owned(),
     }
 }
 
-struct Origin<'a>(&'a Option<PathBuf>);
-
-impl fmt::Display for Origin<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            Some(path) => write!(f, "{}", path.display()),
-            None => f.write_str("the configuration"),
-        }
-    }
+/// Returns the directory above `path` that the current OS user isn't allowed to enter, if there is one.
+fn inaccessible_ancestor(path: &Path) -> Option<&Path> {
+    let topmost_denied = path.ancestors().take_while(|path| is_permission_denied(path)).last()?;
+    topmost_denied.parent()
 }
 
-/// Returns the folder above a path that this user can't enter, if there is one.
-fn closed_folder(path: &Path) -> Option<&Path> {
-    let is_denied = |path: &&Path| {
-        fs::symlink_metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
-    };
-    path.ancestors().take_while(is_denied).last()?.parent()
+fn is_permission_denied(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
 }
 
-fn open_folder(folder: &Path) -> String {
+fn directory_access_hint(directory: &Path) -> String {
     format!(
         "this user can't access {}, so have its owner run `chmod o+x {}`",
-        folder.display(),
-        quoted_path(folder)
+        directory.display(),
+        quoted_path(directory)
     )
 }
 
-fn remedy_for_search(looked: &[PathBuf]) -> String {
-    match looked.iter().find_map(|path| closed_folder(path)) {
-        Some(folder) => format!("Permission denied: {}", open_folder(folder)),
-        None => format!("Run `strongroom up` to create a cluster and its {FILE}"),
+fn not_found_hint(searched: &[PathBuf]) -> String {
+    match searched.iter().find_map(|path| inaccessible_ancestor(path)) {
+        Some(directory) => format!("Permission denied: {}", directory_access_hint(directory)),
+        None => format!("Run `strongroom up` to create a cluster and its {FILE_NAME}"),
     }
 }
 
-fn remedy_for_file(path: &Path, error: &io::Error) -> String {
+fn read_error_hint(path: &Path, error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::NotFound => format!("run `strongroom up` to create a cluster and its {FILE}"),
-        io::ErrorKind::PermissionDenied => closed_folder(path)
-            .map_or_else(|| format!("have its owner run `chmod o+r {}`", quoted_path(path)), open_folder),
-        _ => format!("set STRONGROOM_CONFIG to the path of a {FILE}"),
+        io::ErrorKind::NotFound => format!("run `strongroom up` to create a cluster and its {FILE_NAME}"),
+        io::ErrorKind::PermissionDenied => match inaccessible_ancestor(path) {
+            Some(directory) => directory_access_hint(directory),
+            None => format!("have its owner run `chmod o+r {}`", quoted_path(path)),
+        },
+        _ => format!("set STRONGROOM_CONFIG to the path of a {FILE_NAME}"),
     }
 }

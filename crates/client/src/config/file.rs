@@ -1,83 +1,90 @@
-//! Reads a configuration file in either format.
+//! Loads a configuration from a file, in the format of `client.toml` or in AWS CloudHSM's format.
 
-use std::ops::Deref;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::{Config, ConfigError, client_toml, cloudhsm};
+use super::{Config, ConfigError, client_toml, cloudhsm, text_file};
 
 impl Config {
-    /// Reads a file.
+    /// Reads a configuration file. The file's extension selects the format ([`Self::is_cloudhsm_name`]).
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Read`] and [`ConfigError::Invalid`].
+    /// Returns [`ConfigError::Read`] or [`ConfigError::Invalid`].
     pub fn from_file(path: &Path) -> Result<Self, ConfigError> {
-        Self::check(path, &read_text(path)?)
+        Self::check(path, &text_file::read(path)?)
     }
 
-    /// Reads a file in AWS CloudHSM's format, whatever its name is.
+    /// Reads a file in AWS CloudHSM's format, regardless of its extension.
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Read`], and those of [`Self::check_cloudhsm`].
+    /// Returns [`ConfigError::Read`], or the error of [`Self::check_cloudhsm`].
     pub fn from_cloudhsm_file(path: &Path, tool: &str) -> Result<Self, ConfigError> {
-        Self::check_cloudhsm(path, &read_text(path)?, tool)
+        Self::check_cloudhsm(path, &text_file::read(path)?, tool)
     }
 
-    /// Returns the options that one of AWS's files turns on. A missing or damaged file has none.
+    /// Returns the names of the options that an AWS configuration file enables. A missing or malformed file
+    /// enables none.
     pub fn cloudhsm_options(path: &Path) -> Vec<&'static str> {
-        read_aws_file(path, cloudhsm::CONFIGURE).map(|file| file.option_names()).unwrap_or_default()
+        cloudhsm::File::read(path, cloudhsm::DEFAULT_TOOL).map(|file| file.option_names()).unwrap_or_default()
     }
 
-    /// Reads the content of a file that needn't exist. `path` decides the format and where relative paths
-    /// begin.
+    /// Parses `text` as if it were the content of the file at `path`, which needn't exist. The path selects
+    /// the format, and relative paths start at its directory.
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Invalid`].
+    /// Returns [`ConfigError::Invalid`] for a syntax error or an invalid setting.
     pub fn check(path: &Path, text: &str) -> Result<Self, ConfigError> {
         if Self::is_cloudhsm_name(path) {
-            return Self::check_cloudhsm(path, text, cloudhsm::CONFIGURE);
+            return Self::check_cloudhsm(path, text, cloudhsm::DEFAULT_TOOL);
         }
-        Ok(parse_at(path, |folder| client_toml::parse(text, folder))?.found_in(path))
+
+        let config = client_toml::parse(text, directory_of(path).as_deref())
+            .map_err(|error| ConfigError::invalid(Some(path), error))?;
+        Ok(config.with_origin(path))
     }
 
-    /// Reports whether a file's name says that it has AWS CloudHSM's format.
+    /// Returns whether a file's extension, `.cfg` or `.json`, indicates AWS CloudHSM's format.
     pub fn is_cloudhsm_name(path: &Path) -> bool {
         path.extension().is_some_and(|extension| {
             ["cfg", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known))
         })
     }
 
-    /// Does what [`Self::check`] does for a file in AWS CloudHSM's format, whatever its name is.
+    /// Like [`Self::check`], but always parses AWS CloudHSM's format, regardless of the extension.
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Invalid`], which advises to correct the file with the command `tool`.
+    /// Returns [`ConfigError::Invalid`], whose message suggests correcting the file with the command `tool`.
     pub fn check_cloudhsm(path: &Path, text: &str, tool: &str) -> Result<Self, ConfigError> {
-        Ok(parse_at(path, |folder| cloudhsm::parse(text, folder, tool))?.found_in(path))
+        let config = cloudhsm::parse(text, directory_of(path).as_deref(), tool)
+            .map_err(|error| ConfigError::invalid(Some(path), error))?;
+        Ok(config.with_origin(path))
     }
 
-    /// Checks the text of a `client.toml` as [`Self::check`] does, but reads no certificates: only the
-    /// applications' users may have access to those.
+    /// Validates the text of a `client.toml` like [`Self::check`], but doesn't read the certificates. Those
+    /// files may be accessible only to the OS users of the applications.
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Invalid`].
+    /// Returns [`ConfigError::Invalid`] for a syntax error or an invalid setting.
     pub fn check_settings(path: &Path, text: &str) -> Result<(), ConfigError> {
-        parse_at(path, |folder| client_toml::check_settings(text, folder))
+        client_toml::check_settings(text, directory_of(path).as_deref())
+            .map_err(|error| ConfigError::invalid(Some(path), error))
     }
 
-    /// Reads the text of a `client.toml`.
+    /// Parses the text of a `client.toml` that isn't in a file. All paths in the text must be absolute.
     ///
     /// # Errors
     ///
-    /// [`ConfigError::Invalid`].
+    /// Returns [`ConfigError::Invalid`] for a syntax error or an invalid setting.
     pub fn from_toml(text: &str) -> Result<Self, ConfigError> {
-        client_toml::parse(text, None).map_err(|message| ConfigError::Invalid { path: None, message })
+        client_toml::parse(text, None).map_err(|error| ConfigError::invalid(None, error))
     }
 
-    fn found_in(mut self, path: &Path) -> Self {
+    /// Records the configuration's file in each cluster, for error messages.
+    fn with_origin(mut self, path: &Path) -> Self {
         for cluster in &mut self.clusters {
             cluster.file = Some(path.to_owned());
         }
@@ -85,26 +92,9 @@ impl Config {
     }
 }
 
-fn read_text(path: &Path) -> Result<impl Deref<Target = String>, ConfigError> {
-    let file = strongroom_os::files::read_at_most(path, super::MAX_CONFIG_MIB)
-        .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
-    strongroom_text::decode(&file)
-        .map_err(|why| ConfigError::Invalid { path: Some(path.to_owned()), message: format!("it {why}") })
-}
-
-/// Parses one of AWS's files, without checking its clusters.
-pub(super) fn read_aws_file(path: &Path, tool: &str) -> Result<cloudhsm::File, ConfigError> {
-    let text = read_text(path)?;
-    parse_at(path, |_| cloudhsm::File::parse(&text, tool))
-}
-
-/// Calls `parse` with the folder of a file, and names the file in its error.
-fn parse_at<T>(
-    path: &Path,
-    parse: impl FnOnce(Option<&Path>) -> Result<T, String>,
-) -> Result<T, ConfigError> {
-    let folder = std::path::absolute(path).ok().and_then(|path| path.parent().map(Path::to_owned));
-    parse(folder.as_deref()).map_err(|message| ConfigError::Invalid { path: Some(path.to_owned()), message })
+/// Returns the absolute path of the directory that contains a file.
+fn directory_of(path: &Path) -> Option<PathBuf> {
+    std::path::absolute(path).ok()?.parent().map(Path::to_owned)
 }
 
 #[cfg(test)]

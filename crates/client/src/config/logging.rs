@@ -1,4 +1,4 @@
-//! The settings of the module's log in AWS CloudHSM's configuration file.
+//! The `"logging"` section of AWS CloudHSM's configuration file.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -9,31 +9,35 @@ use strongroom_model::DateTime;
 /// The settings of the module's log in AWS CloudHSM's configuration file. `STRONGROOM_LOG` overrides them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Logging {
-    /// `term` or `file`.
+    /// The destination of the log: `term` for standard error, or `file`.
     pub log_type: Option<String>,
-    /// The file.
+    /// The absolute path of the log file.
     pub log_file: Option<PathBuf>,
-    /// `error`, `warn`, `info`, `debug` or `trace`.
+    /// The log level: `error`, `warn`, `info`, `debug` or `trace`.
     pub log_level: Option<String>,
-    /// `daily` or `hourly`: a file for each day or hour in UTC, which is the end of its name. Anything else:
-    /// one file.
+    /// The rotation interval. With `daily` or `hourly`, the date or the hour in UTC is appended to the file's
+    /// name. Any other value disables rotation.
     pub log_interval: Option<String>,
 }
 
 impl Logging {
-    /// Returns the log file for a time in seconds since 1970. Returns `None` if the log doesn't go to a file,
-    /// or if the path is relative.
+    /// Returns the path of the log file for a time in seconds since the Unix epoch. Returns `None` if the log
+    /// doesn't go to a file, or if the path is relative.
     pub fn file_at(&self, seconds: u64) -> Option<PathBuf> {
-        let file = self.log_file.as_ref().filter(|_| self.log_type.as_deref() != Some("term"))?;
+        if self.log_type.as_deref() == Some("term") {
+            return None;
+        }
+        let mut path = OsString::from(self.log_file.as_ref()?);
+
         let DateTime { year, month, day, hour, .. } = DateTime::from_unix(seconds);
-        let period = match self.log_interval.as_deref() {
-            Some("daily") => format!(".{year:04}-{month:02}-{day:02}"),
-            Some("hourly") => format!(".{year:04}-{month:02}-{day:02}-{hour:02}"),
-            _ => String::new(),
-        };
-        let mut name = OsString::from(file);
-        name.push(period);
-        Some(PathBuf::from(name)).filter(|file| file.is_absolute())
+        match self.log_interval.as_deref() {
+            Some("daily") => path.push(format!(".{year:04}-{month:02}-{day:02}")),
+            Some("hourly") => path.push(format!(".{year:04}-{month:02}-{day:02}-{hour:02}")),
+            _ => {}
+        }
+
+        let path = PathBuf::from(path);
+        if path.is_absolute() { Some(path) } else { None }
     }
 }
 

@@ -1,14 +1,17 @@
-//! The client's configuration: the clusters and their nodes' addresses. It comes from `client.toml`
-//! ([`client_toml`]) or from AWS CloudHSM's own file ([`cloudhsm`]); [`search_order`] has the orders in
-//! which programs look for them.
+//! The client's configuration: the clusters and their nodes' addresses.
+//!
+//! The configuration comes from `client.toml` ([`client_toml`]) or from AWS CloudHSM's own file
+//! ([`cloudhsm`]). [`search_order`] defines where each program looks for these files.
 
 mod client_toml;
 mod cloudhsm;
 mod error;
 mod file;
 mod logging;
+mod paths;
 mod search;
 mod search_order;
+mod text_file;
 mod tls;
 
 use std::fmt;
@@ -24,7 +27,7 @@ use strongroom_wire::{Availability, quirks_file};
 use crate::TokenDaemon;
 
 pub use cloudhsm::{ADDRESS_PLACEHOLDER, AddressRecord};
-pub use error::ConfigError;
+pub use error::{ConfigError, ParseEndpointError};
 pub use logging::Logging;
 pub use search::{Choice, Resolver};
 pub use search_order::{CLOUDHSM_VARIABLE, CONFIG_VARIABLE, Caller, HOME_VARIABLE, STARTED_VARIABLE, Step};
@@ -34,93 +37,96 @@ pub use strongroom_os::places::client::{
 };
 pub use tls::{Tls, TlsFiles};
 
-/// The name of the file in each directory that the client searches.
-const FILE: &str = "client.toml";
-/// The largest configuration file, in MiB. It has room for thousands of clusters.
+/// The name of the configuration file in each directory that the client searches.
+const FILE_NAME: &str = "client.toml";
+/// The maximum size of a configuration file, in MiB. This is enough for thousands of clusters.
 pub const MAX_CONFIG_MIB: u64 = 4;
-/// The default of `reconnect_ms`.
-const RECONNECT_MS: u64 = 3000;
-/// The default of `call_timeout_ms`. A commit to a slow disk or an overloaded node can take seconds.
-const CALL_TIMEOUT_MS: u64 = 60_000;
-/// The default of `spin_us`. Operations on P-256 take less even on a shared core, and RSA signatures take
-/// more. Beyond it, waking a core adds only about a tenth.
-const SPIN_US: u64 = 200;
+const DEFAULT_RECONNECT_MS: u64 = 3000;
+/// The default of `call_timeout_ms`. It's generous, because a commit to a slow disk or a request to an
+/// overloaded node can take seconds.
+const DEFAULT_CALL_TIMEOUT_MS: u64 = 60_000;
+/// The default of `spin_us`. P-256 operations finish within this time even on a shared core, and RSA
+/// signatures don't. For slower operations, waking a sleeping core adds only about a tenth to the total time.
+const DEFAULT_SPIN_US: u64 = 200;
 
-/// The clusters that an application can use: one slot for each, in this order.
+/// The clusters that an application can use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The clusters; at least one if the configuration comes from a file.
+    /// The clusters, in the order of their PKCS#11 slots. A configuration file has at least one.
     pub clusters: Vec<ClusterConfig>,
-    /// The settings of the log, if the configuration is AWS CloudHSM's.
+    /// The log settings, which only AWS CloudHSM's file format has.
     pub logging: Option<Logging>,
 }
 
 /// The configuration of one cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// The cluster's name in the configuration; only messages use it.
+    /// The cluster's name in the configuration, which is used only in messages.
     pub name: String,
-    /// The file that the cluster comes from, for messages.
+    /// The file that configures the cluster, which is used only in messages.
     pub file: Option<PathBuf>,
-    /// Addresses of nodes, at least one. The client learns the others from any of them.
+    /// The addresses of one or more nodes. The client discovers the remaining nodes through any of them.
     pub nodes: Vec<Endpoint>,
-    /// How long a request waits for nodes that the client has reached before, in milliseconds.
+    /// How long a request keeps trying to reconnect to a cluster that was reachable before, in milliseconds.
     pub reconnect_ms: u64,
-    /// How long a request waits for a node's answer, in milliseconds; 0: without limit. Generating and
-    /// deriving keys may take ten times as long. After that the client prefers other nodes for a while, and
-    /// repeats the request if that does no harm.
+    /// How long a request waits for a node's response, in milliseconds, or 0 for no timeout. Key generation
+    /// and derivation get ten times as long. After a timeout, the client prefers other nodes for a while, and
+    /// retries the request if that is safe.
     pub call_timeout_ms: u64,
-    /// The policy for repeating requests.
+    /// The policy for retrying requests.
     pub retry: Retry,
-    /// How long a single caller polls for its answer before it sleeps, in microseconds; 0: not at all.
+    /// How long a lone caller busy-waits for its response before it sleeps, in microseconds.
+    /// 0 disables busy-waiting.
     pub spin_us: u64,
-    /// True if nodes that the cluster reports get requests only while none of [`Self::nodes`] can be reached.
+    /// Whether discovered nodes get requests only while none of the nodes in [`Self::nodes`] is reachable.
     pub prefer_listed: bool,
-    /// True if the client uses shared memory for nodes on this machine that support it.
+    /// Whether the client uses shared memory for nodes on this machine that support it.
     pub shared_memory: bool,
-    /// The form in which applications get the public keys of some curves; `None`: as the cluster has them.
+    /// The encoding in which applications get the public keys of Edwards and Montgomery curves. With `None`,
+    /// they get the encoding that the cluster has stored.
     pub ec_point: Option<EcPoint>,
     /// The number of nodes that must have a token key when it's created or used.
     pub availability: Availability,
-    /// The name that the cluster must have; `None`: any name.
+    /// The name that the cluster must report. With `None`, the client accepts any cluster.
     pub cluster_id: Option<String>,
-    /// The certificates for nodes that the client reaches over TCP. Without them it can't use such nodes.
+    /// The certificates for TCP connections. Without certificates, the client can use only local nodes.
     pub tls: Option<Tls>,
-    /// True if the Java provider returns the values of extractable keys.
+    /// Whether the Java provider returns the values of extractable keys.
     pub clear_key_extraction: bool,
-    /// True if the module and the Java provider offer ECDH without a KDF.
+    /// Whether the module and the Java provider offer ECDH without a KDF.
     pub ecdh_without_kdf: bool,
-    /// True if the module can store certificates under `cloudhsm`.
+    /// Whether the module can store certificates with the `cloudhsm` profile.
     pub certificate_storage: bool,
-    /// The file of the device that the module imitates.
+    /// The twin file, which describes a device that the module imitates.
     pub twin: Option<PathBuf>,
-    /// True if the twin also applies the device's defaults that protect keys less.
+    /// Whether a twin also applies those of the device's defaults that weaken the protection of keys.
     pub weak_defaults: bool,
-    /// True if the module asks for the cluster's quirks in `C_Initialize`, and assumes the usual ones if no
-    /// node answers. AWS CloudHSM's file sets this, because its nodes are on other machines.
+    /// Whether the module fetches the cluster's quirks during `C_Initialize`. If no node responds, the module
+    /// assumes the default quirks. AWS CloudHSM's file format enables this,
+    /// because its nodes are on other machines.
     pub connect_at_initialize: bool,
-    /// Set if the cluster is a token in SoftHSM's place, whose daemon starts on demand.
+    /// In SoftHSM mode, the token's daemon, which the client starts on demand.
     pub token: Option<Arc<TokenDaemon>>,
 }
 
-/// The policy for repeating a request.
+/// The policy for retrying a request whose response was lost, or that a busy node rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Retry {
-    /// Once, if the request is idempotent.
+    /// Retry after a busy node's rejection. After a lost response, retry once if the request is idempotent.
     #[default]
     Standard,
-    /// Never.
+    /// Don't retry after a busy node's rejection or after a lost response.
     Off,
 }
 
-/// The form of `CKA_EC_POINT` for keys on Edwards and Montgomery curves, such as Ed25519.
+/// The encoding of `CKA_EC_POINT` for keys on Edwards and Montgomery curves, such as Ed25519.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum EcPoint {
-    /// The key's bytes, as PKCS#11 3.2 has it (section 6.3).
+    /// The raw bytes of the key, as PKCS#11 3.2 specifies (section 6.3).
     Raw,
-    /// The bytes in a DER OCTET STRING, as SoftHSM has it.
+    /// The bytes of the key wrapped in a DER OCTET STRING, which is the encoding that SoftHSM uses.
     Der,
 }
 
@@ -132,9 +138,9 @@ pub enum Endpoint {
     Unix(PathBuf),
     /// A TCP address, for TLS.
     Tcp {
-        /// An address or a name.
+        /// The node's IP address or host name.
         host: String,
-        /// The port.
+        /// The node's TCP port.
         port: u16,
     },
 }
@@ -146,10 +152,10 @@ impl ClusterConfig {
             name: name.into(),
             file: None,
             nodes,
-            reconnect_ms: RECONNECT_MS,
-            call_timeout_ms: CALL_TIMEOUT_MS,
+            reconnect_ms: DEFAULT_RECONNECT_MS,
+            call_timeout_ms: DEFAULT_CALL_TIMEOUT_MS,
             retry: Retry::default(),
-            spin_us: SPIN_US,
+            spin_us: DEFAULT_SPIN_US,
             prefer_listed: false,
             shared_memory: true,
             ec_point: None,
@@ -166,43 +172,46 @@ impl ClusterConfig {
         }
     }
 
-    /// Returns the profile that the cluster is known to have before a node is reached: `cloudhsm` if a daemon
-    /// on this machine says so, and otherwise `standard`.
+    /// Returns the cluster's profile as far as it's known without connecting to a node. The result is
+    /// `cloudhsm` if a daemon on this machine has written a quirks file for the cluster,
+    /// and `standard` otherwise.
     pub fn local_profile(&self) -> ProfileSettings {
-        let socket = self.nodes.iter().find_map(|node| match node {
-            Endpoint::Unix(socket) => Some(socket),
-            Endpoint::Tcp { .. } => None,
-        });
-        socket.and_then(|socket| quirks_file::read_beside(socket)).map_or_else(
-            ProfileSettings::default,
-            |quirks| {
-                ProfileSettings::new(
-                    Profile::CloudHsm,
-                    CloudHsmOptions { quirks, ..CloudHsmOptions::default() },
-                )
-            },
-        )
+        let Some(quirks) = self.first_socket().and_then(quirks_file::read_beside) else {
+            return ProfileSettings::default();
+        };
+        ProfileSettings::new(Profile::CloudHsm, CloudHsmOptions { quirks, ..CloudHsmOptions::default() })
     }
 
-    /// Returns how long a request waits for a node's answer.
+    /// Returns the socket path of the first configured node that is on this machine.
+    pub(crate) fn first_socket(&self) -> Option<&Path> {
+        self.nodes.iter().find_map(|node| match node {
+            Endpoint::Unix(socket) => Some(socket.as_path()),
+            Endpoint::Tcp { .. } => None,
+        })
+    }
+
+    /// Returns how long a request waits for a node's response, or `None` if there is no timeout.
     pub(crate) fn call_timeout(&self) -> Option<Duration> {
-        (self.call_timeout_ms > 0).then(|| Duration::from_millis(self.call_timeout_ms))
+        match self.call_timeout_ms {
+            0 => None,
+            millis => Some(Duration::from_millis(millis)),
+        }
     }
 }
 
+/// Parses the address of a local node, which has the form `unix:/absolute/path`.
 impl FromStr for Endpoint {
-    type Err = String;
+    type Err = ParseEndpointError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let Some(path) = text.strip_prefix("unix:") else {
-            return Err(format!(
-                "{text:?} isn't the address of a node; write \"unix:\" and the path of its socket, or list hosts in `servers`"
-            ));
+            return Err(ParseEndpointError::NoScheme(text.to_owned()));
         };
-        // A relative path would lead elsewhere for each application.
+
+        // A relative path would depend on each application's working directory.
         if !Path::new(path).is_absolute() || path.contains('\0') {
             let root = std::path::absolute("/").unwrap_or_default();
-            return Err(format!("{text:?}: the path of a node's socket must begin with {}", root.display()));
+            return Err(ParseEndpointError::NotAbsolute { text: text.to_owned(), root });
         }
         Ok(Self::Unix(PathBuf::from(path)))
     }

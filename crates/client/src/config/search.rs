@@ -1,4 +1,4 @@
-//! Finds the configuration file, in the orders of [`Caller::order`].
+//! Searches for the configuration file, following the steps of [`Caller::order`].
 
 use std::ffi::OsString;
 use std::io::ErrorKind;
@@ -10,58 +10,58 @@ use strongroom_os::files::stamp;
 use strongroom_os::places::client::{SYSTEM_FOLDERS, user_folders};
 use strongroom_os::places::default_home;
 
-use super::file::read_aws_file;
 use super::search_order::{
     CLOUDHSM_VARIABLE, CONFIG_VARIABLE, Caller, HOME_VARIABLE, STARTED_VARIABLE, Step,
 };
-use super::{CLOUDHSM_FILE, ClusterConfig, Config, ConfigError, FILE, cloudhsm};
+use super::{CLOUDHSM_FILE, ClusterConfig, Config, ConfigError, FILE_NAME, cloudhsm};
 use crate::output::process_log::variable;
 
-/// The result of a search.
+/// The configuration file that a search has selected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Choice {
-    /// The file. If a variable has named it, it may not exist.
+    /// The path of the file. A file that an environment variable names doesn't necessarily exist.
     pub path: PathBuf,
-    /// The step that has chosen the file.
+    /// The step of the search that selected the file.
     pub step: Step,
 }
 
-/// The state of one search.
+/// A search for the configuration file of one program.
 pub struct Resolver<'a> {
     caller: Caller<'a>,
     variable: &'a dyn Fn(&str) -> Option<OsString>,
-    /// AWS's files that were passed over for lack of an address. Their options still apply.
+    /// The AWS files that the search skipped because they have no usable address. Their options still apply.
     option_files: Vec<cloudhsm::File>,
 }
 
 impl Config {
-    /// Searches for the caller's file, and reads it. A setuid or setgid program ignores the environment,
-    /// which its caller controls.
+    /// Finds and reads the caller's configuration file. A setuid or setgid program ignores the environment,
+    /// because an unprivileged user controls it.
     ///
     /// # Errors
     ///
-    /// [`ConfigError`].
+    /// Fails if no file is found, or if the file is unreadable or invalid.
     pub fn load(caller: Caller<'_>) -> Result<Self, ConfigError> {
-        Ok(Resolver::new(caller, &variable).load()?.1)
+        let (_, config) = Resolver::new(caller, &variable).load()?;
+        Ok(config)
     }
 }
 
 impl<'a> Resolver<'a> {
-    /// Prepares a search. `variable` returns environment variables.
+    /// Prepares a search. The function `variable` looks up environment variables.
     pub fn new(caller: Caller<'a>, variable: &'a dyn Fn(&str) -> Option<OsString>) -> Self {
         Self { caller, variable, option_files: Vec::new() }
     }
 
-    /// Returns the file that the caller uses, and the reason.
+    /// Returns the file that the caller should use, and the step that selected it.
     ///
     /// # Errors
     ///
-    /// [`ConfigError`] if there is no file, or if one of AWS's files can't be read.
+    /// Fails if no file is found, or if an AWS configuration file can't be read.
     pub fn resolve(&mut self) -> Result<Choice, ConfigError> {
         let mut looked = Vec::new();
         for &step in self.caller.order() {
             for path in self.candidates(step) {
-                if self.is_chosen(step, &path)? {
+                if self.accepts(step, &path)? {
                     return Ok(Choice { path, step });
                 }
                 if !looked.contains(&path) {
@@ -71,33 +71,35 @@ impl<'a> Resolver<'a> {
         }
 
         if matches!(self.caller, Caller::AwsName { .. }) {
-            return Err(self.no_address());
+            return Err(self.no_address_error());
         }
         Err(ConfigError::NotFound { looked })
     }
 
-    /// Resolves the file, and reads it.
+    /// Selects the file like [`Self::resolve`], and reads it.
     ///
     /// # Errors
     ///
-    /// [`ConfigError`].
+    /// Fails if no file is found, or if the file is unreadable or invalid.
     pub fn load(mut self) -> Result<(Choice, Config), ConfigError> {
         let choice = self.resolve()?;
         let mut config = match choice.step {
-            step if is_of_aws(step) => Config::from_cloudhsm_file(&choice.path, self.tool())?,
+            step if has_aws_format(step) => Config::from_cloudhsm_file(&choice.path, self.tool())?,
             Step::HomeVariable if is_absent(&choice.path) => {
                 return Err(ConfigError::NotFound { looked: vec![choice.path] });
             }
             _ => Config::from_file(&choice.path)?,
         };
 
+        // A program under an AWS name must not fall back to a cluster that doesn't behave like CloudHSM.
         let is_aws_name = matches!(self.caller, Caller::AwsName { .. });
         if is_aws_name && !config.clusters.first().is_some_and(may_imitate_cloudhsm) {
-            return Err(self.no_address());
+            return Err(self.no_address_error());
         }
 
-        // Options are for the cluster that takes the place of AWS's, and an address comes with its own.
-        if !is_of_aws(choice.step) {
+        // The options of skipped AWS files apply only to a cluster that stands in for AWS's. An AWS file that
+        // has an address brings its own options.
+        if !has_aws_format(choice.step) {
             cloudhsm::add_options(self.option_files, &mut config);
         }
         Ok((choice, config))
@@ -108,46 +110,54 @@ impl<'a> Resolver<'a> {
         match step {
             Step::Argument => Vec::new(),
             Step::ConfigVariable | Step::HomeOfConfig => Vec::from_iter(self.path(CONFIG_VARIABLE)),
-            Step::HomeVariable => Vec::from_iter(self.path(HOME_VARIABLE).map(|home| home.join(FILE))),
+            Step::HomeVariable => Vec::from_iter(self.path(HOME_VARIABLE).map(|home| home.join(FILE_NAME))),
             Step::AwsVariable => Vec::from_iter(self.path(CLOUDHSM_VARIABLE)),
             Step::AwsFileInRun if self.run_start().is_none() => Vec::new(),
             Step::AwsFileInRun | Step::AwsFile => self.aws_files(),
             Step::AwsModuleFile => vec![self.path(CLOUDHSM_VARIABLE).unwrap_or_else(|| CLOUDHSM_FILE.into())],
-            Step::DefaultHome => vec![default_home().join(FILE)],
-            Step::UserDirectory => {
-                user_folders(|name| self.path(name)).iter().map(|folder| folder.join(FILE)).collect()
-            }
+            Step::DefaultHome => vec![default_home().join(FILE_NAME)],
+            Step::UserDirectory => user_folders(|name| self.path(name))
+                .iter()
+                .map(|directory| directory.join(FILE_NAME))
+                .collect(),
             Step::SystemDirectory => {
-                SYSTEM_FOLDERS.iter().map(|folder| Path::new(folder).join(FILE)).collect()
+                SYSTEM_FOLDERS.iter().map(|directory| Path::new(directory).join(FILE_NAME)).collect()
             }
         }
     }
 
-    /// Reports whether the search ends at a file.
-    fn is_chosen(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
-        Ok(match (step, self.caller) {
-            (step, _) if is_of_aws(step) => self.has_address(step, path)?,
-            (Step::HomeOfConfig, _) => path.ends_with(FILE) && path.with_file_name("lock").exists(),
-            (Step::DefaultHome, Caller::KeyCommand { is_default_home_used }) => is_default_home_used,
-            (Step::UserDirectory | Step::SystemDirectory, caller) => {
-                caller == Caller::Configure || !is_absent(path)
+    /// Returns whether the search stops at this candidate.
+    fn accepts(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
+        if has_aws_format(step) {
+            return self.has_usable_address(step, path);
+        }
+
+        Ok(match step {
+            // A home directory is recognized by its lock file.
+            Step::HomeOfConfig => path.ends_with(FILE_NAME) && path.with_file_name("lock").exists(),
+            Step::DefaultHome => self.caller != Caller::KeyCommand { is_default_home_used: false },
+            // `configure` creates the file if it's missing.
+            Step::UserDirectory | Step::SystemDirectory => {
+                self.caller == Caller::Configure || !is_absent(path)
             }
             _ => true,
         })
     }
 
-    /// Reports whether one of AWS's files has an address that counts. Otherwise keeps the file's options.
-    fn has_address(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
+    /// Returns whether an AWS configuration file has an address that this process should use. If the file has
+    /// no such address, its options are saved in `option_files`.
+    fn has_usable_address(&mut self, step: Step, path: &Path) -> Result<bool, ConfigError> {
         let is_required = step != Step::AwsFileInRun && self.path(CLOUDHSM_VARIABLE).is_some();
         if !is_required && is_absent(path) {
             return Ok(false);
         }
 
-        // A run can't have files of its own, because scripts change AWS's through sudo, sed or jq. So an
-        // address from before the run is the machine's own, or that of an earlier run.
+        // `strongroom run` can't give its command a private copy of AWS's files, because scripts edit them in
+        // place with sudo, sed or jq. An address that was set before the run started is therefore ignored: it
+        // belongs to the machine's own setup or to an earlier run.
         let changed = stamp(path).ok().map(|stamp| stamp.changed);
 
-        let file = match read_aws_file(path, self.tool()) {
+        let file = match cloudhsm::File::read(path, self.tool()) {
             Ok(file) => file,
             Err(_) if self.is_before_run(changed) => return Ok(false),
             Err(error) => return Err(error),
@@ -160,37 +170,41 @@ impl<'a> Resolver<'a> {
         Ok(false)
     }
 
-    /// Returns AWS's files for the caller, unless the variable replaces them.
+    /// Returns the AWS configuration files for the caller. `CLOUDHSM_CONFIG_FILENAME` overrides the defaults.
     fn aws_files(&self) -> Vec<PathBuf> {
-        match (self.path(CLOUDHSM_VARIABLE), self.caller) {
-            (Some(named), _) => vec![named],
-            (None, Caller::Library { files }) => files.iter().map(PathBuf::from).collect(),
-            (None, Caller::AwsName { file, .. }) => vec![file.into()],
-            (None, _) => Vec::new(),
+        if let Some(path) = self.path(CLOUDHSM_VARIABLE) {
+            return vec![path];
+        }
+
+        match self.caller {
+            Caller::Library { files } => files.iter().map(PathBuf::from).collect(),
+            Caller::AwsName { file, .. } => vec![file.into()],
+            _ => Vec::new(),
         }
     }
 
-    /// Reports whether this process is in a run that started after `time`.
+    /// Returns whether this process is under a `strongroom run` that started after `time`.
     fn is_before_run(&self, time: Option<i128>) -> bool {
         time.zip(self.run_start()).is_some_and(|(time, start)| time < start)
     }
 
-    /// Returns the time at which the surrounding `strongroom run` started.
+    /// Returns the start time of the enclosing `strongroom run`, if there is one. A run sets both
+    /// `STRONGROOM_CONFIG` and `STRONGROOM_STARTED`.
     fn run_start(&self) -> Option<i128> {
         self.path(CONFIG_VARIABLE)?;
         (self.variable)(STARTED_VARIABLE)?.to_str()?.parse().ok()
     }
 
-    /// Returns the command that errors advise for AWS's files.
+    /// Returns the command that error messages suggest for editing AWS configuration files.
     const fn tool(&self) -> &'static str {
-        if let Caller::AwsName { tool, .. } = self.caller { tool } else { cloudhsm::CONFIGURE }
+        if let Caller::AwsName { tool, .. } = self.caller { tool } else { cloudhsm::DEFAULT_TOOL }
     }
 
-    fn no_address(&self) -> ConfigError {
+    fn no_address_error(&self) -> ConfigError {
         ConfigError::NoAddress { path: self.aws_files().pop().unwrap_or_default(), tool: self.tool() }
     }
 
-    /// Returns the path in an environment variable.
+    /// Returns the path in an environment variable, unless the variable is unset or empty.
     fn path(&self, name: &str) -> Option<PathBuf> {
         (self.variable)(name).filter(|value| !value.is_empty()).map(PathBuf::from)
     }
@@ -202,20 +216,21 @@ impl fmt::Display for Choice {
     }
 }
 
-/// Reports whether a step's files have AWS's format, whatever their names are.
-const fn is_of_aws(step: Step) -> bool {
+/// Returns whether a step's files are in AWS CloudHSM's format, regardless of their extensions.
+const fn has_aws_format(step: Step) -> bool {
     matches!(step, Step::AwsFileInRun | Step::AwsVariable | Step::AwsFile | Step::AwsModuleFile)
 }
 
-/// Reports whether a file doesn't exist, or is in a directory that this user can't enter. A daemon that
-/// changed its user often keeps the `HOME` of the old one.
+/// Returns whether a file doesn't exist, or is in a directory that this OS user can't enter. The second case
+/// is common, because a server that switches to another user often keeps the previous user's `HOME`.
 fn is_absent(path: &Path) -> bool {
     fs::metadata(path).is_err_and(|error| {
         matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::PermissionDenied)
     })
 }
 
-/// Only the profile of a cluster on this machine is known without a connection.
+/// Returns whether a cluster might behave like CloudHSM. A remote cluster or a twin always might, because
+/// only the profile of a local cluster is known without connecting.
 fn may_imitate_cloudhsm(cluster: &ClusterConfig) -> bool {
     cluster.tls.is_some() || cluster.twin.is_some() || cluster.local_profile().profile == Profile::CloudHsm
 }

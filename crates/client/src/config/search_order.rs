@@ -1,10 +1,11 @@
-//! The order in which each program searches for its configuration. The reference's table is generated from
-//! this file.
+//! The order in which each program searches for its configuration. The table in
+//! `docs/reference/client-configuration.md` is generated from this file.
 //!
-//! The orders differ on purpose. With the module's order, `key delete` would reach a remote cluster that was
-//! configured for applications. With the commands' order, `up` would redirect those applications.
+//! The orders differ on purpose. If commands used the module's order, `strongroom key delete` could act on a
+//! remote cluster that was configured for applications. If the module used the commands' order,
+//! `strongroom up` would redirect those applications to the local cluster.
 
-/// The program that searches.
+/// The kind of program that is searching for its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller<'a> {
     /// The PKCS#11 module under its own name.
@@ -14,39 +15,39 @@ pub enum Caller<'a> {
         /// The files that AWS's version of the library reads.
         files: &'a [&'a str],
     },
-    /// The module or the command under one of AWS's names. It searches none of Strongroom's directories, so
-    /// it can't reach another cluster by accident.
+    /// The module or the command, running under one of AWS's names. It searches none of Strongroom's
+    /// directories, so it can't reach the wrong cluster by accident.
     AwsName {
         /// The file that AWS's program reads.
         file: &'a str,
-        /// The command that changes that file.
+        /// The command that edits `file`, for error messages.
         tool: &'static str,
     },
-    /// A command for keys or users.
+    /// A `strongroom` command that manages keys or users.
     KeyCommand {
-        /// Whether the default home directory has clusters, even if it has lost its `client.toml`.
+        /// Whether the default home directory has clusters, even if its `client.toml` is missing.
         is_default_home_used: bool,
     },
-    /// A command for the daemon.
+    /// A `strongroom` command that controls the daemon.
     DaemonCommand,
     /// `strongroom configure`, whose file needn't exist yet.
     Configure,
 }
 
-/// A step of a search, and so the reason for its result.
+/// One place where the search looks. The step that succeeds also explains why a file was selected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The program has named the file itself, which skips the search.
+    /// A file that the program was given explicitly, which skips the search.
     Argument,
-    /// AWS's file, under `strongroom run` only.
+    /// AWS's file for the caller, considered only under `strongroom run`.
     AwsFileInRun,
-    /// `$STRONGROOM_CONFIG`.
+    /// The file that `$STRONGROOM_CONFIG` names.
     ConfigVariable,
     /// `$STRONGROOM_CONFIG`, if it names the `client.toml` of a home directory.
     HomeOfConfig,
     /// `client.toml` in `$STRONGROOM_HOME`.
     HomeVariable,
-    /// `$CLOUDHSM_CONFIG_FILENAME`.
+    /// The file that `$CLOUDHSM_CONFIG_FILENAME` names.
     AwsVariable,
     /// AWS's file for the caller.
     AwsFile,
@@ -54,7 +55,7 @@ pub enum Step {
     DefaultHome,
     /// `client.toml` in the user's directories for configuration and data.
     UserDirectory,
-    /// `client.toml` in the directories for all users.
+    /// `client.toml` in the system-wide configuration directories.
     SystemDirectory,
     /// AWS's file for the PKCS#11 library.
     AwsModuleFile,
@@ -83,7 +84,7 @@ impl Caller<'_> {
 }
 
 impl Step {
-    /// Returns where the file comes from, for messages.
+    /// Describes where the step's file comes from, for messages.
     pub const fn reason(self) -> &'static str {
         match self {
             Self::Argument => "from an argument",
@@ -111,13 +112,14 @@ impl Step {
     }
 }
 
-/// The variable that names the configuration file.
+/// The environment variable that names the configuration file.
 pub const CONFIG_VARIABLE: &str = "STRONGROOM_CONFIG";
-/// The variable that names the home directory.
+/// The environment variable that names the home directory.
 pub const HOME_VARIABLE: &str = "STRONGROOM_HOME";
-/// The variable that names the configuration file of AWS CloudHSM's client.
+/// The environment variable that names the configuration file of AWS CloudHSM's client.
 pub const CLOUDHSM_VARIABLE: &str = "CLOUDHSM_CONFIG_FILENAME";
-/// The variable with the time at which `strongroom run` created its cluster, in the unit of a file's `Stamp`.
+/// The environment variable with the time at which `strongroom run` created its cluster, in the unit of a
+/// file's `Stamp`.
 pub const STARTED_VARIABLE: &str = "STRONGROOM_STARTED";
 
 #[cfg(test)]

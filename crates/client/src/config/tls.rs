@@ -1,39 +1,40 @@
-//! The TLS settings of a cluster, and the paths in a configuration.
+//! The TLS settings of a cluster.
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use strongroom_tls::{ClientTls, Pair, TlsError, trust_store};
 
-/// The most CAs that a client trusts for nodes.
+/// The maximum number of CAs that a client trusts for nodes.
 const MAX_ANCHORS: usize = 64;
 
-/// The certificates for connections over TCP. The client reads the files together with the configuration,
-/// since the process may lose access to them later.
+/// The loaded certificates for TCP connections. The client reads the files together with the configuration,
+/// because the process may lose access to them later.
 #[derive(Clone)]
 pub struct Tls {
     files: TlsFiles,
-    ready: ClientTls,
+    client_tls: ClientTls,
 }
 
-/// The files with the certificates.
+/// The paths of the certificates for TCP connections, and the allowed TLS versions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificate of the customer's CA, which signed the cluster's certificate. The file may have
-    /// several.
+    /// The certificate of the customer's CA, which signed the cluster's certificate. The file may contain
+    /// several CAs.
     pub ca: PathBuf,
-    /// The client's own certificate and its private key, for nodes that ask for a certificate.
+    /// The client's own certificate and its private key, for nodes that request a certificate.
     pub own: Option<(PathBuf, PathBuf)>,
-    /// True if TLS 1.2 is allowed, too.
+    /// Whether TLS 1.2 is allowed in addition to TLS 1.3.
     pub tls12: bool,
 }
 
 impl Tls {
-    /// Reads the files.
+    /// Reads and validates the certificates and the key.
     ///
     /// # Errors
     ///
-    /// [`TlsError`], which names the file.
+    /// Fails if a file is unreadable or invalid, or if `ca` has too many certificates.
+    /// The error names the file.
     pub fn load(files: TlsFiles) -> Result<Self, TlsError> {
         let anchors = trust_store(&files.ca)?;
         if anchors.len() > MAX_ANCHORS {
@@ -43,15 +44,18 @@ impl Tls {
             );
             return Err(TlsError::Invalid { file: files.ca, reason });
         }
-        let own = match &files.own {
+
+        let identity = match &files.own {
             Some((certificate, key)) => Some(Pair::read(certificate, key)?),
             None => None,
         };
-        let ready = ClientTls::new(&anchors, own, files.tls12).map_err(|error| match error {
+
+        // An unusable certificate at this point is a trust anchor, so the error should name the CA file.
+        let client_tls = ClientTls::new(&anchors, identity, files.tls12).map_err(|error| match error {
             TlsError::Unusable(reason) => TlsError::Invalid { file: files.ca.clone(), reason },
             error => error,
         })?;
-        Ok(Self { files, ready })
+        Ok(Self { files, client_tls })
     }
 
     /// Returns the paths of the files.
@@ -59,9 +63,9 @@ impl Tls {
         &self.files
     }
 
-    /// Returns what the files contain, ready for connections.
+    /// Returns the TLS configuration that was built from the files.
     pub const fn ready(&self) -> &ClientTls {
-        &self.ready
+        &self.client_tls
     }
 }
 
@@ -78,16 +82,6 @@ impl PartialEq for Tls {
 }
 
 impl Eq for Tls {}
-
-/// Resolves a path in a configuration. A relative path begins at the configuration's directory, since each
-/// application has another working directory.
-pub(super) fn resolve(folder: Option<&Path>, path: &Path) -> Result<PathBuf, String> {
-    match folder {
-        _ if path.is_absolute() => Ok(path.to_owned()),
-        Some(folder) if !path.as_os_str().is_empty() => Ok(folder.join(path)),
-        _ => Err(format!("the path {path:?} must begin with /")),
-    }
-}
 
 #[cfg(test)]
 mod tests {

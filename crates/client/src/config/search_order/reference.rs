@@ -14,7 +14,7 @@ const CALLERS: [(&str, Caller<'_>); 6] = [
     ("`configure`", Caller::Configure),
 ];
 
-/// Returns the term that the page explains below the table.
+/// Returns a step's name in the table. The reference page explains these names below the table.
 const fn term(step: Step) -> &'static str {
     match step {
         Step::Argument => "argument",

@@ -1,29 +1,38 @@
-//! Descriptors that the application may close or replace without telling the module.
+//! A guard for file descriptors that the application may close or replace without the library's knowledge.
 
 use std::ops::{Deref, DerefMut};
 
 use strongroom_os::descriptor::Identify;
 use strongroom_os::files::Identity;
 
-/// A descriptor, with the device and inode that it belongs to. Some daemons close all descriptors
-/// (`closefrom`) and open their own under the same numbers. The module must neither write to those nor close
-/// them.
+/// A file descriptor, together with the device and inode that it referred to when it was opened.
+///
+/// Some servers close all descriptors (`closefrom`), and then open their own files under the same numbers.
+/// The library must neither write to those files nor close them. Callers therefore check [`Self::is_ours`]
+/// before each use, and dropping the guard leaks a descriptor that has been replaced.
 #[derive(Debug)]
 pub(crate) struct Guarded<T: Identify> {
+    /// Always `Some`, until `drop` takes the value out.
     inner: Option<T>,
     identity: Identity,
 }
 
 impl<T: Identify> Guarded<T> {
-    /// Remembers what a new descriptor belongs to.
+    /// Wraps a newly opened descriptor, and records the identity of its file.
     pub(crate) fn new(inner: T) -> std::io::Result<Self> {
         let identity = inner.identity()?;
         Ok(Self { inner: Some(inner), identity })
     }
 
-    /// Reports whether the descriptor is still the one that the module opened. Takes one system call.
+    /// Returns whether the descriptor still refers to the file that the library opened.
+    /// This costs one system call.
     pub(crate) fn is_ours(&self) -> bool {
-        self.inner.as_ref().is_some_and(|inner| inner.identity().is_ok_and(|now| now == self.identity))
+        self.if_ours().is_some()
+    }
+
+    /// Returns the wrapped value, unless the application has closed or replaced the descriptor.
+    pub(crate) fn if_ours(&self) -> Option<&T> {
+        self.inner.as_ref().filter(|inner| inner.identity().is_ok_and(|current| current == self.identity))
     }
 }
 
@@ -51,6 +60,7 @@ impl<T: Identify> DerefMut for Guarded<T> {
 
 impl<T: Identify> Drop for Guarded<T> {
     fn drop(&mut self) {
+        // If the descriptor's number now belongs to the application, closing it would close the wrong file.
         if !self.is_ours() {
             std::mem::forget(self.inner.take());
         }

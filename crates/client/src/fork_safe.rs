@@ -1,25 +1,29 @@
-//! A lock whose value a forked child can read.
+//! A read-write lock whose value remains readable in a forked child.
 //!
-//! If another thread holds a lock during a fork, the lock stays locked in the child. So the thread that forks
-//! first keeps writers out and waits for those that have begun. Readers don't keep the child from reading.
-//! Writers do no I/O, so the wait is short. These are steps 2 and 3 of the protocol at the top of
-//! `pkcs11-shim/src/state.rs`.
+//! If another thread holds a lock during a fork, the lock stays held in the child forever. The forking thread
+//! therefore blocks new writers first, and waits for the active writers to finish. That wait is short,
+//! because writers do no I/O. Readers can be ignored, because a leftover read lock doesn't stop the child
+//! from reading.
+//!
+//! This lock implements steps 2 and 3 of the fork protocol that `pkcs11-shim/src/state.rs` describes.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
-/// One fork in progress. The upper half of the count has the forks, the lower half the writers.
-const FORK: u32 = 1 << 16;
-const PAUSE: Duration = Duration::from_micros(20);
-/// The most pauses, so that an application with an error in its own fork handlers can't hang here.
-const MAX_PAUSES: u32 = 5000;
+/// The amount that a pending fork adds to `in_progress`. The upper 16 bits of that counter count forks, and
+/// the lower 16 bits count writers.
+const ONE_FORK: u32 = 1 << 16;
+const POLL_INTERVAL: Duration = Duration::from_micros(20);
+/// The maximum number of polls in one wait. The bound prevents a hang if the application's own fork handlers
+/// are faulty.
+const MAX_POLLS: u32 = 5000;
 
-/// A value that threads read often and write seldom.
+/// A lock for a value that threads read often and write seldom.
 #[derive(Debug)]
 pub(crate) struct ForkSafeLock<T> {
     value: RwLock<T>,
-    /// Forks and writers in progress.
+    /// The numbers of pending forks and of active writers. [`ONE_FORK`] describes the encoding.
     in_progress: AtomicU32,
 }
 
@@ -32,25 +36,26 @@ impl<T> ForkSafeLock<T> {
         self.value.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes the value. `change` must be quick and do no I/O.
+    /// Changes the value under the write lock. `change` must be quick and do no I/O,
+    /// because a fork waits for it.
     pub(crate) fn write<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        let _writer = Writer::begin(&self.in_progress);
+        let _writer = WriterGuard::enter(&self.in_progress);
         change(&mut self.value.write().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Keeps new writers out and waits for those that have begun. Call this before a fork.
+    /// Blocks new writers, and waits for the active writers to finish. Call this before a fork.
     pub(crate) fn stop_writers(&self) {
-        self.in_progress.fetch_add(FORK, Ordering::SeqCst);
-        wait_until(|| self.in_progress.load(Ordering::SeqCst).is_multiple_of(FORK));
+        self.in_progress.fetch_add(ONE_FORK, Ordering::SeqCst);
+        wait_until(|| self.in_progress.load(Ordering::SeqCst).is_multiple_of(ONE_FORK));
     }
 
-    /// Lets writers in again. Call this in the parent after the fork.
+    /// Unblocks writers. Call this in the parent after the fork.
     pub(crate) fn resume_writers(&self) {
-        self.in_progress.fetch_sub(FORK, Ordering::SeqCst);
+        self.in_progress.fetch_sub(ONE_FORK, Ordering::SeqCst);
     }
 
-    /// Reads the value in the child of a fork, where no thread is left that could unlock it. Returns `None`
-    /// if the process forked without [`Self::stop_writers`] during a change.
+    /// Reads the value in a forked child without blocking, since no thread is left there to release the lock.
+    /// Returns `None` if the process forked in the middle of a write, without calling [`Self::stop_writers`].
     pub(crate) fn read_in_child(&self) -> Option<RwLockReadGuard<'_, T>> {
         match self.value.try_read() {
             Ok(value) => Some(value),
@@ -60,32 +65,40 @@ impl<T> ForkSafeLock<T> {
     }
 }
 
-/// A writer that has begun.
-struct Writer<'a>(&'a AtomicU32);
+/// A guard that counts a writer as active until it's dropped.
+struct WriterGuard<'a>(&'a AtomicU32);
 
-impl<'a> Writer<'a> {
-    fn begin(in_progress: &'a AtomicU32) -> Self {
-        let without_fork = |count: u32| (count < FORK).then_some(count + 1);
-        let begun = || in_progress.try_update(Ordering::SeqCst, Ordering::SeqCst, without_fork).is_ok();
-        if !begun() && !wait_until(begun) {
+impl<'a> WriterGuard<'a> {
+    /// Waits until no fork is pending, and counts the writer. If the wait times out,
+    /// the writer proceeds anyway.
+    fn enter(in_progress: &'a AtomicU32) -> Self {
+        if !wait_until(|| try_add_writer(in_progress)) {
             in_progress.fetch_add(1, Ordering::SeqCst);
         }
         Self(in_progress)
     }
 }
 
-impl Drop for Writer<'_> {
+impl Drop for WriterGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
+/// Counts a new writer and returns true, unless a fork is pending.
+fn try_add_writer(in_progress: &AtomicU32) -> bool {
+    in_progress
+        .try_update(Ordering::SeqCst, Ordering::SeqCst, |count| (count < ONE_FORK).then_some(count + 1))
+        .is_ok()
+}
+
+/// Polls until `done` returns true. Returns false if that hasn't happened after [`MAX_POLLS`] polls.
 fn wait_until(mut done: impl FnMut() -> bool) -> bool {
-    for _ in 0..MAX_PAUSES {
+    for _ in 0..MAX_POLLS {
         if done() {
             return true;
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     false
 }

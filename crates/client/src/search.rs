@@ -1,5 +1,7 @@
-//! Searches for objects. Any node finds the token objects. The session objects are on each node where this
-//! process has created some.
+//! A paginated search for objects across the nodes of a cluster.
+//!
+//! Any node can find the token objects. Session objects exist on only one node each, so the search also
+//! queries every node on which this process has created any.
 
 use std::collections::VecDeque;
 
@@ -12,104 +14,126 @@ use crate::client::Client;
 use crate::nodes::selection::Route;
 use crate::send::Patience;
 
-/// A search. The default one finds nothing.
+/// The cursor that skips all token objects. Session objects have higher handles than any token object.
+const AFTER_TOKEN_OBJECTS: Option<Handle> = Some(Handle(Handle::MAX_TOKEN));
+
+/// The state of a search in progress. The default value is a finished search.
 #[derive(Debug, Default)]
 pub struct Search {
     template: Attributes,
-    /// The nodes that may have more objects.
+    /// The queries that may still return objects, in the order in which they are sent.
     sources: VecDeque<Source>,
 }
 
-/// A node to ask.
-#[derive(Debug, PartialEq, Eq)]
+/// A pending query to one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Source {
     route: Route,
-    /// Only objects with higher handles are wanted.
+    /// The pagination cursor: only objects with a higher handle are returned.
     after: Option<Handle>,
 }
 
 impl Search {
-    /// Prepares the search for the objects that have all these attributes.
+    /// Prepares a search for the objects that have all the attributes in `template`.
     pub fn new(client: &Client, template: Attributes) -> Self {
         let nodes = client.used_nodes().into_iter().map(Route::Node);
         Self { sources: plan(template.bool(AttributeType::TOKEN), nodes), template }
     }
 
-    /// Reports whether a node may have more objects.
+    /// Returns whether another page may contain more objects.
     pub fn has_more(&self) -> bool {
         !self.sources.is_empty()
     }
 
-    /// Asks the next node by means of `send`, and returns the objects that it has found.
+    /// Fetches the next page of objects, using `send` to deliver the request. A page can be empty even though
+    /// [`Self::has_more`] is still true.
     ///
     /// # Errors
     ///
-    /// That of `send`, if no other node can find the token objects.
+    /// Returns the error of `send` if the login has ended, or if no node can search the token objects.
     pub fn ask(
         &mut self,
         send: impl FnOnce(&Request, Route, Patience) -> Result<Response>,
     ) -> Result<Vec<ObjectInfo>> {
-        let Some(&Source { route, after }) = self.sources.front() else { return Ok(Vec::new()) };
+        let Some(&source) = self.sources.front() else { return Ok(Vec::new()) };
+        let Source { route, after } = source;
         let request =
             Request::Find { template: self.template.clone(), after, limit: limits::MAX_FOUND as u32 };
-        // All nodes have the token objects, so there's no need to wait for a node that is disconnected from
-        // its cluster.
-        let patience = match route {
-            Route::Node(_) if wants_tokens(after) => Patience::TryOnce,
+
+        // Every node has the token objects, so there is no need to wait for this
+        // particular node to reconnect.
+        let policy = match route {
+            Route::Node(_) if source.includes_token_objects() => Patience::TryOnce,
             _ => Patience::Reconnect,
         };
-        let Found { mut objects, mut more } = match send(&request, route, patience) {
-            Ok(response) => response.into_found()?,
-            Err(error) if route == Route::Any || error.code == ReturnCode::USER_NOT_LOGGED_IN => {
-                return Err(error);
-            }
-            // Another node finds the token objects. If this one is only disconnected from its cluster, it
-            // still finds its session objects. Otherwise they are lost.
+
+        match send(&request, route, policy) {
+            Ok(response) => Ok(self.advance(route, response.into_found()?)),
+            Err(error) if route == Route::Any || error.code == ReturnCode::USER_NOT_LOGGED_IN => Err(error),
             Err(_) => {
-                self.sources.pop_front();
-                if wants_tokens(after) {
-                    self.sources.push_front(Source { route, after: Some(Handle(Handle::MAX_TOKEN)) });
-                    self.sources.push_front(Source { route: Route::Any, after });
-                }
-                return Ok(Vec::new());
+                self.replace_failed_source(source);
+                Ok(Vec::new())
             }
-        };
-        self.sources.pop_front();
-        if route == Route::Any && !self.sources.is_empty() {
-            // This node answered instead of one that failed. The search asks each node for its session
-            // objects separately.
-            let tokens =
-                objects.partition_point(|object| object.handle.location() == ObjectLocation::Cluster);
-            more &= tokens == objects.len();
-            objects.truncate(tokens);
         }
-        if let (true, Some(last)) = (more, objects.last()) {
+    }
+
+    /// Moves the search past a page that came from the first source, and returns the page's objects.
+    fn advance(&mut self, route: Route, Found { mut objects, mut more }: Found) -> Vec<ObjectInfo> {
+        self.sources.pop_front();
+
+        // This page came from a substitute for a failed node. Keep only its token objects, because the
+        // remaining sources query each node for its session objects.
+        if route == Route::Any && !self.sources.is_empty() {
+            let token_count =
+                objects.partition_point(|object| object.handle.location() == ObjectLocation::Cluster);
+            more &= token_count == objects.len();
+            objects.truncate(token_count);
+        }
+
+        if more && let Some(last) = objects.last() {
             self.sources.push_front(Source { route, after: Some(last.handle) });
         }
-        Ok(objects)
+        objects
     }
-}
 
-/// Asks the first node for all objects, and the others in `nodes` for their session objects only. Session
-/// objects have higher handles than token objects.
-fn plan(token: Option<bool>, nodes: impl Iterator<Item = Route>) -> VecDeque<Source> {
-    let only_session = Some(Handle(Handle::MAX_TOKEN));
-    if token == Some(true) {
-        return VecDeque::from([Source { route: Route::Any, after: None }]);
-    }
-    let mut plan: VecDeque<_> = nodes.map(|route| Source { route, after: only_session }).collect();
-    if token.is_none() {
-        match plan.front_mut() {
-            Some(first) => first.after = None,
-            None => plan.push_back(Source { route: Route::Any, after: None }),
+    /// Removes the first source, whose node has failed.
+    ///
+    /// If that source still had token objects to return, any other node takes over that part. The failed node
+    /// then gets one more query for its session objects, which it can still search if it's merely
+    /// disconnected from its cluster. If it has stopped, those objects are lost.
+    fn replace_failed_source(&mut self, failed: Source) {
+        self.sources.pop_front();
+        if failed.includes_token_objects() {
+            self.sources.push_front(Source { route: failed.route, after: AFTER_TOKEN_OBJECTS });
+            self.sources.push_front(Source { route: Route::Any, after: failed.after });
         }
     }
-    plan
 }
 
-/// Reports whether token objects may have higher handles than this one.
-fn wants_tokens(after: Option<Handle>) -> bool {
-    after.is_none_or(|after| after.0 < Handle::MAX_TOKEN)
+impl Source {
+    fn includes_token_objects(self) -> bool {
+        self.after.is_none_or(|after| after.0 < Handle::MAX_TOKEN)
+    }
+}
+
+/// Returns the initial queries of a search. `token` is the template's value of `CKA_TOKEN`, and `nodes` are
+/// the nodes that may have session objects.
+fn plan(token: Option<bool>, nodes: impl Iterator<Item = Route>) -> VecDeque<Source> {
+    let any_node = Source { route: Route::Any, after: None };
+    if token == Some(true) {
+        return VecDeque::from([any_node]);
+    }
+
+    // Each node is queried for its session objects. If token objects can match too,
+    // the first query covers them.
+    let mut sources: VecDeque<_> = nodes.map(|route| Source { route, after: AFTER_TOKEN_OBJECTS }).collect();
+    if token.is_none() {
+        match sources.front_mut() {
+            Some(first) => first.after = None,
+            None => sources.push_back(any_node),
+        }
+    }
+    sources
 }
 
 #[cfg(test)]

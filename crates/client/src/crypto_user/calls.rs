@@ -1,32 +1,35 @@
-//! The calls of a crypto user. Each logs in if necessary, and fails with a [`CallError`].
+//! The cryptographic operations and key lookups of a [`CryptoUser`]. Each call logs in first if necessary.
 
 use std::sync::PoisonError;
 
-use strongroom_model::{AttributeType, Attributes, Blob, Handle, Mechanism, ObjectInfo, Value};
+use strongroom_model::{
+    AttributeType, Attributes, Blob, Handle, Mechanism, NodeId, ObjectInfo, Result, Value,
+};
 use strongroom_wire::{AttributeResult, Operation, Request, Response, UnexpectedResponse};
 
 use super::trust::KeyIdentifier;
 use super::{Attempt, CallError, CryptoUser, FoundKey};
 use crate::{Call, Route, Search, SendOptions};
 
-/// The most trusted keys that a search compares.
+/// The number of trusted keys after which a lookup stops fetching more candidates. It's also the page size.
 const MAX_CANDIDATES: usize = 16;
 
-/// Names a token key by its attributes. Unlike a handle, they stay valid when the cluster is restored.
+/// Identifies a token key by its attributes. Unlike a handle, a query stays valid when
+/// the cluster is restored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyQuery {
-    /// The attributes of the key.
+    /// The attributes that the key must have.
     pub template: Attributes,
-    /// What among them identifies the key.
+    /// The kind of attribute in `template` that identifies the key.
     pub identifier: KeyIdentifier,
-    /// If several keys match, one that allows this usage is preferred.
+    /// The first tie-breaker: among several matching keys, one that allows this usage is preferred.
     pub usage: Option<AttributeType>,
-    /// If that still leaves several, the one with this handle is preferred.
+    /// The second tie-breaker: among the remaining keys, the one with this handle is preferred.
     pub handle: Option<Handle>,
 }
 
 impl CryptoUser {
-    /// Sends a request. Fault plans and recordings see it if it stands for a `call`.
+    /// Sends a request. If `call` is given, fault plans and recordings see the request as that PKCS#11 call.
     pub fn send(
         &self,
         call: Option<Call<'_>>,
@@ -36,36 +39,29 @@ impl CryptoUser {
         self.with_login(|attempt| attempt.send(call, request, options).map_err(CallError::Request))
     }
 
-    /// Sends the request that `make` returns for the handle of a key.
+    /// Looks up a key, and sends the request that `build_request` returns for the key's handle.
     pub fn send_with_key(
         &self,
         call: Option<Call<'_>>,
         key: &KeyQuery,
-        make: impl Fn(Handle) -> Request,
+        build_request: impl Fn(Handle) -> Request,
     ) -> Result<Response, CallError> {
         self.with_login(|attempt| {
-            let send = |handle| {
-                let call = call.map(|call| Call { key: Some(handle), ..call });
-                let request = make(handle);
-                if matches!(request, Request::Destroy { .. }) {
-                    self.handles.write().unwrap_or_else(PoisonError::into_inner).remove(key);
-                }
-                attempt.send(call, &request, to_node_of(handle))
-            };
             let handle = attempt.handle(key)?;
-            let result = match send(handle) {
-                // Somebody may have deleted the key and imported it again.
-                Err(error) if error.is_missing_object() => match attempt.find(key)?.handle {
-                    same if same == handle => Err(error),
-                    other => send(other),
-                },
-                result => result,
-            };
+            let mut result = attempt.send_for_key(call, key, handle, &build_request(handle));
+
+            // The cached handle is stale if the key was deleted and imported again, so search once more.
+            if result.as_ref().is_err_and(|error| error.is_missing_object()) {
+                let new_handle = attempt.find(key)?.handle;
+                if new_handle != handle {
+                    result = attempt.send_for_key(call, key, new_handle, &build_request(new_handle));
+                }
+            }
             result.map_err(CallError::Request)
         })
     }
 
-    /// Signs data. If `digested` is set, the data is already the digest by the mechanism's hash.
+    /// Signs data. `digested` is true if the data has already been hashed with the mechanism's hash function.
     pub fn sign(
         &self,
         key: &KeyQuery,
@@ -73,33 +69,35 @@ impl CryptoUser {
         data: &[u8],
         digested: bool,
     ) -> Result<Blob, CallError> {
-        self.operate("C_Sign", key, mechanism, data, |operation| Request::Sign { operation, digested })
+        self.run_operation("C_Sign", key, mechanism, data, |operation| Request::Sign { operation, digested })
     }
 
-    /// Encrypts data.
+    /// Encrypts data in a single part, and returns the ciphertext.
     pub fn encrypt(&self, key: &KeyQuery, mechanism: &Mechanism, data: &[u8]) -> Result<Blob, CallError> {
-        self.operate("C_Encrypt", key, mechanism, data, Request::Encrypt)
+        self.run_operation("C_Encrypt", key, mechanism, data, Request::Encrypt)
     }
 
-    /// Decrypts data.
+    /// Decrypts data in a single part, and returns the plaintext.
     pub fn decrypt(&self, key: &KeyQuery, mechanism: &Mechanism, data: &[u8]) -> Result<Blob, CallError> {
-        self.operate("C_Decrypt", key, mechanism, data, Request::Decrypt)
+        self.run_operation("C_Decrypt", key, mechanism, data, Request::Decrypt)
     }
 
-    fn operate(
+    fn run_operation(
         &self,
         function: &str,
         key: &KeyQuery,
         mechanism: &Mechanism,
         data: &[u8],
-        request: impl Fn(Operation) -> Request,
+        to_request: impl Fn(Operation) -> Request,
     ) -> Result<Blob, CallError> {
         let call = Call { mechanism: Some(mechanism.kind), ..Call::of(function) };
-        let make = |key| request(Operation { key, mechanism: mechanism.clone(), data: data.into() });
-        Ok(self.send_with_key(Some(call), key, make)?.into_bytes()?)
+        let response = self.send_with_key(Some(call), key, |handle| {
+            to_request(Operation { key: handle, mechanism: mechanism.clone(), data: data.into() })
+        })?;
+        Ok(response.into_bytes()?)
     }
 
-    /// Generates a key pair, and returns its public and its private key.
+    /// Generates a key pair, and returns the public key and the private key, in that order.
     pub fn generate_key_pair(
         &self,
         mechanism: Mechanism,
@@ -111,44 +109,54 @@ impl CryptoUser {
         Ok(self.send(Some(call), &request, SendOptions::default())?.into_pair()?)
     }
 
-    /// Searches the cluster for a key.
+    /// Searches the cluster for a key, bypassing the cache of handles.
     pub fn find(&self, key: &KeyQuery) -> Result<ObjectInfo, CallError> {
         self.with_login(|attempt| attempt.find(key))
     }
 
-    /// Returns the handle of a key. The search is repeated after a new login, and for a label also after
-    /// a change in the cluster.
+    /// Returns the handle of a key, from the cache if possible. A cached handle expires with the login. For a
+    /// query by label, it also expires with any change in the cluster.
     pub fn handle(&self, key: &KeyQuery) -> Result<Handle, CallError> {
         self.with_login(|attempt| attempt.handle(key))
     }
 
-    /// Returns the token and session objects with these attributes that are the user's own, or shared with
-    /// it.
+    /// Returns the token and session objects that match a template, and that the user owns or has been given
+    /// access to.
     pub fn find_all(&self, template: &Attributes) -> Result<Vec<ObjectInfo>, CallError> {
-        let find = |session| {
-            let mut search = Search::new(&self.client, template.clone());
-            let mut node = None;
-            let mut objects = Vec::new();
-            while search.has_more() {
-                objects.extend(search.ask(|request, route, patience| {
-                    let options = SendOptions { route, session, patience, ..SendOptions::default() };
-                    let answer = self.client.send(request, options)?;
-                    node = Some(answer.node);
-                    Ok(answer.response)
-                })?);
-            }
-            Ok((node, objects))
-        };
         self.with_login(|attempt| {
-            let found = self.announced(Call::of("C_FindObjects"), find).map_err(CallError::Search)?;
+            let found = self
+                .run_as_call(Call::of("C_FindObjects"), |session| self.search_all_nodes(template, session))
+                .map_err(CallError::Search)?;
             attempt.own_or_shared(found)
         })
     }
 
-    /// Returns the value of an attribute that consists of bytes.
+    /// Runs a search to its end. Returns the last node that responded, and all objects that were found.
+    fn search_all_nodes(
+        &self,
+        template: &Attributes,
+        session: u64,
+    ) -> Result<(Option<NodeId>, Vec<ObjectInfo>)> {
+        let mut search = Search::new(&self.client, template.clone());
+        let mut last_node = None;
+        let mut objects = Vec::new();
+
+        while search.has_more() {
+            let page = search.ask(|request, route, patience| {
+                let options = SendOptions { route, session, patience, ..SendOptions::default() };
+                let reply = self.client.send(request, options)?;
+                last_node = Some(reply.node);
+                Ok(reply.response)
+            })?;
+            objects.extend(page);
+        }
+        Ok((last_node, objects))
+    }
+
+    /// Returns the value of an attribute whose type is a byte string.
     pub fn attribute(&self, handle: Handle, attribute: AttributeType) -> Result<Blob, CallError> {
         let request = Request::GetAttributes { handle, types: vec![attribute] };
-        match self.send(None, &request, to_node_of(handle))?.into_attributes()?.pop() {
+        match self.send(None, &request, options_for_object(handle))?.into_attributes()?.pop() {
             Some(AttributeResult::Value(Value::Bytes(value))) => Ok(value),
             _ => Err(UnexpectedResponse.into()),
         }
@@ -156,56 +164,87 @@ impl CryptoUser {
 }
 
 impl Attempt<'_> {
+    /// Sends a request that uses `handle`, the current handle of `key`.
+    /// Destroying the key evicts it from the cache.
+    fn send_for_key(
+        &self,
+        call: Option<Call<'_>>,
+        key: &KeyQuery,
+        handle: Handle,
+        request: &Request,
+    ) -> Result<Response> {
+        if matches!(request, Request::Destroy { .. }) {
+            self.user.key_cache.write().unwrap_or_else(PoisonError::into_inner).remove(key);
+        }
+
+        let call = call.map(|call| Call { key: Some(handle), ..call });
+        self.send(call, request, options_for_object(handle))
+    }
+
     fn handle(&self, key: &KeyQuery) -> Result<Handle, CallError> {
-        let known = self.user.handles.read().unwrap_or_else(PoisonError::into_inner).get(key).copied();
-        match known {
-            Some(known) if self.is_current(key, known) => Ok(known.handle),
+        let cached = self.user.key_cache.read().unwrap_or_else(PoisonError::into_inner).get(key).copied();
+        match cached {
+            Some(cached) if self.is_current(key, cached) => Ok(cached.handle),
             _ => Ok(self.find(key)?.handle),
         }
     }
 
-    fn is_current(&self, key: &KeyQuery, known: FoundKey) -> bool {
-        if known.login != self.login {
+    /// Returns whether a cached search result can still be used.
+    fn is_current(&self, key: &KeyQuery, cached: FoundKey) -> bool {
+        if cached.login != self.login {
             return false;
         }
 
-        // A user can move a label to another key. The other identifiers always mean the same key material.
-        key.identifier != KeyIdentifier::Label || known.revision == self.user.client.recent_revision()
+        // A user can move a label to another key. The other identifiers always refer to
+        // the same key material.
+        key.identifier != KeyIdentifier::Label || cached.revision == self.user.client.recent_revision()
     }
 
+    /// Searches the cluster for the best match of a query, and updates the cache.
     fn find(&self, key: &KeyQuery) -> Result<ObjectInfo, CallError> {
         let revision = self.user.client.revision();
         let candidates = self.candidates(key)?;
         if key.identifier == KeyIdentifier::Label && candidates.len() > 1 {
             return Err(CallError::AmbiguousKey);
         }
-        // Among equals, the oldest key wins.
+
+        // `max_by_key` returns the last of several equal maxima, so reversing the list makes
+        // the oldest key win.
         let best = candidates.into_iter().rev().max_by_key(|object| {
-            (key.usage.is_some_and(|usage| object.usage.allows(usage)), key.handle == Some(object.handle))
+            let allows_usage = key.usage.is_some_and(|usage| object.usage.allows(usage));
+            let has_preferred_handle = key.handle == Some(object.handle);
+            (allows_usage, has_preferred_handle)
         });
-        let mut handles = self.user.handles.write().unwrap_or_else(PoisonError::into_inner);
-        match &best {
-            Some(best) => {
-                handles.insert(key.clone(), FoundKey { handle: best.handle, login: self.login, revision })
-            }
-            None => handles.remove(key),
+
+        let mut cache = self.user.key_cache.write().unwrap_or_else(PoisonError::into_inner);
+        let Some(best) = best else {
+            cache.remove(key);
+            return Err(CallError::NoKey);
         };
-        best.ok_or(CallError::NoKey)
+        cache.insert(key.clone(), FoundKey { handle: best.handle, login: self.login, revision });
+        Ok(best)
     }
 
-    /// Returns the first trusted keys that match. Any number of strangers' keys can come before them.
+    /// Returns the first trusted keys that match a query. This may take many pages, because any number of
+    /// other users' keys can precede the trusted ones.
     fn candidates(&self, key: &KeyQuery) -> Result<Vec<ObjectInfo>, CallError> {
         let mut candidates = Vec::new();
         let mut after = None;
+        // Fault plans and recordings see the whole search as one call, so only the first page carries it.
+        let mut call = Some(Call::of("C_FindObjects"));
+
         loop {
             let request =
                 Request::Find { template: key.template.clone(), after, limit: MAX_CANDIDATES as u32 };
-            let call = after.is_none().then(|| Call::of("C_FindObjects"));
-            let response = self.send(call, &request, SendOptions::default());
-            let found = response.map_err(CallError::Search)?.into_found()?;
-            let last = found.objects.last().map(|object| object.handle);
-            candidates.extend(self.trusted_for(key.identifier, found.objects)?);
-            if !found.more || last <= after || candidates.len() >= MAX_CANDIDATES {
+            let response =
+                self.send(call.take(), &request, SendOptions::default()).map_err(CallError::Search)?;
+            let page = response.into_found()?;
+
+            let last = page.objects.last().map(|object| object.handle);
+            candidates.extend(self.trusted_for(key.identifier, page.objects)?);
+
+            let has_advanced = last > after;
+            if !page.more || !has_advanced || candidates.len() >= MAX_CANDIDATES {
                 return Ok(candidates);
             }
             after = last;
@@ -213,6 +252,7 @@ impl Attempt<'_> {
     }
 }
 
-pub(super) fn to_node_of(handle: Handle) -> SendOptions<'static> {
+/// Returns the options that route a request to a node that has this object.
+pub(super) fn options_for_object(handle: Handle) -> SendOptions<'static> {
     SendOptions { route: Route::Of(handle), ..SendOptions::default() }
 }

@@ -1,20 +1,27 @@
-//! Keeps a program from locking its user.
+//! Keeps a program from locking out its own user with repeated wrong passwords.
 //!
-//! After a change of the password, each worker of a server loses its login and would try the old password. So
-//! all who share a gate log in one at a time, and none tries a password that the cluster has refused.
+//! After a password change, every worker of a server loses its login and would try the old password. All
+//! threads and processes that share a gate therefore log in one at a time, and none of them tries a password
+//! that the cluster has already rejected.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use strongroom_model::{Error, Result, ReturnCode};
 
+/// The state of a gate in which no login attempt is running.
 const FREE: u64 = 0;
-const REFUSED: u64 = u64::MAX;
-/// The seconds after which an attempt no longer delays others, because its process may have been killed.
-const ATTEMPT_TIMEOUT: u64 = 5;
+/// The state of a gate whose password the cluster has rejected.
+const REJECTED: u64 = u64::MAX;
+/// The number of seconds after which an attempt stops blocking others,
+/// because its process may have been killed.
+const ATTEMPT_TIMEOUT_SECS: u64 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Its word is [`FREE`], [`REFUSED`], or the second in which the running attempt stops delaying others.
+/// A lock around login attempts, in a single atomic word that processes can share.
+///
+/// The word is [`FREE`], [`REJECTED`], or the deadline of the running attempt in seconds of
+/// the monotonic clock.
 pub(super) enum LoginGate {
     Private(AtomicU64),
     Shared(&'static AtomicU64),
@@ -25,38 +32,51 @@ impl LoginGate {
         shared.map_or_else(|| Self::Private(AtomicU64::new(FREE)), Self::Shared)
     }
 
-    /// Fails if the cluster has refused the password.
+    /// Fails if the cluster has rejected the password.
     pub(super) fn check(&self) -> Result<()> {
-        if self.word().load(Ordering::Acquire) == REFUSED { Err(refused_before()) } else { Ok(()) }
+        if self.word().load(Ordering::Acquire) == REJECTED { Err(already_rejected_error()) } else { Ok(()) }
     }
 
-    /// Allows attempts again, because there is another password.
-    pub(super) fn forget_refusal(&self) {
-        let _ = self.word().compare_exchange(REFUSED, FREE, Ordering::AcqRel, Ordering::Relaxed);
+    /// Allows attempts again, after the program has obtained a new password.
+    pub(super) fn clear_rejection(&self) {
+        let _ = self.word().compare_exchange(REJECTED, FREE, Ordering::AcqRel, Ordering::Relaxed);
     }
 
-    /// Waits for the attempts of others, and runs this one unless the cluster has refused the password.
+    /// Waits for other attempts to finish, and then runs `log_in` unless the cluster has
+    /// rejected the password.
     ///
-    /// `CKR_PIN_LOCKED` isn't remembered: a further attempt does no harm, and succeeds once an officer has
-    /// unlocked the user.
+    /// Only `CKR_PIN_INCORRECT` closes the gate. After `CKR_PIN_LOCKED`, another attempt does no harm, and
+    /// succeeds once an officer has unlocked the user.
     pub(super) fn attempt(&self, log_in: impl FnOnce() -> Result<()>) -> Result<()> {
-        let word = self.word();
-        let own = loop {
-            let now = strongroom_os::application::monotonic_seconds();
-            let take = |until| (until <= now).then_some(now + ATTEMPT_TIMEOUT);
-            match word.try_update(Ordering::AcqRel, Ordering::Acquire, take) {
-                Ok(_) => break now + ATTEMPT_TIMEOUT,
-                Err(REFUSED) => return Err(refused_before()),
-                Err(_) => std::thread::sleep(POLL_INTERVAL),
-            }
-        };
+        let deadline = self.acquire()?;
         let result = log_in();
+
         if result.as_ref().is_err_and(|error| error.code == ReturnCode::PIN_INCORRECT) {
-            word.store(REFUSED, Ordering::Release);
+            self.word().store(REJECTED, Ordering::Release);
         } else {
-            let _ = word.compare_exchange(own, FREE, Ordering::AcqRel, Ordering::Relaxed);
+            // If this attempt has overrun its deadline, another attempt may own the gate by now.
+            let _ = self.word().compare_exchange(deadline, FREE, Ordering::AcqRel, Ordering::Relaxed);
         }
         result
+    }
+
+    /// Waits until the gate is free or its current attempt has expired.
+    /// Returns the deadline of the new attempt.
+    fn acquire(&self) -> Result<u64> {
+        loop {
+            let now = strongroom_os::application::monotonic_seconds();
+            let deadline = now + ATTEMPT_TIMEOUT_SECS;
+
+            // `FREE` counts as a deadline in the past, and `REJECTED` as one that never passes.
+            let update = self.word().try_update(Ordering::AcqRel, Ordering::Acquire, |current_deadline| {
+                if current_deadline <= now { Some(deadline) } else { None }
+            });
+            match update {
+                Ok(_) => return Ok(deadline),
+                Err(REJECTED) => return Err(already_rejected_error()),
+                Err(_) => std::thread::sleep(POLL_INTERVAL),
+            }
+        }
     }
 
     fn word(&self) -> &AtomicU64 {
@@ -67,7 +87,7 @@ impl LoginGate {
     }
 }
 
-fn refused_before() -> Error {
+fn already_rejected_error() -> Error {
     let message = "the cluster has refused the password, which isn't retried, to avoid locking the user";
     Error::new(ReturnCode::PIN_INCORRECT, message)
 }

@@ -1,7 +1,8 @@
-//! A crypto user who stays logged in: the client of the libraries for OpenSSL and Java, and of the AWS APIs.
+//! [`CryptoUser`], a client that stays logged in as one crypto user. The libraries for OpenSSL and Java and
+//! the AWS APIs use it.
 //!
-//! The PKCS#11 module doesn't use it, because there the application owns the login and the module must not
-//! keep the PIN.
+//! The PKCS#11 module doesn't use it, because there the application controls the login, and the module must
+//! not keep the PIN.
 
 mod calls;
 mod login_gate;
@@ -23,50 +24,51 @@ use crate::{Call, Client, Failure, SendOptions, begin_call};
 
 /// A [`Client`] that keeps a password, and logs in again whenever its login has ended.
 ///
-/// It never repeats a password that the cluster has refused: a few wrong passwords lock the user, for all
-/// other applications too. Any number of threads may use it.
+/// A `CryptoUser` never retries a password that the cluster has rejected, because a few wrong passwords lock
+/// the user out of all applications. Any number of threads may use it at the same time.
 pub struct CryptoUser {
     client: Client,
     options: UserOptions,
-    /// The credentials for the next login. It's locked while a thread logs in or out.
+    /// The credentials for the next login. A thread holds this lock while it logs in or out.
     credentials: Mutex<Option<Login>>,
     gate: LoginGate,
-    /// The number of the last attempt to log in.
-    logins: AtomicU64,
-    handles: RwLock<HashMap<KeyQuery, FoundKey>>,
+    /// The sequence number of the last login attempt.
+    last_login: AtomicU64,
+    key_cache: RwLock<HashMap<KeyQuery, FoundKey>>,
 }
 
 /// The cached result of a search for a key.
 #[derive(Clone, Copy)]
 struct FoundKey {
     handle: Handle,
-    /// The number of the login that found the key. A later login may be at a restored cluster, where the same
-    /// handle means another key.
+    /// The number of the login under which the key was found. A later login may reach a restored cluster,
+    /// where the same handle refers to a different key.
     login: u64,
     /// The cluster's revision before the search.
     revision: u64,
 }
 
-/// The ways in which the users of a [`CryptoUser`] differ.
+/// The options of a [`CryptoUser`].
 #[derive(Clone, Debug, Default)]
 pub struct UserOptions {
-    /// Whether fault plans, recordings and the list of failed calls see its work as calls of PKCS#11
-    /// functions.
+    /// Whether fault plans, recordings and the list of failed calls see the user's
+    /// operations as PKCS#11 calls.
     pub announces_calls: bool,
-    /// The serial number of the only cluster that it may log in to. A caller that keeps handles needs this,
-    /// because they mean other keys in another cluster. A caller that finds its keys by [`KeyQuery`] doesn't.
+    /// The serial number that the cluster must have for a login. A caller that stores handles needs this
+    /// check, because in another cluster those handles refer to different keys. A caller that finds its keys
+    /// by [`KeyQuery`] doesn't need it.
     pub cluster_serial: Option<String>,
-    /// A word of zeroed memory that forked children share. With it, all these processes log in one at a time,
-    /// and none repeats a password that the cluster has refused to another.
+    /// A zero-initialized word in memory that forked children share. With it, all those processes log in one
+    /// at a time, and none retries a password that the cluster has rejected for another process.
     pub shared_gate: Option<&'static AtomicU64>,
 }
 
-/// Why a call failed, by its step.
+/// The error of a [`CryptoUser`] call, by the step that failed.
 #[derive(Clone, Debug)]
 pub enum CallError {
     /// The user can't log in.
     Login(Error),
-    /// Another cluster has replaced that of [`UserOptions::cluster_serial`].
+    /// The cluster's serial number no longer matches [`UserOptions::cluster_serial`].
     ClusterReplaced,
     /// The search for a key failed.
     Search(Error),
@@ -82,133 +84,151 @@ pub enum CallError {
 struct Attempt<'a> {
     user: &'a CryptoUser,
     login: u64,
-    /// Whether a request may have changed something, so that a second attempt could leave a second key.
+    /// Whether a request may have changed the cluster. If so, a second attempt could create a duplicate key.
     has_side_effects: Cell<bool>,
 }
 
 impl CryptoUser {
-    /// Creates a user who logs in with `credentials` at the first call. Without them, calls fail until
+    /// Creates a user who logs in with `credentials` at the first call. Without credentials, calls fail until
     /// [`Self::log_in`] has succeeded.
     pub fn new(client: Client, credentials: Option<Login>, options: UserOptions) -> Self {
-        let logins = AtomicU64::new(0);
-        let handles = RwLock::default();
-        let gate = LoginGate::new(options.shared_gate);
-        Self { client, options, credentials: Mutex::new(credentials), gate, logins, handles }
+        Self {
+            client,
+            credentials: Mutex::new(credentials),
+            gate: LoginGate::new(options.shared_gate),
+            options,
+            last_login: AtomicU64::new(0),
+            key_cache: RwLock::default(),
+        }
     }
 
-    /// Creates the user for a forked child, which calls this. It waits for no lock, since the thread that
-    /// holds one doesn't exist in the child. That is also why the caller passes the credentials again.
+    /// Creates the user for a forked child. Call this in the child.
+    ///
+    /// This never waits for a lock, because the thread that held the lock doesn't exist in the child. For the
+    /// same reason, the caller must supply the credentials again.
     pub fn fork_child(&self, credentials: Login) -> Self {
+        let last_login = self.last_login.load(Ordering::Acquire);
+        let key_cache = self.key_cache.try_read().map(|cache| cache.clone()).unwrap_or_default();
+
         Self {
-            logins: self.logins.load(Ordering::Acquire).into(),
-            handles: self.handles.try_read().map(|handles| handles.clone()).unwrap_or_default().into(),
+            last_login: AtomicU64::new(last_login),
+            key_cache: RwLock::new(key_cache),
             ..Self::new(self.client.fork_child(), Some(credentials), self.options.clone())
         }
     }
 
-    /// Returns the client.
+    /// Returns the underlying client.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Logs in with new credentials, and keeps them if that succeeds.
+    /// Logs in with new credentials, and keeps them for later logins if they are accepted.
     ///
     /// # Errors
     ///
-    /// [`CallError::Login`], with `CKR_USER_ALREADY_LOGGED_IN` if there is a login;
-    /// [`CallError::ClusterReplaced`].
+    /// Returns [`CallError::ClusterReplaced`] or [`CallError::Login`]. The latter has the code
+    /// `CKR_USER_ALREADY_LOGGED_IN` if there is already a login.
     pub fn log_in(&self, login: Login) -> Result<(), CallError> {
-        let mut credentials = self.credentials();
+        let mut credentials = self.lock_credentials();
         self.check_cluster()?;
         if self.current_login().is_some() {
             return Err(CallError::Login(ReturnCode::USER_ALREADY_LOGGED_IN.into()));
         }
-        self.reported(|| self.send_login(|session| self.client.login(session, login.clone())))?;
+
+        self.with_reporting(|| self.send_login(|session| self.client.login(session, login.clone())))?;
         *credentials = Some(login);
-        self.gate.forget_refusal();
+        self.gate.clear_rejection();
         Ok(())
     }
 
-    /// Logs in with the credentials that it keeps, unless there is a login.
+    /// Logs in with the stored credentials, unless there is already a login.
     ///
     /// # Errors
     ///
-    /// [`CallError::Login`], with `CKR_PIN_INCORRECT` also if the cluster has refused the password before;
-    /// [`CallError::ClusterReplaced`].
+    /// Returns [`CallError::ClusterReplaced`] or [`CallError::Login`]. The latter has the code
+    /// `CKR_PIN_INCORRECT` if the cluster rejects the password now or has rejected it before.
     pub fn ensure_login(&self) -> Result<(), CallError> {
-        self.reported(|| self.require_login()).map(drop)
+        self.with_reporting(|| self.require_login()).map(drop)
     }
 
-    /// Logs out, which deletes the session keys, and forgets the credentials.
+    /// Logs out, which deletes the session keys, and discards the stored credentials.
     ///
     /// # Errors
     ///
-    /// [`CallError::Login`] if there are no usable credentials; [`CallError::Request`] for a fault plan's
-    /// error.
+    /// Returns [`CallError::Login`] if there are no usable credentials, or [`CallError::Request`] if a fault
+    /// plan injects an error.
     pub fn log_out(&self) -> Result<(), CallError> {
-        let mut credentials = self.credentials();
-        self.usable(&credentials)?;
-        let log_out = |_| {
-            *credentials = None;
-            self.client.close_sessions();
-            // This fails only if the login has ended by itself.
-            let _ = self.client.logout();
-            Ok((None, ()))
-        };
-        self.reported(|| self.announced(Call::of("C_Logout"), log_out).map_err(CallError::Request))
+        let mut credentials = self.lock_credentials();
+        self.usable_credentials(&credentials)?;
+
+        self.with_reporting(|| {
+            self.run_as_call(Call::of("C_Logout"), |_| {
+                *credentials = None;
+                self.client.close_sessions();
+                // The logout fails only if the login has already ended, which is just as good.
+                let _ = self.client.logout();
+                Ok((None, ()))
+            })
+            .map_err(CallError::Request)
+        })
     }
 
-    /// Changes the user's password, and keeps the new one.
+    /// Changes the user's password, and stores the new password for later logins.
     ///
     /// # Errors
     ///
-    /// [`CallError::Login`] if there are no usable credentials; [`CallError::Request`].
+    /// Returns [`CallError::Login`] if there are no usable credentials, or [`CallError::Request`] if the
+    /// change fails.
     pub fn change_password(&self, new: Blob) -> Result<(), CallError> {
-        let mut credentials = self.credentials();
-        let login = self.usable(&credentials)?.clone();
-        self.reported(|| self.client.set_pin(0, login.clone(), new.clone()).map_err(CallError::Request))?;
+        let mut credentials = self.lock_credentials();
+        let login = self.usable_credentials(&credentials)?.clone();
+
+        self.with_reporting(|| {
+            self.client.set_pin(0, login.clone(), new.clone()).map_err(CallError::Request)
+        })?;
         *credentials = Some(Login { password: new, ..login });
         Ok(())
     }
 
-    /// Checks that the cluster is still that of [`UserOptions::cluster_serial`]. The response also ends a
-    /// login that the cluster no longer accepts.
+    /// Checks that the cluster still has the serial number in [`UserOptions::cluster_serial`]. As a side
+    /// effect, the request discards a login that the cluster no longer accepts.
     ///
     /// # Errors
     ///
-    /// [`CallError::ClusterReplaced`]; [`CallError::Login`] if no node answers.
+    /// Returns [`CallError::ClusterReplaced`] for a different serial number, or [`CallError::Login`] if no
+    /// node responds.
     pub fn check_cluster(&self) -> Result<(), CallError> {
         let Some(serial) = &self.options.cluster_serial else { return Ok(()) };
         let cluster = self.client.probe_patiently().map_err(CallError::Login)?;
         if cluster.serial == *serial { Ok(()) } else { Err(CallError::ClusterReplaced) }
     }
 
-    /// Runs `work` with a login. If the login ends meanwhile, the node answers as it would answer a stranger,
-    /// or the handles of `work` are from another cluster. So this logs in again and repeats even work that
-    /// succeeded, unless that could leave a second key.
+    /// Runs `work` under a login, and runs it once more if the login ended or changed in the meantime.
+    ///
+    /// Even a successful first attempt can't be trusted in that case: the node may have responded as it would
+    /// to an anonymous client, or the handles may have come from a different cluster. An attempt with side
+    /// effects is never retried, because that could create a duplicate key.
     fn with_login<T>(&self, work: impl Fn(&Attempt<'_>) -> Result<T, CallError>) -> Result<T, CallError> {
-        let begin = || {
-            self.require_login().map(|login| Attempt {
-                user: self,
-                login,
-                has_side_effects: Cell::new(false),
-            })
-        };
-
-        self.reported(|| {
-            let attempt = begin()?;
+        self.with_reporting(|| {
+            let attempt = self.start_attempt()?;
             let result = work(&attempt);
             if attempt.has_side_effects.get() || self.current_login() == Some(attempt.login) {
                 return result;
             }
 
             begin_call();
-            work(&begin()?)
+            work(&self.start_attempt()?)
         })
     }
 
-    /// Runs a call of the application, with all its retries. Reports the call to the daemon if it fails.
-    fn reported<T>(&self, call: impl FnOnce() -> Result<T, CallError>) -> Result<T, CallError> {
+    fn start_attempt(&self) -> Result<Attempt<'_>, CallError> {
+        let login = self.require_login()?;
+        Ok(Attempt { user: self, login, has_side_effects: Cell::new(false) })
+    }
+
+    /// Runs one call of the application, including its retries, and reports the call to the
+    /// daemon if it fails.
+    fn with_reporting<T>(&self, call: impl FnOnce() -> Result<T, CallError>) -> Result<T, CallError> {
         begin_call();
         let result = call();
 
@@ -222,79 +242,97 @@ impl CryptoUser {
 
     #[cold]
     fn report(&self, error: &CallError) {
-        match (Failure::take(), error) {
-            (
-                Some(failure),
-                CallError::Login(error) | CallError::Search(error) | CallError::Request(error),
-            ) => {
-                self.client.report_failure(failure, error);
-            }
-            // The key of a request has gone, and the search for a replacement has found none.
-            (Some(failure), _) => self.client.report_failure(failure, &failure.code.into()),
-            // The client has refused the login itself, so as not to lock the user.
-            (None, CallError::Login(error)) => {
+        let Some(failure) = Failure::take() else {
+            // No request failed. A login error then means that the client itself rejected the login, to avoid
+            // locking the user. The other errors, such as a search without a result, aren't failed calls.
+            if let CallError::Login(error) = error {
                 self.client.report_failure(Failure::new("C_Login", error.code), error);
             }
-            // A search without a result is no failed call.
-            (None, _) => {}
+            return;
+        };
+
+        match error {
+            CallError::Login(error) | CallError::Search(error) | CallError::Request(error) => {
+                self.client.report_failure(failure, error);
+            }
+            // A request failed because its key is gone, and the search for a replacement found none.
+            _ => self.client.report_failure(failure, &failure.code.into()),
         }
     }
 
-    /// Logs in unless there is a login, and returns the login's number.
+    /// Logs in unless there is already a login, and returns the login's number.
     fn require_login(&self) -> Result<u64, CallError> {
-        // A forked child has its parent's login, which may have ended.
+        // A forked child starts with its parent's login. Renewing it reveals whether that login has ended.
         self.client.renew_if_due();
         if let Some(login) = self.current_login() {
             return Ok(login);
         }
-        let credentials = self.credentials();
+
+        // Check again under the lock, because another thread may have logged in while this one waited.
+        let credentials = self.lock_credentials();
         if let Some(login) = self.current_login() {
             return Ok(login);
         }
-        let login = self.usable(&credentials)?;
+
+        let login = self.usable_credentials(&credentials)?;
         self.check_cluster()?;
         self.send_login(|session| self.gate.attempt(|| self.client.login(session, login.clone())))
     }
 
+    /// Returns the number of the current login, or `None` if the client isn't logged in.
     fn current_login(&self) -> Option<u64> {
-        self.client.identity().map(|_| self.logins.load(Ordering::Acquire))
+        self.client.identity().map(|_| self.last_login.load(Ordering::Acquire))
     }
 
+    /// Runs `log_in` as a `C_Login` call, and returns the number of the new login.
     fn send_login(&self, log_in: impl FnOnce(u64) -> Result<()>) -> Result<u64, CallError> {
-        let number = self.logins.fetch_add(1, Ordering::AcqRel) + 1;
-        let log_in = |session| log_in(session).map(|()| (None, number));
-        self.announced(Call::of("C_Login"), log_in).map_err(CallError::Login)
+        let number = self.last_login.fetch_add(1, Ordering::AcqRel) + 1;
+        self.run_as_call(Call::of("C_Login"), |session| log_in(session).map(|()| (None, number)))
+            .map_err(CallError::Login)
     }
 
-    fn usable<'a>(&self, credentials: &'a Option<Login>) -> Result<&'a Login, CallError> {
-        let login = credentials.as_ref().ok_or_else(|| ReturnCode::USER_NOT_LOGGED_IN.into());
-        login.and_then(|login| self.gate.check().map(|()| login)).map_err(CallError::Login)
+    /// Returns the stored credentials, unless there are none or the cluster has rejected their password.
+    fn usable_credentials<'a>(&self, credentials: &'a Option<Login>) -> Result<&'a Login, CallError> {
+        let Some(login) = credentials else {
+            return Err(CallError::Login(ReturnCode::USER_NOT_LOGGED_IN.into()));
+        };
+
+        self.gate.check().map_err(CallError::Login)?;
+        Ok(login)
     }
 
-    fn credentials(&self) -> MutexGuard<'_, Option<Login>> {
+    fn lock_credentials(&self) -> MutexGuard<'_, Option<Login>> {
         lock(&self.credentials)
     }
 
-    /// Runs `work` as [`Client::watched`] does, if this user announces calls.
-    fn announced<T>(
+    /// Runs `work` through [`Client::watched`] if fault plans and recordings should see this user's calls,
+    /// and directly otherwise.
+    fn run_as_call<T>(
         &self,
         call: Call<'_>,
         work: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
     ) -> Result<T> {
-        if self.options.announces_calls { self.client.watched(call, work) } else { Ok(work(0)?.1) }
+        if self.options.announces_calls {
+            return self.client.watched(call, work);
+        }
+
+        let (_, value) = work(0)?;
+        Ok(value)
     }
 }
 
 impl Attempt<'_> {
+    /// Sends a request, and records whether it may have had side effects.
     fn send(&self, call: Option<Call<'_>>, request: &Request, options: SendOptions<'_>) -> Result<Response> {
-        let CryptoUser { client, options: UserOptions { announces_calls, .. }, .. } = self.user;
-        let result = match call.filter(|_| *announces_calls) {
-            Some(call) => client.send_call(call, request, options),
-            None => client.send(request, options).map(|answer| answer.response),
+        let client = &self.user.client;
+        let result = match call {
+            Some(call) if self.user.options.announces_calls => client.send_call(call, request, options),
+            _ => client.send(request, options).map(|reply| reply.response),
         };
-        // After `CKR_DEVICE_ERROR`, nobody knows whether the node has carried the request out.
-        let was_refused = result.as_ref().is_err_and(|error| error.code != ReturnCode::DEVICE_ERROR);
-        if !was_refused && !request.is_idempotent() {
+
+        // `CKR_DEVICE_ERROR` isn't a definite rejection, because the node may have executed the request.
+        let was_rejected = result.as_ref().is_err_and(|error| error.code != ReturnCode::DEVICE_ERROR);
+        if !was_rejected && !request.is_idempotent() {
             self.has_side_effects.set(true);
         }
         result

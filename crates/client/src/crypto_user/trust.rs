@@ -1,26 +1,32 @@
-//! Decides which of the objects that a search finds are the user's. Except under `cloudhsm`, anybody can
-//! create a public object with any label, even without a login. And each user can share a key with any other.
+//! Filters search results down to the objects that the user can trust.
+//!
+//! A matching label proves nothing about a key's origin. Except with the `cloudhsm` profile, any client can
+//! create a public object with any label, even without a login. In addition, any user can share a key with
+//! any other user.
 
 use strongroom_model::{Handle, ObjectInfo, UserName};
 use strongroom_wire::{Ownership, Request};
 
-use super::calls::to_node_of;
+use super::calls::options_for_object;
 use super::{Attempt, CallError};
 
-/// What identifies the key of a query. That decides whose keys count, and what several matches mean.
+/// The kind of attribute that identifies the key of a query. It determines whose keys are trusted, and how
+/// several matches are treated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum KeyIdentifier {
-    /// A label. Only the user's own keys count, and several are an error.
+    /// A label. Only the user's own keys are trusted, and several matches are an error.
     #[default]
     Label,
-    /// An ID that the caller has given to one key. Only the user's own keys count, and several are copies.
+    /// An ID that the caller has assigned to one key. Only the user's own keys are trusted, and several
+    /// matches are treated as copies of that key.
     Id,
-    /// The public key. Keys that are shared with the user count too, and several are copies.
+    /// The public key. Keys that are shared with the user are trusted too,
+    /// and several matches are treated as copies.
     PublicKey,
 }
 
 impl Attempt<'_> {
-    /// Returns the objects that count for a query.
+    /// Returns the objects in `found` that can be trusted for a query with this kind of identifier.
     pub(super) fn trusted_for(
         &self,
         identifier: KeyIdentifier,
@@ -32,10 +38,11 @@ impl Attempt<'_> {
         }
     }
 
-    /// Returns the objects that the user owns, or that are shared with it.
+    /// Returns the objects in `found` that the user owns, or that are shared with the user.
     pub(super) fn own_or_shared(&self, found: Vec<ObjectInfo>) -> Result<Vec<ObjectInfo>, CallError> {
-        // A search finds only the session objects of this process. Of others' private objects, it finds only
-        // the public keys under `cloudhsm`, which CloudHSM shares with everybody.
+        // Session objects need no ownership check, because a search finds only those of this process. Private
+        // objects need none either: the only ones that a search finds without ownership or sharing are public
+        // keys with the `cloudhsm` profile, which CloudHSM shares with all users.
         self.filter(
             found,
             |object| !object.token || object.private,
@@ -43,39 +50,51 @@ impl Attempt<'_> {
         )
     }
 
-    /// Keeps the objects that are trusted without a question, and those whose ownership is accepted.
+    /// Keeps the objects for which `is_implicitly_trusted` is true. For every other object, fetches its
+    /// ownership from a node, and keeps the object if `is_trusted_ownership` accepts that.
     fn filter(
         &self,
         found: Vec<ObjectInfo>,
-        is_trusted: impl Fn(&ObjectInfo) -> bool,
-        accepts: impl Fn(&Ownership, &UserName) -> bool,
+        is_implicitly_trusted: impl Fn(&ObjectInfo) -> bool,
+        is_trusted_ownership: impl Fn(&Ownership, &UserName) -> bool,
     ) -> Result<Vec<ObjectInfo>, CallError> {
-        if found.iter().all(&is_trusted) {
+        if found.iter().all(&is_implicitly_trusted) {
             return Ok(found);
         }
+
         let user = self.user_name()?;
-        let mut kept = Vec::new();
+        let mut trusted = Vec::new();
         for object in found {
-            let is_accepted =
-                |ownership: Ownership| user.as_ref().is_some_and(|user| accepts(&ownership, user));
-            if is_trusted(&object) || self.ownership(object.handle)?.is_some_and(is_accepted) {
-                kept.push(object);
+            if is_implicitly_trusted(&object) {
+                trusted.push(object);
+                continue;
+            }
+
+            if let Some(ownership) = self.fetch_ownership(object.handle)?
+                && let Some(user) = &user
+                && is_trusted_ownership(&ownership, user)
+            {
+                trusted.push(object);
             }
         }
-        Ok(kept)
+        Ok(trusted)
     }
 
+    /// Returns the name of the user who is logged in. For a login without a name,
+    /// that is the default user's name.
     fn user_name(&self) -> Result<Option<UserName>, CallError> {
         let client = &self.user.client;
-        match client.login_name() {
-            None => Ok(client.probe_patiently().map_err(CallError::Search)?.default_user.clone()),
-            named => Ok(named),
+        if let Some(name) = client.login_name() {
+            return Ok(Some(name));
         }
+
+        let cluster = client.probe_patiently().map_err(CallError::Search)?;
+        Ok(cluster.default_user.clone())
     }
 
-    /// Returns `None` if somebody has deleted the object since the search.
-    fn ownership(&self, handle: Handle) -> Result<Option<Ownership>, CallError> {
-        match self.send(None, &Request::Ownership { handle }, to_node_of(handle)) {
+    /// Fetches an object's owner and ACL. Returns `None` if the object has been deleted since the search.
+    fn fetch_ownership(&self, handle: Handle) -> Result<Option<Ownership>, CallError> {
+        match self.send(None, &Request::Ownership { handle }, options_for_object(handle)) {
             Err(error) if error.is_missing_object() => Ok(None),
             response => Ok(Some(response.map_err(CallError::Search)?.into_ownership()?)),
         }

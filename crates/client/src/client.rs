@@ -1,11 +1,12 @@
-//! The client of one cluster.
+//! [`Client`], the handle to one cluster: its shared state, its view of the cluster, its sessions and its
+//! behavior across a fork. `send.rs` has the methods that send requests.
 
 mod authentication;
 pub(crate) mod login;
 pub(crate) mod state;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use strongroom_model::{NodeId, Result, ReturnCode};
@@ -16,55 +17,59 @@ use crate::calls::removals::KnownRemovals;
 use crate::calls::watch::Watch;
 use crate::client::state::State;
 use crate::config::ClusterConfig;
-use crate::connection::NOBODY;
-use crate::connection::bulk::BulkRequests;
-use crate::connection::wait::{OwnCacheLine, Wait};
+use crate::connection::NO_LOGIN;
+use crate::connection::bulk::BulkLimiter;
+use crate::connection::wait::WaitStrategy;
 use crate::fork_safe::ForkSafeLock;
-use crate::nodes::selection;
-pub use crate::nodes::selection::Route;
+use crate::nodes::round_robin::RoundRobin;
+use crate::nodes::selection::{self, Route};
 use crate::output::log::{Level, Log, LogFn};
-pub use crate::send::{NodeResponse, Patience, SendOptions};
+use crate::send::{Patience, SendOptions};
 
-/// The value of `renew_at` without a ticket.
+/// The value of `renew_at_ms` while there is no ticket to renew.
 const NEVER: u64 = u64::MAX;
-/// How long caches may rely on a revision before the client asks a node again, in milliseconds.
+/// How long caches may rely on a revision before the client checks it with a node again, in milliseconds.
 const MAX_REVISION_AGE_MS: u64 = 1000;
 
-/// The client of one cluster. It has the connections to the nodes and the login of this process.
+/// The client of one cluster. It owns the connections to the nodes, and the login of this process.
 ///
-/// Any number of threads may use it at the same time. Their requests don't wait for each other.
+/// Any number of threads may use a client at the same time. Their requests run concurrently.
 #[derive(Debug)]
 pub struct Client {
     pub(crate) config: ClusterConfig,
     pub(crate) log: Log,
-    /// `None` if the operating system provided no random bytes. The client then can't connect.
+    /// The random ID of this process. It's `None` if the operating system provided no random bytes, in which
+    /// case the client can't connect.
     pub(crate) instance: Option<InstanceId>,
+    /// The ID of the process that created the original client. Forked children inherit this ID.
     pub(crate) process_group: Option<InstanceId>,
     pub(crate) state: ForkSafeLock<State>,
-    /// The generation of the login in `state`.
-    pub(crate) generation: AtomicU64,
-    /// The generation of the last login.
-    generations: AtomicU64,
+
+    /// The generation of the login in `state`, copied here so that requests can read it without the lock.
+    pub(crate) login_generation: AtomicU64,
+    /// The highest login generation that has been assigned.
+    last_login_generation: AtomicU64,
     /// When to renew the ticket, in milliseconds since `created`.
-    renew_at: AtomicU64,
-    /// The highest revision of the cluster's state in an answer, plus `earlier`.
+    renew_at_ms: AtomicU64,
+
+    /// The highest revision that any reply has contained, plus `revision_offset`.
     pub(crate) revision: AtomicU64,
-    /// When the client last asked a node for the revision, in milliseconds since `created`.
-    revision_checked_at: AtomicU64,
-    /// Added to the revisions of nodes, so that they keep growing if another cluster replaces this one.
-    pub(crate) earlier: AtomicU64,
-    /// The number of the last change of members that the client knows.
+    /// When the client last checked the revision with a node, in milliseconds since `created`.
+    revision_checked_at_ms: AtomicU64,
+    /// An offset for the revisions in replies, which keeps `revision` growing if another cluster replaces
+    /// this one.
+    pub(crate) revision_offset: AtomicU64,
+    /// The latest membership epoch that the client knows.
     pub(crate) epoch: AtomicU64,
-    /// Counts requests, so that nodes take turns.
-    pub(crate) turn: OwnCacheLine<AtomicUsize>,
-    /// How much of a turn a request takes: 1, or [`selection::RUN`] if each goes to the next node.
-    pub(crate) step: AtomicUsize,
-    /// True if the client has ever reached the cluster.
-    pub(crate) established: AtomicBool,
-    /// True if [`Self::probe_patiently`] has timed out since the last connection.
-    pub(crate) missed: AtomicBool,
-    pub(crate) wait: Wait,
-    pub(crate) bulk_requests: BulkRequests,
+
+    pub(crate) round_robin: RoundRobin,
+    /// Whether the client has ever connected to a node.
+    pub(crate) has_connected: AtomicBool,
+    /// Whether [`Self::probe_patiently`] has timed out since the last successful connection.
+    pub(crate) reconnect_timed_out: AtomicBool,
+    pub(crate) wait: WaitStrategy,
+    pub(crate) bulk_limiter: BulkLimiter,
+
     pub(crate) watch: Watch,
     pub(crate) removals: KnownRemovals,
     pub(crate) reports: Reports,
@@ -72,16 +77,17 @@ pub struct Client {
 }
 
 impl Client {
-    /// Creates a client. It connects when the first request is sent.
+    /// Creates a client. The first request opens the first connection.
     pub fn new(config: ClusterConfig) -> Self {
         let instance = random_id();
         let state = State::new(&config);
         let watch = Watch::default();
         watch.find_page(&config);
-        Self::with(config, Log::NONE, instance, instance, state, watch)
+
+        Self::from_parts(config, Log::NONE, instance, instance, state, watch)
     }
 
-    fn with(
+    fn from_parts(
         config: ClusterConfig,
         log: Log,
         instance: Option<InstanceId>,
@@ -94,19 +100,18 @@ impl Client {
             instance,
             process_group,
             state: ForkSafeLock::new(state),
-            generation: AtomicU64::new(NOBODY),
-            generations: AtomicU64::new(NOBODY),
-            renew_at: AtomicU64::new(NEVER),
+            login_generation: AtomicU64::new(NO_LOGIN),
+            last_login_generation: AtomicU64::new(NO_LOGIN),
+            renew_at_ms: AtomicU64::new(NEVER),
             revision: AtomicU64::new(0),
-            revision_checked_at: AtomicU64::new(0),
-            earlier: AtomicU64::new(0),
+            revision_checked_at_ms: AtomicU64::new(0),
+            revision_offset: AtomicU64::new(0),
             epoch: AtomicU64::new(0),
-            turn: OwnCacheLine(AtomicUsize::new(first_turn(instance))),
-            step: AtomicUsize::new(1),
-            established: AtomicBool::new(false),
-            missed: AtomicBool::new(false),
-            wait: Wait::new(config.spin_us, config.call_timeout()),
-            bulk_requests: BulkRequests::default(),
+            round_robin: RoundRobin::new(instance),
+            has_connected: AtomicBool::new(false),
+            reconnect_timed_out: AtomicBool::new(false),
+            wait: WaitStrategy::new(config.spin_us, config.call_timeout()),
+            bulk_limiter: BulkLimiter::default(),
             watch,
             removals: KnownRemovals::default(),
             reports: Reports::default(),
@@ -115,10 +120,10 @@ impl Client {
         }
     }
 
-    /// Makes the client log to `log`.
+    /// Sets the function that receives the client's log messages.
     #[must_use]
     pub fn log_to(mut self, log: LogFn) -> Self {
-        self.log = Log::to(log);
+        self.log = Log::new(log);
         self
     }
 
@@ -127,186 +132,199 @@ impl Client {
         &self.config
     }
 
-    /// Asks any node about the cluster, without waiting for a daemon that is down.
+    /// Fetches information about the cluster from any node, without waiting for a daemon that is down.
     ///
     /// # Errors
     ///
-    /// `CKR_TOKEN_NOT_PRESENT` if no node can be reached; the message says how to start one.
+    /// Returns `CKR_TOKEN_NOT_PRESENT` if no node is reachable. The message explains how to start the daemon.
     pub fn probe(&self) -> Result<Arc<ClusterInfo>> {
-        self.ask_for_cluster(Patience::Probe)
+        self.fetch_cluster(Patience::Probe)
     }
 
-    /// Asks any node about the cluster. If the client has reached the cluster before, it waits up to
-    /// `reconnect_ms` for a daemon that restarts. It does so only once until the daemon is back, so that an
-    /// application that polls for the cluster isn't held up each time.
+    /// Like [`Self::probe`], but waits up to `reconnect_ms` for a restarting daemon if the client has reached
+    /// the cluster before.
+    ///
+    /// The client waits only once per outage, so that an application that polls for the cluster isn't delayed
+    /// every time.
     ///
     /// # Errors
     ///
-    /// As [`Self::probe`].
+    /// Returns `CKR_TOKEN_NOT_PRESENT` if no node is reachable.
     pub fn probe_patiently(&self) -> Result<Arc<ClusterInfo>> {
-        if self.missed.load(Ordering::Relaxed) {
+        if self.reconnect_timed_out.load(Ordering::Relaxed) {
             return self.probe();
         }
-        match self.ask_for_cluster(Patience::Reconnect) {
+
+        match self.fetch_cluster(Patience::Reconnect) {
             Err(error) if error.code == ReturnCode::DEVICE_ERROR => {
-                self.missed.store(true, Ordering::Relaxed);
+                self.reconnect_timed_out.store(true, Ordering::Relaxed);
                 self.probe()
             }
-            found => found,
+            result => result,
         }
     }
 
-    fn ask_for_cluster(&self, patience: Patience) -> Result<Arc<ClusterInfo>> {
-        let response =
-            self.send(&Request::Info, SendOptions { patience, ..SendOptions::default() })?.response;
-        Ok(self.learn(response.into_cluster()?))
+    fn fetch_cluster(&self, patience: Patience) -> Result<Arc<ClusterInfo>> {
+        let options = SendOptions { patience, ..SendOptions::default() };
+        let info = self.send(&Request::Info, options)?.response.into_cluster()?;
+        Ok(self.update_cluster(info))
     }
 
-    /// Returns what the client knows about the cluster, if it has reached it before. Does no I/O.
+    /// Returns the cached information about the cluster, or `None` if the client has never reached it.
     pub fn cluster(&self) -> Option<Arc<ClusterInfo>> {
         self.state.read().cluster.clone()
     }
 
-    /// Returns the highest revision of the cluster's state in an answer. It keeps growing if another cluster
-    /// replaces this one.
+    /// Returns the highest revision of the cluster's state that the client has seen. The value keeps growing
+    /// even if another cluster replaces this one.
     pub fn revision(&self) -> u64 {
         self.revision.load(Ordering::Acquire)
     }
 
-    /// Returns the revision as [`Self::revision`] does, after asking a node if the last check is a second
-    /// old. A cache that compares revisions thereby notices changes by other processes.
+    /// Like [`Self::revision`], but first checks with a node if the last check is at least a second old. A
+    /// cache that compares these revisions therefore notices changes by other processes.
     pub fn recent_revision(&self) -> u64 {
         let now = self.now_ms();
-        if now.saturating_sub(self.revision_checked_at.load(Ordering::Acquire)) >= MAX_REVISION_AGE_MS {
-            // If no node responds, the operation that needs the cache reports that with its own request.
+        let age = now.saturating_sub(self.revision_checked_at_ms.load(Ordering::Acquire));
+
+        if age >= MAX_REVISION_AGE_MS {
+            // An error can be ignored here, because the operation that uses the cache will fail on its own.
             let options = SendOptions { patience: Patience::TryOnce, ..SendOptions::default() };
             let _ = self.send(&Request::Ping, options);
-            self.revision_checked_at.store(now, Ordering::Release);
+            self.revision_checked_at_ms.store(now, Ordering::Release);
         }
         self.revision()
     }
 
-    /// Returns the nodes on which a session created objects or began multi-part operations.
+    /// Returns the nodes on which a session has created objects or started multi-part operations.
     pub fn used_nodes_for_session(&self, session: u64) -> Vec<NodeId> {
         self.state.read().sessions.get(&session).cloned().unwrap_or_default()
     }
 
-    /// Returns the nodes that may have session objects that this process can see: those on which its own
-    /// sessions or the processes that it was forked from created some. A search has to ask each of them.
+    /// Returns the nodes that may hold session objects of this process, or of the processes that it was
+    /// forked from. A search must query each of these nodes.
     pub fn used_nodes(&self) -> Vec<NodeId> {
         self.state.read().used_nodes().into_iter().collect()
     }
 
-    /// Closes a session on the nodes on which it created something. A node that can't be reached has lost
-    /// that anyway.
+    /// Closes a session on each node where it has state. Errors are only logged, because an unreachable node
+    /// has lost that state anyway.
     pub fn close_session(&self, session: u64) {
         if !self.state.read().sessions.contains_key(&session) {
             return;
         }
+
         let nodes = self.state.write(|state| state.sessions.remove(&session)).unwrap_or_default();
         for node in nodes {
-            let options = SendOptions {
-                route: Route::Node(node),
-                session,
-                patience: Patience::Probe,
-                ..SendOptions::default()
-            };
+            let options = SendOptions { session, ..SendOptions::probe(Route::Node(node)) };
             if let Err(error) = self.send(&Request::CloseSession, options) {
-                self.log.say(Level::Debug, format_args!("can't close a session on node {}: {error}", node.0));
+                self.log
+                    .write(Level::Debug, format_args!("can't close a session on node {}: {error}", node.0));
             }
         }
     }
 
-    /// Closes all sessions that have created something.
+    /// Closes all sessions that have state on any node.
     pub fn close_sessions(&self) {
         let sessions: Vec<u64> = self.state.read().sessions.keys().copied().collect();
-        sessions.into_iter().for_each(|session| self.close_session(session));
+        for session in sessions {
+            self.close_session(session);
+        }
     }
 
-    /// Waits until no other thread changes the client's state, and keeps them from doing so. The thread that
-    /// forks calls this before the fork. It takes microseconds, and never more than a fraction of a second.
+    /// Blocks changes to the client's state, and waits for the changes in progress. The forking thread calls
+    /// this before the fork. It normally takes microseconds, and never more than a fraction of a second.
     pub fn before_fork(&self) {
         self.state.stop_writers();
     }
 
-    /// Lets other threads change the state again. The parent calls this after the fork, once for each
+    /// Allows changes to the state again. The parent calls this after the fork, once for each
     /// [`Self::before_fork`].
     pub fn after_fork_parent(&self) {
         self.state.resume_writers();
     }
 
-    /// Creates the client for a forked child; the child calls it. The new client is another instance of the
-    /// same process group, with its own connections. It closes the inherited ones without a message when a
-    /// node has accepted it, and exchanges the parent's ticket for its own with its first request.
+    /// Creates the client for a forked child. Call this in the child.
+    ///
+    /// The new client is another instance in the same process group, and opens its own connections. Once a
+    /// node has accepted such a connection, the client silently closes the inherited connections to that
+    /// node. Its first request exchanges the parent's ticket for a ticket of its own.
     pub fn fork_child(&self) -> Self {
         let state = match self.state.read_in_child() {
             Some(state) => state.in_child(),
             None => {
-                self.log.say(
+                self.log.write(
                     Level::Warn,
                     format_args!("the process forked while another thread changed the login; log in again"),
                 );
                 State::new(&self.config)
             }
         };
-        let generation = state.login.as_ref().map_or(NOBODY, |login| login.generation);
+        let generation = state.login.as_ref().map_or(NO_LOGIN, |login| login.generation);
+
         let watch = self.watch.in_child();
         let mut child =
-            Self::with(self.config.clone(), self.log, random_id(), self.process_group, state, watch);
+            Self::from_parts(self.config.clone(), self.log, random_id(), self.process_group, state, watch);
         child.removals = self.removals.in_child();
-        child.generation.store(generation, Ordering::Release);
-        child.generations.store(generation, Ordering::Release);
-        child.renew_at.store(if generation == NOBODY { NEVER } else { 0 }, Ordering::Release);
+
+        // An inherited ticket is due for renewal immediately, which gives the child its own ticket.
+        child.login_generation.store(generation, Ordering::Release);
+        child.last_login_generation.store(generation, Ordering::Release);
+        child.renew_at_ms.store(if generation == NO_LOGIN { NEVER } else { 0 }, Ordering::Release);
+
         child.revision.store(self.revision(), Ordering::Release);
-        child.earlier.store(self.earlier.load(Ordering::Acquire), Ordering::Release);
+        child.revision_offset.store(self.revision_offset.load(Ordering::Acquire), Ordering::Release);
         child.epoch.store(self.epoch.load(Ordering::Acquire), Ordering::Release);
-        child.step.store(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
-        child.established.store(self.established.load(Ordering::Acquire), Ordering::Release);
+        child.round_robin.set_strict(self.round_robin.is_strict());
+        child.has_connected.store(self.has_connected.load(Ordering::Acquire), Ordering::Release);
         child
     }
 
-    /// Returns the milliseconds since the client was created.
+    /// Returns the number of milliseconds since the client was created.
     pub(crate) fn now_ms(&self) -> u64 {
         u64::try_from(self.created.elapsed().as_millis()).unwrap_or(NEVER - 1)
     }
 
-    /// Stores what a node reported about the cluster, unless another node has reported something newer.
-    pub(crate) fn learn(&self, info: ClusterInfo) -> Arc<ClusterInfo> {
+    /// Stores a node's information about the cluster and updates the list of nodes, unless the client already
+    /// has newer information.
+    pub(crate) fn update_cluster(&self, info: ClusterInfo) -> Arc<ClusterInfo> {
         let info = Arc::new(info);
         self.watch.find_page(&self.config);
-        let replaced = self.state.write(|state| {
-            let known = state.cluster.as_ref().filter(|known| known.serial == info.serial);
-            if known.is_some_and(|known| known.epoch > info.epoch) {
-                return false;
-            }
-            let replaced = known.is_none() && state.cluster.is_some();
-            if replaced {
-                let earlier = self.revision().saturating_add(1);
-                self.earlier.store(earlier, Ordering::Release);
-                self.revision.store(earlier, Ordering::Release);
-            }
-            self.epoch.store(info.epoch, Ordering::Release);
-            let is_in_turn = info.is_limited || self.has_plan();
-            self.step.store(if is_in_turn { selection::RUN } else { 1 }, Ordering::Relaxed);
-            state.node_pools = selection::follow(&state.node_pools, &info.members, self.config.tls.is_some());
-            state.cluster = Some(Arc::clone(&info));
-            replaced
-        });
-        if replaced {
-            let Self { config: ClusterConfig { name, .. }, .. } = self;
-            self.log.say(
+
+        let was_replaced = self.state.write(|state| self.store_cluster(state, &info));
+        if was_replaced {
+            let name = &self.config.name;
+            self.log.write(
                 Level::Warn,
                 format_args!("another cluster has replaced {name:?}: its serial number is {}", info.serial),
             );
         }
         info
     }
-}
 
-/// Returns the first turn. It's different in each process, so that short-lived ones don't all use the first
-/// node.
-fn first_turn(instance: Option<InstanceId>) -> usize {
-    instance.map_or(0, |InstanceId(id)| usize::from(id[0]) * selection::RUN)
+    /// Does the part of [`Self::update_cluster`] that needs the write lock. Returns whether `info` describes
+    /// a different cluster than the client knew before.
+    fn store_cluster(&self, state: &mut State, info: &Arc<ClusterInfo>) -> bool {
+        let was_replaced = match &state.cluster {
+            Some(known) if known.serial != info.serial => true,
+            Some(known) if known.epoch > info.epoch => return false,
+            _ => false,
+        };
+
+        // The new cluster's revisions may be lower. The offset makes caches see a change nonetheless.
+        if was_replaced {
+            let offset = self.revision().saturating_add(1);
+            self.revision_offset.store(offset, Ordering::Release);
+            self.revision.store(offset, Ordering::Release);
+        }
+
+        self.epoch.store(info.epoch, Ordering::Release);
+        self.round_robin.set_strict(info.is_limited || self.has_plan());
+        state.node_pools =
+            selection::update_pools(&state.node_pools, &info.members, self.config.tls.is_some());
+        state.cluster = Some(Arc::clone(info));
+        was_replaced
+    }
 }
 
 fn random_id() -> Option<InstanceId> {

@@ -1,14 +1,17 @@
-//! Connects to the nodes of a cluster: configuration, choice of node, failover, login, fork.
+//! The client library of a Strongroom cluster: configuration, node selection, failover,
+//! login and fork safety.
 //!
-//! [`Config`] has the clusters and their nodes' addresses. A [`Client`] sends requests to one cluster
-//! ([`Client::send`]). A [`CryptoUser`] adds a login that lasts, and typed calls.
+//! [`Config`] lists the clusters and their nodes' addresses. A [`Client`] sends requests to one cluster, and
+//! [`Client::send`] is the place to start reading. A [`CryptoUser`] wraps a client with a persistent login
+//! and typed calls.
 //!
-//! Applications load this crate through the PKCS#11 module or the libraries for OpenSSL and Java. So it
-//! starts no threads, installs no signal handlers, and has no thread-local state and no exit handlers. A
-//! client writes only to sockets that it opened itself. A forked child can go on using it.
+//! This crate runs inside applications, which load it through the PKCS#11 module or the libraries for OpenSSL
+//! and Java. It therefore starts no threads, and installs no signal handlers, exit handlers or thread-local
+//! destructors. A client writes only to sockets that it opened itself, and remains usable in a forked child.
 
 #![forbid(unsafe_code)]
 
+// The unit tests share `tests/common/mod.rs` with the integration tests, and that file names this crate.
 #[cfg(test)]
 extern crate self as strongroom_client;
 
@@ -32,7 +35,7 @@ pub use calls::call_start::CallStart;
 pub use calls::failures::{Failure, begin_call};
 pub use calls::notification::{Announced, Scope};
 pub use calls::watch::{is_watched, watch_always};
-pub use client::{Client, NodeResponse, Patience, Route, SendOptions};
+pub use client::Client;
 pub use config::{
     ADDRESS_PLACEHOLDER, AddressRecord, CLOUDHSM_CLI_FILE, CLOUDHSM_ENGINE_FILE, CLOUDHSM_FILE,
     CLOUDHSM_JCE_FILE, CLOUDHSM_KSP_FILE, CLOUDHSM_PROVIDER_FILE, CLOUDHSM_VARIABLE, CONFIG_VARIABLE, Caller,
@@ -40,10 +43,11 @@ pub use config::{
     ParseEndpointError, Resolver, Retry, STARTED_VARIABLE, Step, Tls, TlsFiles,
 };
 pub use crypto_user::{CallError, CryptoUser, KeyIdentifier, KeyQuery, UserOptions};
+pub use nodes::selection::Route;
 pub use output::json::to_json;
 pub use output::log::{Level, LogFn};
 pub use output::output_file::{hold_output_files, release_output_files};
 pub use output::{process_log, trace_file};
 pub use search::Search;
-pub use send::stop_reconnecting;
+pub use send::{NodeResponse, Patience, SendOptions, stop_reconnecting};
 pub use token_daemon::{Admitted, TokenDaemon};

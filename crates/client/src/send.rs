@@ -1,237 +1,349 @@
-//! Sends a request to a node and returns its answer.
+//! The failover loop, which sends a request to one node after another until a node responds.
 //!
-//! This file chooses the nodes to try and decides when to give up. `send/to_node.rs` chooses a connection to
-//! one node, `send/on_connection.rs` adds the login and reads what the answer says about the cluster.
-//! `resend.rs` has the rules for sending a request again.
+//! This file selects the nodes to try, and decides when to give up. The layers below it are in `send/`:
+//!
+//! - `to_node.rs` picks or opens a connection to the selected node.
+//! - `on_connection.rs` attaches the login, and updates the client's state from the reply.
+//! - `retry.rs` decides whether a failed request may be retried.
+//! - `delivery_error.rs` builds the errors for requests that got no response.
 
 mod delivery_error;
 mod on_connection;
-pub(crate) mod retry;
+mod retry;
 mod to_node;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use strongroom_model::{NodeId, Result};
-use strongroom_wire::{Destination, Extras, Request, Response, UnexpectedResponse};
+use strongroom_model::{Error, NodeId, Result};
+use strongroom_wire::{Destination, Extras, Reply, Request, Response, UnexpectedResponse};
 
+use self::delivery_error::{NodeFailures, outcome_unknown_error};
+use self::retry::{RetryRules, may_try_without_authentication};
 use crate::client::Client;
+use crate::connection::SendError;
 use crate::connection::wait::InFlight;
 use crate::nodes::node_pool::NodePool;
+use crate::nodes::round_robin;
 use crate::nodes::selection::{self, Route};
-use crate::send::delivery_error::{describe, outcome_unknown};
-use crate::send::retry::{ResendRules, SendError, may_try_without_authentication};
 
-/// The first pause before all nodes are tried again. Each further pause is half as long again.
-const PAUSE: Duration = Duration::from_millis(10);
-/// The longest pause.
-const MAX_PAUSE: Duration = Duration::from_millis(200);
+/// The delay after the first round in which all nodes failed. It grows by a factor of 1.5 after each round.
+const INITIAL_ROUND_DELAY: Duration = Duration::from_millis(10);
+/// The maximum delay between two rounds.
+const MAX_ROUND_DELAY: Duration = Duration::from_millis(200);
 
-static IS_PROCESS_ENDING: AtomicBool = AtomicBool::new(false);
+/// Set by [`stop_reconnecting`].
+static IS_PROCESS_EXITING: AtomicBool = AtomicBool::new(false);
 
 /// The options of [`Client::send`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SendOptions<'a> {
-    /// The nodes that may get the request.
+    /// The nodes that may receive the request.
     pub route: Route,
-    /// The session that the request belongs to. Objects and multi-part operations end with it.
+    /// The session that owns any session objects and multi-part operations that the request creates.
     pub session: u64,
-    /// Additions to the request. One with approvals or the terms of a new key isn't repeated after its answer
-    /// was lost.
+    /// Additions to the request. A request with approvals or with the ACL of a new key isn't retried after
+    /// its response was lost.
     pub extras: Option<&'a Extras>,
-    /// How long to wait if no node can be reached.
+    /// Whether to keep trying if no node is reachable.
     pub patience: Patience,
-    /// The data of a request that ends with it ([`Request::last_data`]) and has none itself. The client sends
-    /// it from where it is, which pays for [`strongroom_wire::LONG`] data.
+    /// The payload for a request whose own payload ([`Request::last_data`]) is left empty. The client sends
+    /// it without copying it into a frame, which is worthwhile from [`strongroom_wire::LONG`] bytes on.
     pub long_data: &'a [u8],
-    /// The memory for the data of the answer to such a request. The client may leave it unused.
+    /// An output buffer for the payload of the response to a request with `long_data`. The client may leave
+    /// the buffer unused, and return the payload in the response instead.
     pub destination: Option<&'a Destination<'a>>,
 }
 
-/// The time that [`Client::send`] waits if no node can be reached.
+/// What [`Client::send`] does if no node is reachable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Patience {
-    /// Up to `reconnect_ms`, if this process has reached the cluster before.
+    /// Keep trying for up to `reconnect_ms`, provided that this process has reached the cluster before.
     #[default]
     Reconnect,
-    /// Not at all: each node is tried once.
+    /// Try each node once, and then fail.
     TryOnce,
-    /// Not at all; the cluster counts as absent then, whether this process has reached it before or not.
+    /// Try each node once, and then report the token as absent (`CKR_TOKEN_NOT_PRESENT`), even if this
+    /// process has reached the cluster before.
     Probe,
 }
 
-/// A node's answer.
+/// A successful response, and the node that sent it.
 #[derive(Debug)]
 pub struct NodeResponse {
-    /// The node, which has what the request left for its session.
+    /// The node that executed the request. It holds any session state that the request created.
     pub node: NodeId,
-    /// The answer.
+    /// The result of the request.
     pub response: Response,
 }
 
-/// A request that is being sent.
+/// A request that is being sent, with the settings that stay the same for all attempts.
 struct PendingRequest<'a> {
-    /// The only node that may get it.
-    only: Option<NodeId>,
+    request: &'a Request,
     session: u64,
     extras: Option<&'a Extras>,
-    request: &'a Request,
     long_data: &'a [u8],
     destination: Option<&'a Destination<'a>>,
+    /// The only node that may receive the request, if the route allows just one.
+    pinned_node: Option<NodeId>,
+    /// The round-robin position, which selects the first node to try.
+    position: usize,
     in_flight: InFlight<'a>,
 }
 
-/// Makes all requests of this process fail once they have tried each node. Call it when the process is about
-/// to end.
+/// The state that carries over from one attempt at a request to the next.
+struct Attempts<'a> {
+    rules: RetryRules,
+    /// Whether the next attempt may join a batch. Only the first attempt may.
+    may_batch: bool,
+    /// The error of the last node that was busy or disconnected. If no node succeeds,
+    /// the caller gets this error.
+    last_rejection: Option<Error>,
+    /// The last node that rejected the request or lost its response, for the failure report.
+    failed_node: &'a mut Option<NodeId>,
+}
+
+/// The outcome of trying each eligible node once.
+enum Round {
+    Responded(NodeResponse),
+    Failed(NodeFailures),
+}
+
+/// The growing delays between rounds, up to a total timeout.
+struct Backoff {
+    timeout: Duration,
+    /// The end of the first failed round. It's set lazily, so that a successful request
+    /// never reads the clock.
+    started: Option<Instant>,
+    delay: Duration,
+}
+
+impl SendOptions<'_> {
+    /// Returns the options for a request that isn't worth waiting for if no node is reachable.
+    pub(crate) fn probe(route: Route) -> Self {
+        Self { route, patience: Patience::Probe, ..Self::default() }
+    }
+}
+
+/// Makes every request of this process fail as soon as it has tried each node, instead of waiting to
+/// reconnect. Call this when the process is about to exit.
 pub fn stop_reconnecting() {
-    IS_PROCESS_ENDING.store(true, Ordering::Relaxed);
+    IS_PROCESS_EXITING.store(true, Ordering::Relaxed);
 }
 
 impl Client {
-    /// Sends a request to a node, for the user who is logged in, and returns the answer. Module `resend` has
-    /// the rules by which the client sends a request again.
+    /// Sends a request under the current login, and returns the response. If a node fails, the request goes
+    /// to another node, as far as the rules in `send/retry.rs` allow.
     ///
     /// # Errors
     ///
-    /// The node's error. `CKR_TOKEN_NOT_PRESENT` if this process has never reached a node. `CKR_DEVICE_ERROR`
-    /// if it can't reach one any more, or if the answer was lost and the request isn't safe to repeat.
-    /// `CKR_KEY_HANDLE_INVALID` or `CKR_OBJECT_HANDLE_INVALID` if the node with the session object has
-    /// stopped.
+    /// Returns the node's error if it rejects the request. If no node responds, the code is:
+    ///
+    /// - `CKR_TOKEN_NOT_PRESENT` if this process has never reached the cluster.
+    /// - `CKR_DEVICE_ERROR` if the cluster has become unreachable, or if the response was lost and the
+    ///   request isn't safe to retry.
+    /// - `CKR_KEY_HANDLE_INVALID` or `CKR_OBJECT_HANDLE_INVALID` if the node with the request's session
+    ///   object has stopped.
     pub fn send(&self, request: &Request, options: SendOptions<'_>) -> Result<NodeResponse> {
-        // These work without a login, or end or renew it.
+        // Renew an aging ticket first, unless the request needs no login, or itself renews or ends the login.
         if !matches!(request, Request::Info | Request::Renew | Request::Logout | Request::CloseSession) {
             self.renew_if_due();
         }
 
-        let mut node = None;
-        let result = match (self.try_nodes(request, &options, &mut node), options.route) {
-            (Err(error), Route::Authenticated { key, .. }) if may_try_without_authentication(&error) => {
-                self.try_nodes(request, &SendOptions { route: Route::Of(key), ..options }, &mut node)
-            }
-            (result, _) => result,
-        };
+        let mut failed_node = None;
+        let mut result = self.try_nodes(request, &options, &mut failed_node);
+        if let Route::Authenticated { key, .. } = options.route
+            && result.as_ref().is_err_and(may_try_without_authentication)
+        {
+            let options = SendOptions { route: Route::Of(key), ..options };
+            result = self.try_nodes(request, &options, &mut failed_node);
+        }
 
-        match &result {
-            _ if request.is_beside_call(options.extras) => {}
-            Ok(_) => self.send_queued_reports(),
-            Err(error) => self.note_failure(request, node, error),
+        if !request.is_beside_call(options.extras) {
+            match &result {
+                Ok(_) => self.send_queued_reports(),
+                Err(error) => self.record_failed_request(request, failed_node, error),
+            }
         }
         result
     }
 
-    /// Sends a request to one node after another until one answers. After an error, `failed_at` is the node
-    /// that refused the request or lost its response.
+    /// Sends a request to one node after another until one responds, backing off between rounds.
+    ///
+    /// After an error, `failed_node` is the node that rejected the request or lost its response. Unless an
+    /// attempt fails, the loop doesn't allocate, read the clock or sleep.
     fn try_nodes(
         &self,
         request: &Request,
         options: &SendOptions<'_>,
-        failed_at: &mut Option<NodeId>,
+        failed_node: &mut Option<NodeId>,
     ) -> Result<NodeResponse> {
-        let SendOptions { route, session, extras, patience, long_data, destination } = *options;
-        let extras = extras.filter(|extras| !extras.is_empty());
-        let (only, in_flight) = (route.only(), self.wait.begin());
-        let pending = PendingRequest { only, session, extras, request, long_data, destination, in_flight };
-        let patience = match patience {
-            Patience::Reconnect => Some(Duration::from_millis(self.config.reconnect_ms)),
-            Patience::TryOnce => Some(Duration::ZERO),
-            Patience::Probe => None,
-        };
-        let turn = match self.process_group {
-            // Session objects can be used together only if they are on the same node. A logout deletes them
-            // there.
-            Some(process_group) if matches!(request, Request::Logout) || request.makes_session_object() => {
-                selection::turn_of(process_group)
-            }
-            _ if pending.only.is_some() => 0,
-            // These take no turn, so that calls go to the same nodes as without them.
-            _ if self.only_observes(request, extras) => self.turn.0.load(Ordering::Relaxed),
-            _ => self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed),
-        };
-        let mut rules = ResendRules::new(
-            self.config.retry,
-            request,
-            extras.is_some_and(|extras| !extras.allow_retry()),
-        );
-        let mut may_batch = pending.in_flight.should_batch()
-            && extras.is_none()
-            && long_data.is_empty()
-            && request.may_be_batched();
-        // Below here nothing allocates, reads the clock or sleeps unless something fails.
-        let mut tried: Vec<Arc<NodePool>> = Vec::new();
-        let mut reasons = String::new();
-        let mut waiting: Option<(Instant, Duration)> = None;
-        let mut rejection = None;
-        let mut all_stopped = true;
+        let pending = self.prepare(request, options);
+        let rules = RetryRules::new(self.config.retry, request, pending.has_single_use_extras());
+        let mut attempts =
+            Attempts { rules, may_batch: pending.may_batch(), last_rejection: None, failed_node };
+        let mut backoff = Backoff::new(Duration::from_millis(self.config.reconnect_ms));
+
         loop {
-            let Some(node_pool) = self.next_node(&pending, turn, &tried) else {
-                if let Some(node) = pending.only.filter(|_| all_stopped && !reasons.is_empty()) {
-                    return Err(self.node_stopped(node, request, &reasons));
-                }
-                let reached_before = patience.is_some() && self.established.load(Ordering::Acquire);
-                let may_wait = reached_before && !IS_PROCESS_ENDING.load(Ordering::Relaxed);
-                let patience = patience.filter(|_| may_wait && !reasons.is_empty());
-                let Some(pause) = next_pause(&mut waiting, patience) else {
-                    return Err(rejection.unwrap_or_else(|| {
-                        self.unreachable(pending.only, request, reached_before, &reasons)
-                    }));
-                };
-                std::thread::sleep(pause);
-                tried.clear();
-                reasons.clear();
-                all_stopped = true;
-                continue;
+            let failures = match self.try_each_node(&pending, &mut attempts)? {
+                Round::Responded(response) => return Ok(response),
+                Round::Failed(failures) => failures,
             };
-            // After a failure each request is sent by itself.
-            match self.send_to_node(&node_pool, &pending, std::mem::take(&mut may_batch)) {
-                Ok(Some(reply)) => {
-                    let response = reply.result.inspect_err(|_| *failed_at = node_pool.node())?;
-                    return match node_pool.node() {
-                        Some(node) => Ok(NodeResponse { node, response }),
-                        None => Err(UnexpectedResponse.into()),
-                    };
-                }
-                Ok(None) => {}
-                Err(failure) if rules.allow(&failure) => {
-                    all_stopped &= failure.shows_stopped_node();
-                    describe(&mut reasons, &node_pool, &failure);
-                    if let SendError::Disconnected(error) | SendError::Busy(error) = failure {
-                        rejection = Some(error);
-                        *failed_at = node_pool.node();
-                    }
-                }
-                Err(SendError::NotSent(error) | SendError::OutcomeUnknown(error)) => {
-                    *failed_at = node_pool.node();
-                    return Err(outcome_unknown(&node_pool, &error));
-                }
-                Err(SendError::Disconnected(error) | SendError::Busy(error)) => {
-                    *failed_at = node_pool.node();
-                    return Err(error);
-                }
-                Err(SendError::Fatal(error)) => return Err(error),
+
+            // Session state exists on one node only, so it's gone for good once that node has stopped.
+            if let Some(node) = pending.pinned_node
+                && failures.all_stopped()
+            {
+                return Err(self.node_stopped_error(node, request, &failures));
             }
-            tried.push(node_pool);
+
+            let was_reachable =
+                options.patience != Patience::Probe && self.has_connected.load(Ordering::Acquire);
+            if was_reachable
+                && may_reconnect(options.patience, &failures)
+                && let Some(delay) = backoff.next_delay()
+            {
+                std::thread::sleep(delay);
+                continue;
+            }
+
+            return Err(match attempts.last_rejection {
+                Some(rejection) => rejection,
+                None => self.unreachable_error(&pending, was_reachable, &failures),
+            });
         }
     }
 
-    fn next_node(
-        &self,
-        pending: &PendingRequest<'_>,
-        turn: usize,
-        tried: &[Arc<NodePool>],
-    ) -> Option<Arc<NodePool>> {
+    /// Runs one round, in which each eligible node gets at most one attempt. Returns an error if a node
+    /// rejects the request for good, or if a failure rules out a retry.
+    fn try_each_node(&self, pending: &PendingRequest<'_>, attempts: &mut Attempts<'_>) -> Result<Round> {
+        let mut tried = Vec::new();
+        let mut failures = NodeFailures::default();
+
+        while let Some(node_pool) = self.next_node(pending, &tried) {
+            let may_batch = std::mem::take(&mut attempts.may_batch);
+            match self.send_to_node(&node_pool, pending, may_batch) {
+                Ok(Some(reply)) => return attempts.handle_reply(&node_pool, reply).map(Round::Responded),
+                // The address belongs to a different node than the pinned one.
+                Ok(None) => {}
+                Err(failure) => attempts.handle_failure(&node_pool, failure, &mut failures)?,
+            }
+            tried.push(node_pool);
+        }
+        Ok(Round::Failed(failures))
+    }
+
+    /// Counts a request as in flight, and determines the node at which each round starts.
+    fn prepare<'a>(&'a self, request: &'a Request, options: &SendOptions<'a>) -> PendingRequest<'a> {
+        let SendOptions { route, session, extras, long_data, destination, .. } = *options;
+        let extras = extras.filter(|extras| !extras.is_empty());
+        let pinned_node = route.pinned_node();
+        let in_flight = self.wait.start_request();
+
+        let position = if let Some(process_group) = self.process_group
+            && (matches!(request, Request::Logout) || request.makes_session_object())
+        {
+            // A process group keeps all its session objects on one node, because an operation can combine
+            // only objects on the same node. A logout goes to that node too, to delete them.
+            round_robin::position_for(process_group)
+        } else if pinned_node.is_some() {
+            0
+        } else if self.only_observes(request, extras) {
+            // Requests that only observe don't advance the round robin, so recording a program doesn't change
+            // which nodes it uses.
+            self.round_robin.position()
+        } else {
+            self.round_robin.advance()
+        };
+
+        PendingRequest { request, session, extras, long_data, destination, pinned_node, position, in_flight }
+    }
+
+    fn next_node(&self, pending: &PendingRequest<'_>, tried: &[Arc<NodePool>]) -> Option<Arc<NodePool>> {
         let state = self.state.read();
-        selection::next(&state.node_pools, pending.only, turn, tried, || self.now_ms())
+        selection::next_node(&state.node_pools, pending.pinned_node, pending.position, tried, || {
+            self.now_ms()
+        })
     }
 }
 
-/// Returns how long to sleep before all nodes are tried again, or `None` if `patience` is over.
-fn next_pause(waiting: &mut Option<(Instant, Duration)>, patience: Option<Duration>) -> Option<Duration> {
-    let (since, pause) = waiting.get_or_insert_with(|| (Instant::now(), PAUSE));
-    let left = patience?.checked_sub(since.elapsed()).filter(|left| !left.is_zero())?;
-    let now = (*pause).min(left);
-    *pause = (*pause * 3 / 2).min(MAX_PAUSE);
-    Some(now)
+impl PendingRequest<'_> {
+    fn has_single_use_extras(&self) -> bool {
+        self.extras.is_some_and(|extras| !extras.allow_retry())
+    }
+
+    fn may_batch(&self) -> bool {
+        self.in_flight.should_batch()
+            && self.extras.is_none()
+            && self.long_data.is_empty()
+            && self.request.may_be_batched()
+    }
+}
+
+impl Attempts<'_> {
+    /// Converts a node's reply to the final result of the request.
+    fn handle_reply(&mut self, node_pool: &NodePool, reply: Reply) -> Result<NodeResponse> {
+        if reply.result.is_err() {
+            *self.failed_node = node_pool.node();
+        }
+
+        let response = reply.result?;
+        let node = node_pool.node().ok_or(UnexpectedResponse)?;
+        Ok(NodeResponse { node, response })
+    }
+
+    /// Adds a failed attempt to `failures` if the request may be retried. Otherwise, returns the final error.
+    fn handle_failure(
+        &mut self,
+        node_pool: &NodePool,
+        failure: SendError,
+        failures: &mut NodeFailures,
+    ) -> Result<()> {
+        if self.rules.allow_retry(&failure) {
+            failures.add(node_pool, &failure);
+            if let SendError::Disconnected(error) | SendError::Busy(error) = failure {
+                self.last_rejection = Some(error);
+                *self.failed_node = node_pool.node();
+            }
+            return Ok(());
+        }
+
+        let error = match failure {
+            SendError::NotSent(error) | SendError::OutcomeUnknown(error) => {
+                outcome_unknown_error(node_pool, &error)
+            }
+            SendError::Disconnected(error) | SendError::Busy(error) => error,
+            SendError::Fatal(error) => return Err(error),
+        };
+        *self.failed_node = node_pool.node();
+        Err(error)
+    }
+}
+
+impl Backoff {
+    const fn new(timeout: Duration) -> Self {
+        Self { timeout, started: None, delay: INITIAL_ROUND_DELAY }
+    }
+
+    /// Returns how long to sleep before the next round, or `None` if the timeout has expired.
+    fn next_delay(&mut self) -> Option<Duration> {
+        let started = *self.started.get_or_insert_with(Instant::now);
+        let remaining = self.timeout.saturating_sub(started.elapsed());
+        if remaining.is_zero() {
+            return None;
+        }
+
+        let delay = self.delay.min(remaining);
+        self.delay = (self.delay * 3 / 2).min(MAX_ROUND_DELAY);
+        Some(delay)
+    }
+}
+
+/// Returns whether another round may follow a failed one. A round without any failures had no eligible node
+/// to try, so waiting wouldn't help.
+fn may_reconnect(policy: Patience, failures: &NodeFailures) -> bool {
+    policy == Patience::Reconnect && !IS_PROCESS_EXITING.load(Ordering::Relaxed) && !failures.is_empty()
 }
 
 #[cfg(test)]

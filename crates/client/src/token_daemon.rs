@@ -1,4 +1,4 @@
-//! Finds the daemon of a token in SoftHSM's place, and starts one if there is none.
+//! Finds the daemon that serves a token in SoftHSM mode, and starts that daemon if it isn't running.
 
 use std::ffi::OsStr;
 use std::io;
@@ -13,95 +13,105 @@ use strongroom_os::socket::CONNECT_LIMIT;
 use strongroom_os::{files, on_demand};
 use strongroom_softhsm_files::{AccessSecret, Prover, TokenDirectory, homes};
 use strongroom_text::CommandTarget;
+use strongroom_wire::Stream;
 use strongroom_wire::token_gate::{self as gate, Admission, Answer, Greeting, Request, Run, receive};
 
 use crate::config::{ClusterConfig, Config, Endpoint};
 use crate::connection::dial::Address;
 use crate::output::process_log;
 
-/// How long another user's process may take to show that it's the daemon.
-const STRANGER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the daemon may take for its greeting.
+/// How long a process of another OS user may take to prove that it's the token's daemon.
+const OTHER_USER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a daemon of root or of this OS user may take to send its greeting.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long it may take to start or to answer, which can include the import of a large token.
+/// How long a daemon may take to start or to finish a handshake. Either can include importing a large token.
 const WORK_TIMEOUT: Duration = Duration::from_secs(60);
-/// How many daemons one call starts, if each is killed before it answers.
+/// The maximum number of daemons that one call starts, if each of them exits before it responds.
 const MAX_STARTS: usize = 8;
-/// How often a login tries to lock the PIN.
-const LOCK_ATTEMPTS: usize = 1000;
+/// The maximum number of attempts to acquire the lock on the stored PIN.
+const MAX_LOCK_ATTEMPTS: usize = 1000;
 
-/// The way to a token's daemon.
+/// A handle for reaching a token's daemon in SoftHSM mode. The daemon isn't necessarily running.
 #[derive(Debug)]
 pub struct TokenDaemon {
     directory: TokenDirectory,
-    /// Whether SoftHSM wrote the token. A process may lose the right to find that out.
+    /// Whether SoftHSM wrote the token. This is cached, because the process may lose access
+    /// to the token's files.
     is_of_softhsm: bool,
     slot: u64,
+    /// The path of the `strongroom` command, which starts the daemon.
     command: PathBuf,
     run: Option<Run>,
-    /// The daemon's home directory when the token was found.
+    /// The daemon's home directory at the time when the token was found.
     home: PathBuf,
+    /// The address of the handshake socket in `home`.
     gate: Address,
-    /// Kept for a process that gives up the right to read the token.
+    /// The token's access secret, cached for a process that later gives up its permission to read the token.
     secret: OnceLock<AccessSecret>,
-    /// Whether a daemon has answered in `home`. Before that, anybody may own the directory.
+    /// Whether a handshake has succeeded in `home`. Until then, any OS user could own that directory.
     is_verified: AtomicBool,
-    has_told_user: AtomicBool,
+    has_reported_error: AtomicBool,
+    /// The daemon's last warning, which isn't printed again.
     last_warning: Mutex<String>,
-    /// The PIN of the login to a token that SoftHSM wrote. A new daemon can't serve that login without it.
+    /// The role and PIN of the current login, for a token that SoftHSM wrote. A new daemon needs the PIN to
+    /// serve that login.
     pin: RwLock<Option<(Role, Blob)>>,
 }
 
-/// A daemon that has admitted this process.
+/// A running daemon that has authorized this process to connect to its nodes.
 #[derive(Debug)]
 pub struct Admitted {
-    /// Its home directory.
+    /// The daemon's home directory.
     pub home: PathBuf,
+    /// The `client.toml` with the options of the enclosing run, if there is one.
     client_config: Option<PathBuf>,
 }
 
+/// The reason why a token's daemon can't be reached. Each message follows "the token ... can't be used: ".
 #[derive(Debug, thiserror::Error)]
 enum DaemonError {
     #[error("its directory can't be read: {0}")]
-    Gone(io::Error),
+    UnreadableToken(io::Error),
     #[error("its daemon isn't running, and a setuid or setgid program doesn't start one")]
     Privileged,
-    #[error("{} can't be run: {error}; {}", command.display(), spawn_remedy(error))]
+    #[error("{} can't be run: {error}; {}", command.display(), spawn_hint(error))]
     Spawn { command: PathBuf, error: io::Error },
     #[error("{} ends without serving it: run `strongroom softhsm on` again", .0.display())]
-    NoStart(PathBuf),
+    ExitsEarly(PathBuf),
     #[error("another program keeps changing it: try again when that program has finished")]
-    Changing,
+    TokenKeepsChanging,
     #[error("the socket in {} belongs to the user with id {user}, who hasn't shown access to the token: remove that directory", home.display())]
-    Stranger { home: PathBuf, user: u32 },
+    UntrustedUser { home: PathBuf, user: u32 },
     #[error("its daemon doesn't answer: end it with `{}`", CommandTarget::of_home(.0).command("down"))]
-    Silent(PathBuf),
+    Unresponsive(PathBuf),
+    /// The daemon failed to start or rejected this process, with this message.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 impl TokenDaemon {
-    /// Describes a token with the slot that follows from its serial number. `command` starts its daemon.
+    /// Creates the handle for a token. `slot` is the slot ID that is derived from the token's serial number,
+    /// and `command` is the program that starts the daemon.
     ///
     /// # Errors
     ///
-    /// The directory is gone.
+    /// Fails if the token's directory no longer exists.
     pub fn new(directory: TokenDirectory, slot: u64, command: &Path) -> io::Result<Arc<Self>> {
         let home = directory.home(slot)?;
-        let folder = |name| process_log::variable(name).map(PathBuf::from).filter(|folder| folder.is_dir());
-        let run = folder(gate::RUN_VARIABLE)
-            .map(|run| Run { folder: run, exploration: folder(gate::EXPLORE_VARIABLE) });
+        let run = directory_in_variable(gate::RUN_VARIABLE)
+            .map(|run| Run { folder: run, exploration: directory_in_variable(gate::EXPLORE_VARIABLE) });
+
         Ok(Arc::new(Self {
             is_of_softhsm: directory.is_of_softhsm(),
             directory,
             slot,
             command: command.to_owned(),
             run,
-            gate: gate_in(&home),
+            gate: gate_address(&home),
             home,
             secret: OnceLock::new(),
             is_verified: AtomicBool::new(false),
-            has_told_user: AtomicBool::new(false),
+            has_reported_error: AtomicBool::new(false),
             last_warning: Mutex::default(),
             pin: RwLock::default(),
         }))
@@ -117,48 +127,62 @@ impl TokenDaemon {
         self.is_of_softhsm
     }
 
-    /// Returns the configuration for the token's client. Only under `run` and `explore` this starts the
-    /// daemon, so that a fault plan meets the first call.
+    /// Returns the configuration for the token's client.
+    ///
+    /// Under `strongroom run` and `strongroom explore`, this starts the daemon, so that a fault plan applies
+    /// from the first call on. In all other cases, the daemon starts on demand.
     ///
     /// # Errors
     ///
-    /// `GENERAL_ERROR` if the options of the run can't be read.
+    /// Returns `CKR_GENERAL_ERROR` if the run's options can't be read.
     pub fn client_config(self: &Arc<Self>) -> Result<ClusterConfig> {
-        // The first call that needs the daemon gets the same error.
-        let admitted = match self.run {
-            Some(_) => self.reach().ok(),
-            None => self.knock(&self.home).ok().flatten(),
-        };
-        let of_run =
-            admitted.and_then(|admitted| admitted.client_config).map(|file| Config::from_file(&file));
-        let of_run = of_run.transpose().map_err(|error| self.failure(ReturnCode::GENERAL_ERROR, &error))?;
-        let options = of_run.and_then(|config| config.clusters.into_iter().next());
-        let options = options.unwrap_or_else(|| ClusterConfig::new("", Vec::new()));
-        let socket =
-            |node| self.home.join(gate::SOCKET).with_file_name(format!("{}-{node}.sock", gate::CLUSTER));
+        let options = self.run_options()?.unwrap_or_else(|| ClusterConfig::new("", Vec::new()));
+        let nodes = (0..gate::NODES)
+            .map(|node| Endpoint::Unix(socket_path(&self.home, format!("{}-{node}.sock", gate::CLUSTER))))
+            .collect();
+
         Ok(ClusterConfig {
             name: gate::CLUSTER.to_owned(),
-            nodes: (0..gate::NODES).map(socket).map(Endpoint::Unix).collect(),
+            nodes,
             tls: None,
             token: Some(Arc::clone(self)),
             ..options
         })
     }
 
-    /// Makes sure that a daemon serves the token's present files, and admits this process.
+    /// Returns the client options that the daemon has for this token's run, if there are any.
+    fn run_options(&self) -> Result<Option<ClusterConfig>> {
+        // A failure to reach the daemon can be ignored here. The first call that needs the daemon reports it.
+        let daemon = match self.run {
+            Some(_) => self.reach().ok(),
+            None => self.handshake(&self.home).ok().flatten(),
+        };
+        let Some(file) = daemon.and_then(|daemon| daemon.client_config) else { return Ok(None) };
+
+        let config =
+            Config::from_file(&file).map_err(|error| self.report_error(ReturnCode::GENERAL_ERROR, &error))?;
+        Ok(config.clusters.into_iter().next())
+    }
+
+    /// Ensures that a daemon is serving the token's current files, and has authorized this process.
     ///
     /// # Errors
     ///
-    /// `DEVICE_ERROR`. The first one also goes to standard error.
+    /// Returns `CKR_DEVICE_ERROR` with the reason. The first such error is also printed to standard error.
     pub fn reach(&self) -> Result<Admitted> {
-        self.find_or_start().map_err(|error| self.failure(ReturnCode::DEVICE_ERROR, &error))
+        self.find_or_start().map_err(|error| self.report_error(ReturnCode::DEVICE_ERROR, &error))
     }
 
-    /// Keeps the PIN of a login for later handshakes, or forgets it.
+    /// Stores the PIN of a login for later handshakes, or removes the PIN for `None`. This applies only to
+    /// tokens that SoftHSM wrote.
     pub fn set_login(&self, login: Option<(Role, &[u8])>) {
-        let login = login.filter(|_| self.is_of_softhsm);
-        // Others hold the lock only for a moment, but after a fork it may stay taken.
-        for _ in 0..LOCK_ATTEMPTS {
+        if !self.is_of_softhsm {
+            return;
+        }
+
+        // Other threads hold the lock only briefly, but after a fork it may never be released.
+        // So don't block.
+        for _ in 0..MAX_LOCK_ATTEMPTS {
             if let Ok(mut pin) = self.pin.try_write() {
                 *pin = login.map(|(role, pin)| (role, Blob::from(pin)));
                 break;
@@ -166,61 +190,61 @@ impl TokenDaemon {
             std::thread::yield_now();
         }
 
-        // Only now the daemon knows of private objects that it can't read. The next call reports an error.
+        // Repeat the handshake, because only with the PIN can the daemon find private objects that it's
+        // unable to read. An error can be ignored here, since the next call reports it.
         if login.is_some() {
             let _ = self.find_or_start();
         }
     }
 
-    /// Returns the address of a node of a daemon whose home directory isn't the first one, as after a script
-    /// has replaced the token's directory with a copy.
-    pub(crate) fn moved(admitted: &Admitted, node: &Endpoint) -> Option<Address> {
-        let Endpoint::Unix(socket) = node else { return None };
-        let present = admitted.home.join(gate::SOCKET).with_file_name(socket.file_name()?);
-        (present != *socket).then(|| Address::new(Endpoint::Unix(present)))
-    }
-
+    /// Returns whether a handshake has confirmed that the home directory belongs to the token's daemon.
     pub(crate) fn is_verified(&self) -> bool {
         self.is_verified.load(Ordering::Relaxed)
     }
 
-    fn find_or_start(&self) -> std::result::Result<Admitted, DaemonError> {
-        if let Some(admitted) = self.knock(&self.home)? {
-            return Ok(admitted);
+    fn find_or_start(&self) -> Result<Admitted, DaemonError> {
+        if let Some(daemon) = self.handshake(&self.home)? {
+            return Ok(daemon);
         }
 
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut starts = 0;
         while starts < MAX_STARTS {
-            let before = files::stamp(self.directory.path()).ok();
-            let attempt = self.start_and_knock();
-            if let Ok(Some(admitted)) = attempt {
-                return Ok(admitted);
+            let stamp_before = files::stamp(self.directory.path()).ok();
+            let attempt = self.start_and_handshake();
+            if let Ok(Some(daemon)) = attempt {
+                return Ok(daemon);
             }
 
-            // A new daemon is outdated at once if SoftHSM has created or deleted an object meanwhile.
-            if !self.is_of_softhsm || files::stamp(self.directory.path()).ok() == before {
+            // If SoftHSM created or deleted an object during the start, the new daemon was outdated
+            // immediately. Such attempts are limited by time instead of by `MAX_STARTS`.
+            let has_token_changed =
+                self.is_of_softhsm && files::stamp(self.directory.path()).ok() != stamp_before;
+            if !has_token_changed {
                 attempt?;
                 starts += 1;
-            } else if begun.elapsed() > WORK_TIMEOUT {
-                return Err(DaemonError::Changing);
+            } else if started.elapsed() > WORK_TIMEOUT {
+                return Err(DaemonError::TokenKeepsChanging);
             }
         }
-        Err(DaemonError::NoStart(self.command.clone()))
+        Err(DaemonError::ExitsEarly(self.command.clone()))
     }
 
-    fn start_and_knock(&self) -> std::result::Result<Option<Admitted>, DaemonError> {
-        let home = self.directory.home(self.slot).map_err(DaemonError::Gone)?;
+    /// Starts a daemon in the token's current home directory unless one is running,
+    /// and performs the handshake.
+    fn start_and_handshake(&self) -> Result<Option<Admitted>, DaemonError> {
+        let home = self.directory.home(self.slot).map_err(DaemonError::UnreadableToken)?;
         if !homes::has_daemon(&home) {
             self.start(&home)?;
         }
-        self.knock(&home)
+        self.handshake(&home)
     }
 
-    fn start(&self, home: &Path) -> std::result::Result<(), DaemonError> {
+    fn start(&self, home: &Path) -> Result<(), DaemonError> {
         if is_privileged() {
             return Err(DaemonError::Privileged);
         }
+
         let arguments: [&OsStr; _] = [
             "serve".as_ref(),
             "--token".as_ref(),
@@ -228,61 +252,103 @@ impl TokenDaemon {
             "--home".as_ref(),
             home.as_ref(),
         ];
-        let report = on_demand::spawn(&self.command, &arguments, WORK_TIMEOUT)
+        let status_line = on_demand::spawn(&self.command, &arguments, WORK_TIMEOUT)
             .map_err(|error| DaemonError::Spawn { command: self.command.clone(), error })?;
-        report.filter(|line| line != gate::READY).map_or(Ok(()), |line| Err(DaemonError::Refused(line)))
+
+        match status_line {
+            Some(line) if line != gate::READY => Err(DaemonError::Rejected(line)),
+            _ => Ok(()),
+        }
     }
 
-    /// Does the handshake. Returns `None` if there is no daemon, or it's ending.
-    fn knock(&self, home: &Path) -> std::result::Result<Option<Admitted>, DaemonError> {
-        let is_first = home == self.home;
-        let stream =
-            if is_first { self.gate.connect(CONNECT_LIMIT) } else { gate_in(home).connect(CONNECT_LIMIT) };
-        let Ok(mut stream) = stream else { return Ok(None) };
-        let user = stream.peer_process().map_or(u32::MAX, |peer| peer.uid);
-        let is_exempt = AccessSecret::is_exempt(user);
-        let secret = self.secret();
-        // To read a token that SoftHSM wrote gives no right to learn its PIN.
-        let is_proof = |proof| {
-            !self.is_of_softhsm
-                && secret.as_ref().is_some_and(|secret| secret.verify(Prover::Daemon, user, &proof))
+    /// Performs the handshake with the daemon in `home`. Returns `None` if no daemon is running there, or if
+    /// the daemon is shutting down.
+    fn handshake(&self, home: &Path) -> Result<Option<Admitted>, DaemonError> {
+        let is_original_home = home == self.home;
+        let connection = if is_original_home {
+            self.gate.connect(CONNECT_LIMIT)
+        } else {
+            gate_address(home).connect(CONNECT_LIMIT)
         };
-        match receive::<Greeting>(&mut stream, if is_exempt { GREETING_TIMEOUT } else { STRANGER_TIMEOUT }) {
-            Ok(None) => return Ok(None),
-            Ok(Some(greeting)) if is_exempt || is_proof(greeting.proof) => {}
-            Err(_) if is_exempt => return Err(DaemonError::Silent(home.to_owned())),
-            _ => return Err(DaemonError::Stranger { home: home.to_owned(), user }),
+        let Ok(mut stream) = connection else { return Ok(None) };
+
+        let secret = self.access_secret();
+        if self.receive_trusted_greeting(&mut stream, home, secret.as_ref())?.is_none() {
+            return Ok(None);
         }
+
         let request = Request {
             proof: secret.map(|secret| secret.prove(Prover::Client)).unwrap_or_default(),
             run: self.run.clone(),
             pin: self.pin.try_read().ok().and_then(|pin| pin.clone()),
         };
-        // If the daemon has gone, the answer is missing, too.
+        // A send error can be ignored. If the daemon has exited, the following receive detects that.
         let _ = gate::send(&mut stream, &request);
-        let answer =
-            receive::<Answer>(&mut stream, WORK_TIMEOUT).map_err(|_| DaemonError::Silent(home.to_owned()))?;
-        let Some(answer) = answer else { return Ok(None) };
-        let Admission { client_config, warning } = answer.map_err(DaemonError::Refused)?;
-        if let Some(warning) = warning
-            && let Ok(mut last) = self.last_warning.try_lock()
-            && *last != warning
-        {
-            process_log::tell_user(format_args!("the token {}: {warning}", self.directory.path().display()));
-            *last = warning;
+
+        let Admission { client_config, warning } = match receive::<Answer>(&mut stream, WORK_TIMEOUT) {
+            Ok(Some(response)) => response.map_err(DaemonError::Rejected)?,
+            Ok(None) => return Ok(None),
+            Err(_) => return Err(DaemonError::Unresponsive(home.to_owned())),
+        };
+        if let Some(warning) = warning {
+            self.print_warning(warning);
         }
-        self.is_verified.fetch_or(is_first, Ordering::Relaxed);
+
+        self.is_verified.fetch_or(is_original_home, Ordering::Relaxed);
         Ok(Some(Admitted { home: home.to_owned(), client_config }))
     }
 
-    fn secret(&self) -> Option<AccessSecret> {
-        let read = self.directory.access_secret();
-        read.inspect(|secret| _ = self.secret.set(secret.clone())).or_else(|| self.secret.get().cloned())
+    /// Receives the daemon's greeting, and checks that the daemon can be trusted. Returns `None` if the
+    /// daemon has closed the connection.
+    ///
+    /// A daemon of root or of this OS user is always trusted. Any other user must prove access to the token.
+    fn receive_trusted_greeting(
+        &self,
+        stream: &mut Stream,
+        home: &Path,
+        secret: Option<&AccessSecret>,
+    ) -> Result<Option<Greeting>, DaemonError> {
+        let user = stream.peer_process().map_or(u32::MAX, |peer| peer.uid);
+        if AccessSecret::is_exempt(user) {
+            return receive(stream, GREETING_TIMEOUT).map_err(|_| DaemonError::Unresponsive(home.to_owned()));
+        }
+
+        // No proof is enough for a token that SoftHSM wrote. The handshake would reveal the PIN, and
+        // permission to read the token's files doesn't entitle a user to the PIN.
+        match receive::<Greeting>(stream, OTHER_USER_TIMEOUT) {
+            Ok(None) => Ok(None),
+            Ok(Some(greeting))
+                if !self.is_of_softhsm
+                    && secret.is_some_and(|secret| secret.verify(Prover::Daemon, user, &greeting.proof)) =>
+            {
+                Ok(Some(greeting))
+            }
+            _ => Err(DaemonError::UntrustedUser { home: home.to_owned(), user }),
+        }
     }
 
-    fn failure(&self, code: ReturnCode, cause: &dyn std::error::Error) -> Error {
+    /// Reads the token's access secret, or returns the cached secret if the token is no longer readable.
+    fn access_secret(&self) -> Option<AccessSecret> {
+        let Some(secret) = self.directory.access_secret() else { return self.secret.get().cloned() };
+
+        let _ = self.secret.set(secret.clone());
+        Some(secret)
+    }
+
+    /// Prints a warning from the daemon, unless it's the same as the previous warning.
+    fn print_warning(&self, warning: String) {
+        if let Ok(mut last_warning) = self.last_warning.try_lock()
+            && *last_warning != warning
+        {
+            process_log::tell_user(format_args!("the token {}: {warning}", self.directory.path().display()));
+            *last_warning = warning;
+        }
+    }
+
+    /// Builds the error for an unusable token. The first such error is also printed to standard error.
+    fn report_error(&self, code: ReturnCode, cause: &dyn std::error::Error) -> Error {
         let message = format!("the token {} can't be used: {cause}", self.directory.path().display());
-        if !self.has_told_user.swap(true, Ordering::Relaxed) {
+        if !self.has_reported_error.swap(true, Ordering::Relaxed) {
             process_log::tell_user(format_args!("{message}"));
         }
         Error::new(code, message)
@@ -297,11 +363,35 @@ impl PartialEq for TokenDaemon {
 
 impl Eq for TokenDaemon {}
 
-fn gate_in(home: &Path) -> Address {
+impl Admitted {
+    /// Returns a node's current address if it differs from the `configured` one. The daemon's home directory
+    /// changes when, for example, a script replaces the token's directory with a copy.
+    pub(crate) fn relocated_address(&self, configured: &Endpoint) -> Option<Address> {
+        let Endpoint::Unix(configured_socket) = configured else { return None };
+
+        let current_socket = socket_path(&self.home, configured_socket.file_name()?);
+        if current_socket == *configured_socket {
+            return None;
+        }
+        Some(Address::new(Endpoint::Unix(current_socket)))
+    }
+}
+
+/// Returns the directory that an environment variable names, if that directory exists.
+fn directory_in_variable(name: &str) -> Option<PathBuf> {
+    process_log::variable(name).map(PathBuf::from).filter(|path| path.is_dir())
+}
+
+fn gate_address(home: &Path) -> Address {
     Address::new(Endpoint::Unix(home.join(gate::SOCKET)))
 }
 
-fn spawn_remedy(error: &io::Error) -> &'static str {
+/// Returns the path of a node's socket, which is in the same directory as the handshake's socket.
+fn socket_path(home: &Path, file_name: impl AsRef<OsStr>) -> PathBuf {
+    home.join(gate::SOCKET).with_file_name(file_name)
+}
+
+fn spawn_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::NotFound => "install Strongroom there, or run `strongroom softhsm on` again",
         _ => "this user must be allowed to run it, and a sandbox that forbids exec needs `strongroom up`",

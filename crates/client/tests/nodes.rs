@@ -328,7 +328,9 @@ fn the_client_uses_new_members_and_no_removed_ones() {
 
     let mut info = members(&paths[..2]);
     info.epoch = 9;
-    nodes.iter().for_each(|node| node.set_info(info.clone()));
+    for node in &nodes {
+        node.set_info(info.clone());
+    }
     client.call(Route::Any, 0, &random()).unwrap();
     wait_until("the connections are closed", TIMEOUT, || nodes[2].open() == 0);
 }

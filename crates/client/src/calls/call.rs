@@ -1,130 +1,169 @@
-//! Shows the work of the libraries for OpenSSL and Java to fault plans and recordings, as calls of PKCS#11
-//! functions.
+//! Presents the operations of the OpenSSL and Java libraries as PKCS#11 calls, so that fault plans and
+//! recordings apply to them.
 
-use strongroom_model::{Function, Handle, MechanismType, NodeId, Result, ReturnCode};
+use strongroom_model::{Handle, MechanismType, NodeId, Result, ReturnCode};
 use strongroom_wire::{
     AnnouncedCall, Argument, CallQuery, CallRecord, NoForecast, Objection, Request, Response,
 };
 
-use crate::calls::call_start::CallStart;
-use crate::calls::failures::Failure;
-use crate::calls::notification::Scope;
+use super::call_start::CallStart;
+use super::failures::{Failure, static_function_name};
+use super::notification::{Announced, Scope};
 use crate::client::Client;
 use crate::nodes::selection::Route;
 use crate::output::process_log::{self, Level};
 use crate::output::trace_file;
 use crate::send::{NodeResponse, SendOptions};
 
-/// The call of a PKCS#11 function that some work stands for.
+/// The PKCS#11 call that a library's operation is equivalent to.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
-    /// The function's name.
+    /// The name of the function, such as `C_Sign`.
     pub function: &'a str,
-    /// The mechanism.
+    /// The call's mechanism, if it has one.
     pub mechanism: Option<MechanismType>,
-    /// The key.
+    /// The key that the call uses, if any.
     pub key: Option<Handle>,
 }
 
 impl<'a> Call<'a> {
-    /// Returns a call without a mechanism and a key.
+    /// Creates a call without a mechanism or a key.
     pub const fn of(function: &'a str) -> Self {
         Self { function, mechanism: None, key: None }
+    }
+
+    /// Returns the call's mechanism and key as the arguments of a [`CallRecord`].
+    fn arguments(self) -> Vec<(String, Argument)> {
+        let mut arguments = Vec::new();
+        if let Some(mechanism) = self.mechanism {
+            arguments.push(("mechanism".to_owned(), Argument::Text(mechanism.to_string())));
+        }
+        if let Some(key) = self.key {
+            arguments.push(("key".to_owned(), Argument::Number(key.0)));
+        }
+        arguments
+    }
+
+    /// Saves this call as the thread's last failure, with the details of its failed request if it had one.
+    fn save_failure(self, code: ReturnCode, fault: Option<u64>) {
+        let function = static_function_name(self.function);
+        let request = Failure::take().unwrap_or(Failure::new(function, code));
+
+        let mechanism = self.mechanism.or(request.mechanism);
+        let key = self.key.or(request.key);
+        Failure { function, mechanism, key, fault, ..request }.save();
     }
 }
 
 impl Client {
-    /// Sends the one request of a call. It chooses the session in `options`.
+    /// Runs a call that consists of a single request. The session in `options` is ignored.
     ///
     /// # Errors
     ///
-    /// The fault plan's, and those of [`Self::send`].
+    /// Returns the error that the fault plan injects, or the error of [`Self::send`].
     pub fn send_call(&self, call: Call<'_>, request: &Request, options: SendOptions<'_>) -> Result<Response> {
-        let send = |session| {
-            let NodeResponse { node, response } = self.send(request, SendOptions { session, ..options })?;
-            Ok((Some(node), response))
-        };
-        self.run(call, send, |node| {
-            self.forecast(request, SendOptions { route: Route::Node(node), ..options }).err()
-        })
+        self.run_call(
+            call,
+            |session| {
+                let NodeResponse { node, response } =
+                    self.send(request, SendOptions { session, ..options })?;
+                Ok((Some(node), response))
+            },
+            |node| self.forecast(request, SendOptions { route: Route::Node(node), ..options }).err(),
+        )
     }
 
-    /// Runs a call unless the fault plan makes it fail, and records it. `run` gets the session for its
-    /// requests, and also returns the node that answered.
+    /// Runs `work` as a call that a fault plan can make fail, and records the call if recording is on.
+    ///
+    /// `work` receives the session to use for its requests. Along with its result,
+    /// it returns the node that responded.
     ///
     /// # Errors
     ///
-    /// The fault plan's, and that of `run`.
+    /// Returns the error that the fault plan injects, or the error of `work`.
     pub fn watched<T>(
         &self,
         call: Call<'_>,
-        run: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
+        work: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
     ) -> Result<T> {
-        self.run(call, run, |_| None)
+        self.run_call(call, work, |_| None)
     }
 
-    /// As [`Self::watched`]. `forecast` asks the node that has carried out the call.
-    fn run<T>(
+    /// Implements [`Self::watched`]. For a recording, `forecast` gets CloudHSM's predicted result from the
+    /// node that executed the call.
+    fn run_call<T>(
         &self,
         call: Call<'_>,
-        run: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
+        work: impl FnOnce(u64) -> Result<(Option<NodeId>, T)>,
         forecast: impl FnOnce(NodeId) -> Option<Objection>,
     ) -> Result<T> {
-        let Call { function, mechanism, key } = call;
         self.look_for_daemon();
-        let has_plan = self.has_plan() && !self.skip_announcement(function);
+        let has_plan = self.has_plan() && !self.skip_announcement(call.function);
         let is_recorded = self.wants_records() || trace_file::is_on();
-        // The daemon keeps a fault for the next request of the session, and another thread mustn't take it.
+
+        // The daemon applies a fault to the next request of the call's session. Each thread uses its own
+        // session, so that another thread's request can't trigger the fault.
         let session = if has_plan { strongroom_os::thread::id().into() } else { 0 };
-        let announced = (is_recorded || has_plan).then(|| {
-            let call =
-                AnnouncedCall { function: function.to_owned(), mechanism, key, question: CallQuery::Verdict };
-            let options =
-                SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
-            (CallStart::now(), self.announce(&call, Scope::Cluster, options))
-        });
-        let fault = announced.as_ref().and_then(|(_, announced)| announced.failure.clone());
-        let result = fault.map_or_else(|| run(session), Err);
+
+        let mut start = None;
+        let mut notified = Announced::default();
+        if has_plan || is_recorded {
+            start = Some(CallStart::now());
+            notified = self.notify_start(call, session);
+        }
+
+        let result = match notified.failure {
+            Some(injected) => Err(injected),
+            None => work(session),
+        };
         if let Err(error) = &result {
-            let function = Function::named(function).map_or("", Function::name);
-            let request = Failure::take().unwrap_or(Failure::new(function, error.code));
-            let fault = announced.as_ref().and_then(|(_, announced)| announced.facts.fault);
-            Failure {
-                function,
-                mechanism: mechanism.or(request.mechanism),
-                key: key.or(request.key),
-                fault,
-                ..request
-            }
-            .note();
+            call.save_failure(error.code, notified.facts.fault);
         }
 
         let code = result.as_ref().map_or_else(|error| error.code, |_| ReturnCode::OK);
-        process_log::write(Level::Trace, format_args!("{function} -> {code}"));
-        if let Some((start, announced)) = announced.filter(|_| is_recorded) {
-            let node = result.as_ref().ok().and_then(|(node, _)| *node);
-            // The call's time doesn't include the rehearsal.
-            let ended = start.record(function, code);
-            let arguments = [
-                mechanism.map(|mechanism| ("mechanism".to_owned(), Argument::Text(mechanism.to_string()))),
-                key.map(|key| ("key".to_owned(), Argument::Number(key.0))),
-            ];
-            let mut record = CallRecord {
-                arguments: arguments.into_iter().flatten().collect(),
-                node,
-                mechanism,
-                facts: announced.facts,
-                ..ended
+        process_log::write(Level::Trace, format_args!("{} -> {code}", call.function));
+
+        if is_recorded && let Some(start) = start {
+            // Stop the clock first, so that the call's duration doesn't include the forecast.
+            let timed = start.record(call.function, code);
+            let record = CallRecord {
+                arguments: call.arguments(),
+                node: result.as_ref().ok().and_then(|(node, _)| *node),
+                mechanism: call.mechanism,
+                facts: notified.facts,
+                ..timed
             };
-            if self.has_forecasts() {
-                let failed = Some(Objection::Unknown(NoForecast::Failed));
-                record = record.with_forecast(if result.is_ok() { node.and_then(forecast) } else { failed });
-            }
-            trace_file::write(&record);
-            if self.wants_records() {
-                self.record(record);
-            }
+            self.finish_record(record, result.is_ok(), forecast);
         }
         result.map(|(_, value)| value)
+    }
+
+    fn notify_start(&self, Call { function, mechanism, key }: Call<'_>, session: u64) -> Announced {
+        let notification =
+            AnnouncedCall { function: function.to_owned(), mechanism, key, question: CallQuery::Verdict };
+        let options = SendOptions { route: Route::of_all(key.as_slice()), session, ..SendOptions::default() };
+        self.announce(&notification, Scope::Cluster, options)
+    }
+
+    /// Adds the CloudHSM forecast to a call's record, and passes the record to the trace file and the daemon.
+    fn finish_record(
+        &self,
+        mut record: CallRecord,
+        succeeded: bool,
+        forecast: impl FnOnce(NodeId) -> Option<Objection>,
+    ) {
+        if self.has_forecasts() {
+            let objection = if succeeded {
+                record.node.and_then(forecast)
+            } else {
+                Some(Objection::Unknown(NoForecast::Failed))
+            };
+            record = record.with_forecast(objection);
+        }
+
+        trace_file::write(&record);
+        if self.wants_records() {
+            self.record(record);
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! The parts of a call's record that every library of Strongroom fills in the same way.
+//! Times a call, and fills in the fields of its record that are the same for all of Strongroom's libraries.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -6,25 +6,25 @@ use strongroom_model::ReturnCode;
 use strongroom_os::{application, thread};
 use strongroom_wire::{CallFacts, CallRecord};
 
-/// The moment at which a call began.
+/// The start time of a call, by both the wall clock and the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub struct CallStart {
-    since_1970: Duration,
+    since_epoch: Duration,
     instant: Instant,
 }
 
 impl CallStart {
-    /// Reads the clocks.
+    /// Marks the current moment as the start of a call.
     pub fn now() -> Self {
-        let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Self { since_1970, instant: Instant::now() }
+        let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        Self { since_epoch, instant: Instant::now() }
     }
 
-    /// Returns the record of a call that ends now in this thread. The caller adds what it knows about the
-    /// call.
+    /// Creates the record of a call that has just finished on this thread. The caller adds the arguments and
+    /// the other details of the call.
     pub fn record(self, function: &str, result: ReturnCode) -> CallRecord {
         CallRecord {
-            time: micros(self.since_1970),
+            time: micros(self.since_epoch),
             duration: micros(self.instant.elapsed()),
             process: std::process::id(),
             thread: thread::id(),

@@ -1,7 +1,8 @@
 //! Reports an application's failed calls to the daemon, which lists them in `strongroom trace errors`.
 //!
-//! A library calls [`begin_call`] before each call. The client notes what it knows about each request that
-//! fails. If the whole call fails, the library adds its function and its error, and sends the report.
+//! A library calls [`begin_call`] at the start of each call. Whenever a request fails, the client saves the
+//! details in a thread-local [`Failure`]. If the call as a whole fails, the library takes those details, adds
+//! the function's name and error, and passes them to [`Client::report_failure`].
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -9,68 +10,70 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use strongroom_model::{Error, Handle, MechanismType, NodeId, ReturnCode, Role, UserName};
+use strongroom_model::{Error, Function, Handle, MechanismType, NodeId, ReturnCode, Role, UserName};
 use strongroom_wire::{FailureReport, Request};
 
 use crate::client::Client;
 use crate::nodes::selection::Route;
-use crate::send::{Patience, SendOptions};
+use crate::send::SendOptions;
 use crate::sync::lock;
 
-/// The most reports that wait for a node. Further ones are dropped, because the first failures of an outage
-/// say the most.
+/// The maximum number of reports that wait for a reachable node. Later reports are dropped, because the first
+/// failures of an outage are the most informative.
 const MAX_QUEUED: usize = 100;
-/// The most characters of a reason in a report.
-const MAX_REASON: usize = 1024;
+/// The maximum length of the error message in a report, in characters.
+const MAX_MESSAGE_CHARS: usize = 1024;
 
 thread_local! {
-    /// The last failure in this thread's current call. The type has no destructor, because the thread may
-    /// outlive the library.
+    /// The last failure in this thread's current call. `Failure` must not have a destructor, because the
+    /// thread may outlive the library that would contain the destructor's code.
     static FAILURE: Cell<Option<Failure>> = const { Cell::new(None) };
 }
 
-/// What a library knows about a failed call, apart from the reason.
+/// The details of a failed call, apart from its error message.
 #[derive(Clone, Copy, Debug)]
 pub struct Failure {
-    /// The PKCS#11 function, or the command.
+    /// The name of the PKCS#11 function or of the `strongroom` command.
     pub function: &'static str,
     /// The return code of the failed request.
     pub code: ReturnCode,
     /// The call's mechanism.
     pub mechanism: Option<MechanismType>,
-    /// The cluster's handle of the call's key.
+    /// The call's key, by the handle that the cluster uses for it.
     pub key: Option<Handle>,
-    /// The line of the fault that hit the call.
+    /// The line number, in the fault plan, of the fault that hit the call.
     pub fault: Option<u64>,
     /// The node at which the call failed.
     pub node: Option<NodeId>,
-    /// Whether that node has counted a failed request.
+    /// Whether `node` has already counted a failed request for this call.
     pub is_counted: bool,
-    /// Whether the request tried a password. The report then names that user, and not the current one.
+    /// Whether the request contained a password. If so, the report names the user of that password instead of
+    /// the user who is logged in.
     pub is_login: bool,
 }
 
-/// The reports of one client.
+/// A client's state for reporting failed calls.
 #[derive(Debug, Default)]
 pub(crate) struct Reports {
-    /// Whether each request stands for a call of its own.
-    of_each_request: bool,
-    /// The user of the last login that failed.
-    refused_user: Mutex<Option<(Role, Option<UserName>)>>,
-    /// The reports that no node has got yet, with the times of their calls.
+    /// Whether each failed request is reported as a failed call of its own.
+    reports_each_request: bool,
+    /// The user whose password was in the last failed request.
+    failed_login_user: Mutex<Option<(Role, Option<UserName>)>>,
+    /// The reports that couldn't be delivered yet, each with the time of its failure.
     queued: Mutex<VecDeque<(Instant, FailureReport)>>,
-    /// Whether `queued` may have reports, so that successful calls need no lock.
+    /// Whether `queued` may be non-empty. This flag lets successful calls skip the lock.
     has_queued: AtomicBool,
 }
 
-/// Forgets the failures of this thread's earlier calls.
+/// Clears the failure that an earlier call on this thread may have left. Call this at the start of each call.
 #[inline]
 pub fn begin_call() {
     FAILURE.set(None);
 }
 
 impl Failure {
-    /// Returns the failure of a call that the library has refused without a request.
+    /// Creates a failure without details, such as for a call that the library rejected
+    /// without sending a request.
     pub const fn new(function: &'static str, code: ReturnCode) -> Self {
         Self {
             function,
@@ -84,28 +87,28 @@ impl Failure {
         }
     }
 
-    /// Returns the last failed request since [`begin_call`], and forgets it.
+    /// Removes and returns this thread's last failure since [`begin_call`].
     pub fn take() -> Option<Self> {
         FAILURE.take()
     }
 
-    /// Makes this the result of [`Self::take`].
-    pub(crate) fn note(self) {
+    /// Stores this failure as the thread's last one, for [`Self::take`].
+    pub(crate) fn save(self) {
         FAILURE.set(Some(self));
     }
 }
 
 impl Client {
-    /// Makes the client report each failed request as a failed call. This suits the command, which has no
-    /// other calls.
+    /// Makes the client report each failed request as a failed call. This is for the `strongroom` command,
+    /// which sends requests directly instead of making PKCS#11 calls.
     #[must_use]
     pub fn reporting_failed_requests(mut self) -> Self {
-        self.reports.of_each_request = true;
+        self.reports.reports_each_request = true;
         self
     }
 
-    /// Reports a failed call, unless correct applications expect its error. If no node can be reached at
-    /// once, the report follows the next request that gets a response.
+    /// Reports a failed call to the daemon, unless correct applications expect its error. If no node is
+    /// reachable right now, the report is queued and sent after the next successful request.
     #[cold]
     pub fn report_failure(&self, failure: Failure, error: &Error) {
         if failure.fault.is_none() && error.code.is_expected(!error.message.is_empty()) {
@@ -113,13 +116,13 @@ impl Client {
         }
 
         let user = if failure.is_login {
-            lock(&self.reports.refused_user).clone()
+            lock(&self.reports.failed_login_user).clone()
         } else {
             self.state.read().login.as_ref().map(|login| (login.role, login.user.clone()))
         };
         let report = FailureReport {
             function: failure.function.to_owned(),
-            error: Error::new(error.code, error.message.chars().take(MAX_REASON).collect::<String>()),
+            error: Error::new(error.code, error.message.chars().take(MAX_MESSAGE_CHARS).collect::<String>()),
             mechanism: failure.mechanism,
             key: failure.key,
             user,
@@ -141,10 +144,11 @@ impl Client {
         }
     }
 
-    /// Notes a request that has failed. `node` is the node that refused the request or lost its response.
+    /// Saves a failed request as the thread's last failure. `node` is the node that rejected the request or
+    /// lost its response.
     #[cold]
-    pub(crate) fn note_failure(&self, request: &Request, node: Option<NodeId>, error: &Error) {
-        // The callers of these requests ignore their errors.
+    pub(crate) fn record_failed_request(&self, request: &Request, node: Option<NodeId>, error: &Error) {
+        // Callers ignore the errors of these cleanup and renewal requests, so they never cause a failed call.
         if matches!(
             request,
             Request::Logout | Request::Renew | Request::CloseSession | Request::Abandon { .. }
@@ -160,11 +164,11 @@ impl Client {
             _ => None,
         };
         if let Some(login) = login {
-            *lock(&self.reports.refused_user) = Some((login.role, login.user.clone()));
+            *lock(&self.reports.failed_login_user) = Some((login.role, login.user.clone()));
         }
 
-        // The daemon doesn't count a key that wasn't found, because only the library knows the function that
-        // needed the key.
+        // The daemon doesn't count the lookup of a missing key as a failure, because only the library knows
+        // which function needed the key.
         let is_missing_key =
             matches!(request, Request::Object { .. }) && error.code == ReturnCode::OBJECT_HANDLE_INVALID;
         let failure = Failure {
@@ -176,13 +180,13 @@ impl Client {
             ..Failure::new(subject.function, error.code)
         };
 
-        failure.note();
-        if self.reports.of_each_request && failure.is_counted && !subject.is_auxiliary {
+        failure.save();
+        if self.reports.reports_each_request && failure.is_counted && !subject.is_auxiliary {
             self.report_failure(failure, error);
         }
     }
 
-    /// Sends the reports that have waited for a node, the oldest first.
+    /// Sends any queued reports, oldest first.
     #[inline]
     pub(crate) fn send_queued_reports(&self) {
         if self.reports.has_queued.load(Ordering::Relaxed) {
@@ -205,43 +209,52 @@ impl Client {
         }
     }
 
-    /// Sends a report. Returns false if it should be sent again later.
+    /// Sends a report. Returns false if the report should be retried later.
     ///
-    /// The call has already taken its time, so the report must not wait for a node that doesn't respond.
+    /// The failed call has already cost the application time, so this avoids nodes that might not respond.
     fn send_report(&self, report: FailureReport) -> bool {
-        // A request would start the daemon of a token, or wait for a remote cluster that may not exist.
+        // Before the first connection, report only to a local daemon that is known to exist. A request could
+        // otherwise start a token's daemon in SoftHSM mode, or wait for a remote cluster that doesn't exist.
         let is_local = self.watch.has_page() && self.config.token.is_none();
-        if !self.established.load(Ordering::Acquire) && !is_local {
+        if !self.has_connected.load(Ordering::Acquire) && !is_local {
             return false;
         }
 
-        // Only the node of a session key can name the key, or explain its loss.
-        let own_node = report.node.or_else(|| Route::Of(report.key?).only());
-        // A node that has injected a timeout does respond.
+        // Prefer the node of the failed call. Only the node that owns a session key can name the key or
+        // explain its loss.
+        let preferred_node = report.node.or_else(|| Route::Of(report.key?).pinned_node());
+        // After an injected timeout, the node looks unresponsive but actually responds.
         let is_injected = report.fault.is_some();
         let request = Request::ReportFailure(Box::new(report));
-        let send = |route| {
-            let options = SendOptions { route, patience: Patience::Probe, ..SendOptions::default() };
-            match self.send(&request, options) {
-                Ok(_) => true,
-                // An older daemon lacks the request, and lists the failed requests instead.
-                Err(error) => error.code == ReturnCode::FUNCTION_NOT_SUPPORTED,
-            }
-        };
 
-        if let Some(node) = own_node
-            && (is_injected || self.may_respond(Some(node)))
-            && send(Route::Node(node))
+        if let Some(node) = preferred_node
+            && (is_injected || self.is_responsive(Some(node)))
+            && self.deliver_report(&request, Route::Node(node))
         {
             return true;
         }
-        self.may_respond(None) && send(Route::Any)
+        self.is_responsive(None) && self.deliver_report(&request, Route::Any)
     }
 
-    /// Returns whether a node, or with `None` any node, hasn't timed out lately.
-    fn may_respond(&self, node: Option<NodeId>) -> bool {
+    /// Sends a report on one route. Returns whether the report needs no further attempt.
+    fn deliver_report(&self, request: &Request, route: Route) -> bool {
+        match self.send(request, SendOptions::probe(route)) {
+            Ok(_) => true,
+            // An older daemon doesn't support reports, and lists the failed requests instead.
+            Err(error) => error.code == ReturnCode::FUNCTION_NOT_SUPPORTED,
+        }
+    }
+
+    /// Returns whether the given node, or any node for `None`, hasn't timed out recently.
+    fn is_responsive(&self, node: Option<NodeId>) -> bool {
         let state = self.state.read();
         let mut pools = state.node_pools.iter().filter(|pool| node.is_none() || pool.node() == node);
-        pools.any(|pool| !pool.is_silent(|| self.now_ms()))
+        pools.any(|pool| !pool.is_unresponsive(|| self.now_ms()))
     }
+}
+
+/// Returns the name of a PKCS#11 function with the `'static` lifetime that [`Failure`] needs. The result is
+/// empty for an unknown name.
+pub(super) fn static_function_name(name: &str) -> &'static str {
+    Function::named(name).map_or("", Function::name)
 }

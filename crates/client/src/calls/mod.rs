@@ -1,5 +1,5 @@
-//! Makes an application's calls visible to the daemon, for fault plans, recordings and the list of failed
-//! calls.
+//! Makes an application's calls visible to the daemon, for fault plans,
+//! recordings and the list of failed calls.
 
 pub(crate) mod call;
 pub(crate) mod call_start;

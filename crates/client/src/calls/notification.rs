@@ -1,157 +1,188 @@
-//! Announces calls of PKCS#11 functions to a daemon, for its fault plan or a recording, and reports them when
-//! they have ended.
+//! Notifies the daemon before each PKCS#11 call, for its fault plan or its recording, and sends the call's
+//! record afterward.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use strongroom_model::{Error, Function, NodeId, Profile, Result, ReturnCode, UnusualAnswer};
+use strongroom_model::{Error, NodeId, Profile, Result, ReturnCode, UnusualAnswer};
 use strongroom_wire::{
     AnnouncedCall, CallFacts, CallQuery, CallRecord, CallVerdict, Extras, Judgement, NEXT_PLAN, NoForecast,
     Objection, Request, Response, UnexpectedResponse,
 };
 
-use crate::calls::failures::Failure;
+use super::failures::{Failure, static_function_name};
 use crate::client::Client;
-use crate::nodes::selection::{RUN, Route};
+use crate::nodes::selection::Route;
 use crate::output::trace_file;
 use crate::send::{NodeResponse, Patience, SendOptions};
 
-/// What a call belongs to.
+/// The part of the module that a call applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// The whole module, as `C_Initialize` does. It doesn't wait for a cluster that is down.
+    /// The module as a whole, as for `C_Initialize`. Such a call doesn't wait for an unreachable cluster.
     Module,
-    /// A slot, or a session.
+    /// One slot or one of its sessions.
     Cluster,
 }
 
-/// The result of an announcement.
+/// The daemon's instructions for a call, in response to the call's notification.
 #[derive(Debug, Default)]
 pub struct Announced {
-    /// What a recording says about the call; nothing if no node answered.
+    /// The daemon's part of the call's record. It's empty if no node responded.
     pub facts: CallFacts,
-    /// The error that the function must return.
+    /// The error that the call must return instead of running.
     pub failure: Option<Error>,
-    /// Whether the process has lost its sessions before the call.
+    /// Whether a simulated restart has closed the process's sessions before the call.
     pub has_restarted: bool,
-    /// The answer that the module must give.
+    /// The unusual result that the module must return from the call.
     pub answer: Option<UnusualAnswer>,
 }
 
+/// The result of the one or two queries that it takes to get a final verdict.
+struct QueryOutcome {
+    /// The node that responded to the first query, if any did.
+    node: Option<NodeId>,
+    facts: CallFacts,
+    verdict: Result<CallVerdict>,
+}
+
 impl Client {
-    /// Announces a call, and waits as long as the daemon's fault plan says. `options` has its session and its
-    /// route.
+    /// Notifies the daemon that a call is about to start, and blocks for as long as the fault plan delays the
+    /// call. `options` supplies the call's session and route.
     pub fn announce(&self, call: &AnnouncedCall, scope: Scope, options: SendOptions<'_>) -> Announced {
-        let meets_plan = self.has_plan() && call.question.asks_for_verdict();
-        if meets_plan {
-            self.follow_plan(scope);
+        let is_under_plan = self.has_plan() && call.question.asks_for_verdict();
+        if is_under_plan {
+            self.sync_with_plan(scope);
         }
-        // A recording must not make a call wait.
-        let patience =
-            if meets_plan && scope == Scope::Cluster { Patience::Reconnect } else { Patience::Probe };
-        let options = SendOptions { patience, ..options };
-        let begun = Instant::now();
-        let mut facts = CallFacts::default();
-        let mut judged_by = None;
-        let verdict = self.ask(call, call.question, options).and_then(|(node, judgement)| {
-            judged_by = Some(node);
-            facts = judgement.facts;
-            let CallVerdict::Waits(number) = judgement.verdict else { return Ok(judgement.verdict) };
-            let (_, rest) =
-                self.ask(call, CallQuery::Rest(number), SendOptions { route: Route::Node(node), ..options })?;
-            facts.fault = rest.facts.fault;
-            Ok(rest.verdict)
-        });
-        let is_judged = meets_plan || facts.fault.is_some();
-        let is_late = || self.config.call_timeout().is_some_and(|limit| begun.elapsed() >= limit);
+
+        // Only a fault plan may make a call wait for the cluster. A recording must not.
+        let policy =
+            if is_under_plan && scope == Scope::Cluster { Patience::Reconnect } else { Patience::Probe };
+        let options = SendOptions { patience: policy, ..options };
+
+        let started = Instant::now();
+        let QueryOutcome { node, mut facts, verdict } = self.query_verdict(call, options);
         let has_restarted = verdict.as_ref().is_ok_and(CallVerdict::is_restart);
+
         let failure = match verdict {
             Ok(CallVerdict::Fails(error)) if !has_restarted => Some(error),
-            // The request of the call goes to the same node, since the plan may have a fault for that one.
+            // The call proceeds. The round robin isn't advanced, so the call's request goes to the same node,
+            // for which the plan may have a fault ready.
             Ok(verdict) => {
                 let answer = if let CallVerdict::Answers(answer) = verdict { Some(answer) } else { None };
                 return Announced { facts, failure: None, has_restarted, answer };
             }
-            // A node that is busy says no more than that.
+            // A busy node's rejection contains no context, so the recording needs a separate query for it.
             Err(error) if error.code == ReturnCode::FUNCTION_FAILED => {
-                facts =
-                    self.ask(call, CallQuery::Facts, options).map_or(facts, |(_, judgement)| judgement.facts);
+                if let Ok((_, evaluation)) = self.query(call, CallQuery::Facts, options) {
+                    facts = evaluation.facts;
+                }
                 Some(error)
             }
-            Err(_) if is_judged && is_late() => {
+            Err(_) if (is_under_plan || facts.fault.is_some()) && self.has_timed_out(started) => {
                 Some(Error::new(ReturnCode::DEVICE_ERROR, "the node didn't answer in time"))
             }
-            // The node has gone. The call meets that, too.
+            // The node is unreachable. Let the call proceed, so that its own request finds that out.
             Err(_) => None,
         };
 
-        // If the call goes on, the failure of its announcement explains nothing.
-        let node = judged_by.or(Failure::take().and_then(|request| request.node));
+        // Always clear a failure of the notification itself, because it explains nothing
+        // about a call that proceeds.
+        let notification_failure = Failure::take();
         if let Some(error) = &failure {
-            let AnnouncedCall { mechanism, key, .. } = *call;
-            let failure =
-                Failure::new(Function::named(&call.function).map_or("", Function::name), error.code);
-            Failure { mechanism, key, node, is_counted: true, fault: facts.fault, ..failure }.note();
+            let node = node.or(notification_failure.and_then(|failure| failure.node));
+            save_injected_failure(call, error.code, node, facts.fault);
         }
 
-        if meets_plan && options.route.only().is_none() {
-            // The node has had its turn.
-            self.turn.0.fetch_add(self.step.load(Ordering::Relaxed), Ordering::Relaxed);
+        // The notification has used up this node's place in the round robin.
+        if is_under_plan && options.route.pinned_node().is_none() {
+            self.round_robin.advance();
         }
         Announced { facts, failure, has_restarted, answer: None }
     }
 
-    /// Lets a call of a session begin without an announcement, if no plan can affect its function and
-    /// nobody records it. Returns false if the caller must decide about an announcement as usual.
+    /// Lets a session's call start without a notification, if no fault plan affects its function and nothing
+    /// records it. Returns false if the caller must decide about the notification in the normal way.
     pub fn skip_announcement(&self, function: &str) -> bool {
         if !self.watch.ignores(function) || trace_file::is_on() {
             return false;
         }
 
-        self.follow_plan(Scope::Cluster);
+        self.sync_with_plan(Scope::Cluster);
         true
     }
 
-    /// Makes calls go to the nodes in turn after a new plan, beginning with the first, so that the same calls
-    /// always meet the same nodes.
-    fn follow_plan(&self, scope: Scope) {
+    /// Restarts the round robin at the first node, in strict mode, if the daemon has a new fault plan. This
+    /// makes a program's calls reach the same nodes in every run.
+    fn sync_with_plan(&self, scope: Scope) {
         let plan = self.watch.flags() / NEXT_PLAN;
-        let known = match scope {
-            // The turns begin with the first call of a slot or session, whatever the application calls before
-            // it.
-            Scope::Module => self.watch.plan.load(Ordering::Relaxed),
-            Scope::Cluster => self.watch.plan.swap(plan, Ordering::Relaxed),
+
+        // Module-wide calls don't mark the plan as known. The round robin therefore starts with the first
+        // call on a slot or session, regardless of what the application called before.
+        let known_plan = match scope {
+            Scope::Module => self.watch.known_plan.load(Ordering::Relaxed),
+            Scope::Cluster => self.watch.known_plan.swap(plan, Ordering::Relaxed),
         };
-        if known != plan {
-            self.turn.0.store(0, Ordering::Relaxed);
-            self.step.store(RUN, Ordering::Relaxed);
+
+        if known_plan != plan {
+            self.round_robin.rewind();
+            self.round_robin.set_strict(true);
         }
     }
 
-    fn ask(
+    /// Gets the daemon's final verdict on a call. A pending verdict takes a second query to the same node.
+    fn query_verdict(&self, call: &AnnouncedCall, options: SendOptions<'_>) -> QueryOutcome {
+        let (node, Judgement { verdict, mut facts, .. }) = match self.query(call, call.question, options) {
+            Ok(response) => response,
+            Err(error) => {
+                return QueryOutcome { node: None, facts: CallFacts::default(), verdict: Err(error) };
+            }
+        };
+        let CallVerdict::Waits(number) = verdict else {
+            return QueryOutcome { node: Some(node), facts, verdict: Ok(verdict) };
+        };
+
+        let same_node = SendOptions { route: Route::Node(node), ..options };
+        let verdict = match self.query(call, CallQuery::Rest(number), same_node) {
+            Ok((_, evaluation)) => {
+                facts.fault = evaluation.facts.fault;
+                Ok(evaluation.verdict)
+            }
+            Err(error) => Err(error),
+        };
+        QueryOutcome { node: Some(node), facts, verdict }
+    }
+
+    /// Sends one query about a call, and returns the responding node with its evaluation.
+    fn query(
         &self,
         call: &AnnouncedCall,
         question: CallQuery,
         options: SendOptions<'_>,
     ) -> Result<(NodeId, Judgement)> {
-        match self.send(&Request::Announce(AnnouncedCall { question, ..call.clone() }), options)? {
-            NodeResponse { node, response: Response::Verdict(judgement) } => {
-                if !judgement.is_watched {
-                    self.watch.tell(false);
-                }
-                Ok((node, *judgement))
-            }
-            _ => Err(UnexpectedResponse.into()),
+        let request = Request::Announce(AnnouncedCall { question, ..call.clone() });
+        let NodeResponse { node, response: Response::Verdict(evaluation) } = self.send(&request, options)?
+        else {
+            return Err(UnexpectedResponse.into());
+        };
+
+        if !evaluation.is_watched {
+            self.watch.set_remote_status(false);
         }
+        Ok((node, *evaluation))
     }
 
-    /// Reports whether a request serves a plan, a recording or a cache. It must not change what later calls
-    /// meet.
+    fn has_timed_out(&self, started: Instant) -> bool {
+        self.config.call_timeout().is_some_and(|timeout| started.elapsed() >= timeout)
+    }
+
+    /// Returns whether a request only serves a fault plan, a recording or a cache check. Such a request must
+    /// not affect the node or the login that the application's later calls get.
     pub(crate) fn only_observes(&self, request: &Request, extras: Option<&Extras>) -> bool {
         matches!(request, Request::Announce(_) | Request::Ping) || self.only_records(request, extras)
     }
 
-    /// Reports whether the client sends a request only for a recording, a report or a check for removals.
+    /// Returns whether a request only serves a recording, a failure report or a check for token removals.
     pub(crate) fn only_records(&self, request: &Request, extras: Option<&Extras>) -> bool {
         match request {
             Request::Announce(call) => call.question == CallQuery::Facts || !self.has_plan(),
@@ -160,29 +191,33 @@ impl Client {
         }
     }
 
-    /// Reports a call that has ended. Recording must not make calls fail, so errors don't matter.
+    /// Sends the record of a finished call to the daemon. Errors are ignored, because recording must never
+    /// make a call fail.
     pub fn record(&self, record: CallRecord) {
         let node = record.node;
         let request = Request::Record(Box::new(record));
-        let send = |route| {
-            self.send(&request, SendOptions { route, patience: Patience::Probe, ..SendOptions::default() })
-        };
-        // There is a connection to the node that has answered the call.
-        if node.is_none_or(|node| send(Route::Node(node)).is_err()) {
-            let _ = send(Route::Any);
+
+        // Prefer the node that handled the call, because a connection to that node is already open.
+        if let Some(node) = node
+            && self.send(&request, SendOptions::probe(Route::Node(node))).is_ok()
+        {
+            return;
         }
+        let _ = self.send(&request, SendOptions::probe(Route::Any));
     }
 
-    /// Reports whether recordings forecast CloudHSM's answers, which they do under the other profiles.
+    /// Returns whether recordings include a forecast of CloudHSM's result. They do for every profile except
+    /// `cloudhsm` itself.
     pub fn has_forecasts(&self) -> bool {
         self.cluster().is_some_and(|cluster| cluster.profile != Profile::CloudHsm)
     }
 
-    /// Asks a node what CloudHSM would answer to a request that has succeeded here.
+    /// Predicts CloudHSM's response to a request that has succeeded in this cluster.
     ///
     /// # Errors
     ///
-    /// Its refusal, or why that isn't known.
+    /// Returns the code with which CloudHSM would reject the request,
+    /// or the reason why there is no prediction.
     pub fn forecast(&self, request: &Request, options: SendOptions<'_>) -> Result<Response, Objection> {
         match self.rehearse(request, options) {
             Ok(Response::NoForecast(reason)) => Err(Objection::Unknown(reason)),
@@ -194,15 +229,28 @@ impl Client {
         }
     }
 
-    /// Has a node check a request by the rules of the profile `cloudhsm`, without carrying it out.
+    /// Has a node check a request against the rules of the `cloudhsm` profile, without executing the request.
     ///
     /// # Errors
     ///
-    /// The refusal, or `CKR_DEVICE_ERROR` if no node answers at once.
+    /// Returns the node's rejection, or `CKR_DEVICE_ERROR` if no node responds on the first attempt.
     pub fn rehearse(&self, request: &Request, options: SendOptions<'_>) -> Result<Response> {
         let library = options.extras.map(|extras| extras.library).unwrap_or_default();
         let extras = Extras { is_rehearsal: true, library, ..Extras::default() };
         let options = SendOptions { extras: Some(&extras), patience: Patience::TryOnce, ..options };
         Ok(self.send(request, options)?.response)
     }
+}
+
+/// Saves the thread's last failure for a call that fails at its notification, before it sends any request.
+fn save_injected_failure(call: &AnnouncedCall, code: ReturnCode, node: Option<NodeId>, fault: Option<u64>) {
+    let failure = Failure {
+        mechanism: call.mechanism,
+        key: call.key,
+        node,
+        is_counted: true,
+        fault,
+        ..Failure::new(static_function_name(&call.function), code)
+    };
+    failure.save();
 }

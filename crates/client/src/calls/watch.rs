@@ -1,8 +1,8 @@
-//! Notices when a daemon wants to know about the calls of the application: for its fault plan, or to record
-//! them.
+//! Detects whether a daemon is *watching* the application's calls, which it does while it has a fault plan or
+//! is recording.
 //!
-//! The module asks [`is_watched`] before each call, so that costs a few instructions and needs no lock. Only
-//! if it returns true, the module looks at the client of the call's cluster.
+//! The module calls [`is_watched`] before every PKCS#11 call, so that check takes only a few instructions and
+//! no lock. Only if it returns true does the module consult the client of the call's cluster.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -14,123 +14,136 @@ use strongroom_wire::{
 };
 
 use crate::client::Client;
-use crate::config::{ClusterConfig, Endpoint};
+use crate::config::ClusterConfig;
 
-/// The page of the first daemon that this process uses. Each call reads its flags.
-static FIRST: OnceLock<Arc<SharedWordsReader>> = OnceLock::new();
-/// The number of other reasons to look at each call: another daemon, a daemon that is reached over TCP and
-/// said so, or a trace file.
-static OTHERS: AtomicU32 = AtomicU32::new(0);
+/// The watch page of the first daemon that this process uses. Every call reads its flags.
+static FIRST_PAGE: OnceLock<Arc<SharedWordsReader>> = OnceLock::new();
+/// The number of reasons to inspect every call that [`FIRST_PAGE`] doesn't show: a second local daemon, a
+/// remote daemon that reports that it's watching, or a trace file.
+static OTHER_WATCHERS: AtomicU32 = AtomicU32::new(0);
 
-/// The flags for which the module looks at a call.
+/// The flags of a watch page that make the module inspect calls.
 const WATCHED: u32 = HAS_PLAN | IS_RECORDED;
 
-/// Reports whether a daemon or the user may want to know about calls.
+/// Returns whether any daemon or trace file may need to be informed about calls.
 #[inline]
 pub fn is_watched() -> bool {
-    FIRST.get().is_some_and(|page| page.load(FLAGS_WORD) & WATCHED != 0)
-        || OTHERS.load(Ordering::Relaxed) != 0
+    FIRST_PAGE.get().is_some_and(|page| page.load(FLAGS_WORD) & WATCHED != 0)
+        || OTHER_WATCHERS.load(Ordering::Relaxed) != 0
 }
 
 /// Makes [`is_watched`] return true from now on.
 pub fn watch_always() {
-    OTHERS.fetch_add(1, Ordering::Relaxed);
+    OTHER_WATCHERS.fetch_add(1, Ordering::Relaxed);
 }
 
-/// What the daemon of one cluster wants to know.
+/// The watch status of one cluster's daemon.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
+    /// The daemon's watch page, if the daemon is on this machine and the page has been found.
     page: OnceLock<Arc<SharedWordsReader>>,
-    /// The flags that an answer has set, since the client can't see the page.
-    told: AtomicU32,
-    /// The number of the plan that the client knows.
-    pub(crate) plan: AtomicU32,
+    /// The flags that the client has inferred from replies, for a daemon whose page it can't read.
+    remote_flags: AtomicU32,
+    /// The number of the last fault plan that the client has synchronized with.
+    pub(crate) known_plan: AtomicU32,
 }
 
 impl Watch {
-    /// Looks for the daemon's page beside its sockets.
+    /// Looks for the watch page next to the cluster's sockets, unless the page has already been found.
     pub(crate) fn find_page(&self, config: &ClusterConfig) {
-        let socket = config.nodes.iter().find_map(|endpoint| match endpoint {
-            Endpoint::Unix(path) => Some(path),
-            Endpoint::Tcp { .. } => None,
-        });
-        if self.page.get().is_none()
-            && config.token.as_ref().is_none_or(|token| token.is_verified())
-            && let Some(directory) = socket.and_then(|socket| socket.parent())
-            && let Some(page) = open(&directory.join(WATCH_FILE))
+        if self.has_page() {
+            return;
+        }
+
+        // In SoftHSM mode, any OS user could own the directory until a handshake has verified the daemon.
+        if config.token.as_ref().is_some_and(|token| !token.is_verified()) {
+            return;
+        }
+
+        if let Some(directory) = config.first_socket().and_then(Path::parent)
+            && let Some(page) = open_page(&directory.join(WATCH_FILE))
         {
             let _ = self.page.set(page);
         }
     }
 
-    /// Returns the watch of a forked child.
+    /// Returns the watch status for a forked child, which hasn't synchronized with any plan yet.
     pub(crate) fn in_child(&self) -> Self {
-        let told = AtomicU32::new(self.told.load(Ordering::Relaxed));
-        Self { page: self.page.clone(), told, plan: AtomicU32::new(0) }
+        let remote_flags = AtomicU32::new(self.remote_flags.load(Ordering::Relaxed));
+        Self { page: self.page.clone(), remote_flags, known_plan: AtomicU32::new(0) }
     }
 
+    /// Returns the daemon's flags word, combined from the watch page and from replies.
     pub(crate) fn flags(&self) -> u32 {
-        let shown = self.page.get().map_or(0, |page| page.load(FLAGS_WORD));
-        shown | self.told.load(Ordering::Relaxed)
+        let page_flags = self.page.get().map_or(0, |page| page.load(FLAGS_WORD));
+        page_flags | self.remote_flags.load(Ordering::Relaxed)
     }
 
-    /// Returns whether the daemon has plans that can't affect a function, and doesn't record calls.
+    /// Returns whether the daemon has fault plans, none of them affects `function`,
+    /// and calls aren't recorded.
     pub(crate) fn ignores(&self, function: &str) -> bool {
+        let relevant_flags = self.flags() & (WATCHED | LISTS_FUNCTIONS);
+        if relevant_flags != HAS_PLAN | LISTS_FUNCTIONS {
+            return false;
+        }
+
         let (index, mask) = function_bit(function);
-        self.flags() & (WATCHED | LISTS_FUNCTIONS) == HAS_PLAN | LISTS_FUNCTIONS
-            && self.page.get().is_some_and(|page| page.load(index) & mask == 0)
+        self.page.get().is_some_and(|page| page.load(index) & mask == 0)
     }
 
     pub(crate) fn has_page(&self) -> bool {
         self.page.get().is_some()
     }
 
-    /// Returns the daemon's count of removals of tokens, if the client can see the page.
+    /// Returns the daemon's counter of token removals, if the client can read the watch page.
     #[inline]
     pub(crate) fn removals(&self) -> Option<u32> {
         self.page.get().map(|page| page.load(REMOVALS_WORD))
     }
 
-    /// Records what an answer says.
-    pub(crate) fn tell(&self, is_watched: bool) {
-        let flags = if is_watched { HAS_PLAN | IS_RECORDED } else { 0 };
-        let before = self.told.swap(flags, Ordering::Relaxed);
-        match (before, flags) {
-            (0, 0) => {}
-            (0, _) => watch_always(),
-            (_, 0) => _ = OTHERS.fetch_sub(1, Ordering::Relaxed),
-            _ => {}
+    /// Records whether the daemon is watching, according to a reply.
+    pub(crate) fn set_remote_status(&self, is_watched: bool) {
+        let flags = if is_watched { WATCHED } else { 0 };
+        let was_watched = self.remote_flags.swap(flags, Ordering::Relaxed) != 0;
+
+        if is_watched && !was_watched {
+            OTHER_WATCHERS.fetch_add(1, Ordering::Relaxed);
+        } else if was_watched && !is_watched {
+            OTHER_WATCHERS.fetch_sub(1, Ordering::Relaxed);
         }
     }
 }
 
-/// Maps the page of a daemon. The first stays mapped as long as the process lives, because calls read it
+/// Maps a daemon's watch page. The first page stays mapped for the life of the process, because calls read it
 /// without a lock.
-fn open(path: &Path) -> Option<Arc<SharedWordsReader>> {
+fn open_page(path: &Path) -> Option<Arc<SharedWordsReader>> {
     let page = Arc::new(SharedWordsReader::open(path).ok()?);
-    let first = FIRST.get_or_init(|| Arc::clone(&page));
-    if first.file() != page.file() {
-        watch_always();
-        return Some(page);
+    let first = FIRST_PAGE.get_or_init(|| Arc::clone(&page));
+    if first.file() == page.file() {
+        return Some(Arc::clone(first));
     }
-    Some(Arc::clone(first))
+
+    // `is_watched` reads only the first page, so a second daemon forces every call onto the slow path.
+    watch_always();
+    Some(page)
 }
 
 impl Client {
-    /// Looks for the daemon's page if the client hasn't reached the cluster yet. The daemon may have started
-    /// after the client.
+    /// Looks for the watch page again if the client hasn't connected yet, because the daemon may have started
+    /// after the client was created.
     pub fn look_for_daemon(&self) {
-        if !self.established.load(Ordering::Relaxed) {
+        if !self.has_connected.load(Ordering::Relaxed) {
             self.watch.find_page(&self.config);
         }
     }
 
-    /// Reports whether the daemon has a fault plan, so that the module must announce calls.
+    /// Returns whether the daemon has a fault plan, in which case the library must notify it before calls.
     pub fn has_plan(&self) -> bool {
         self.watch.flags() & HAS_PLAN != 0
     }
 
-    /// Reports whether the module must announce and report calls.
+    /// Returns whether the daemon is recording, in which case the library must notify it before each call and
+    /// send a record afterward.
     pub fn wants_records(&self) -> bool {
         self.watch.flags() & IS_RECORDED != 0
     }

@@ -1,4 +1,4 @@
-//! Logs in and out, and renews the login.
+//! The methods of [`Client`] that log in, log out and renew the login.
 
 use std::sync::atomic::Ordering;
 
@@ -6,74 +6,67 @@ use strongroom_model::{Blob, Result, ReturnCode, Role, UserName};
 use strongroom_wire::{EarlierLogin, Extras, Login, Request, SignedChallenge, Ticket};
 
 use super::NEVER;
+use super::login::{ActiveLogin, renewal_time_ms};
 use crate::client::Client;
-use crate::client::login;
 use crate::client::state::State;
-use crate::connection::{Generation, NOBODY};
+use crate::connection::{LoginGeneration, NO_LOGIN};
 use crate::nodes::selection::Route;
 use crate::output::log::Level;
-use crate::send::{Patience, SendOptions};
+use crate::send::SendOptions;
 
-/// The officer's name in a login without a name.
-const OFFICER: &str = "admin";
-/// The pause after a renewal that failed, in milliseconds.
-const RENEWAL_PAUSE_MS: u64 = 1000;
-/// For requests that aren't worth waiting for.
-const PROBE: SendOptions<'static> = SendOptions {
-    route: Route::Any,
-    session: 0,
-    extras: None,
-    patience: Patience::Probe,
-    long_data: &[],
-    destination: None,
-};
+/// The name of the officer that a login without a user name refers to.
+const DEFAULT_OFFICER: &str = "admin";
+/// The delay before a failed renewal is retried, in milliseconds.
+const RENEWAL_RETRY_DELAY_MS: u64 = 1000;
 
 impl Client {
-    /// Logs in. The client keeps the ticket and shows it to each node that it uses.
+    /// Logs in with a password. The client keeps the resulting ticket,
+    /// and presents it to each node that it uses.
     ///
     /// # Errors
     ///
-    /// The node's, such as `CKR_PIN_INCORRECT`, and those of [`Self::send`].
+    /// Returns the node's error, such as `CKR_PIN_INCORRECT`, or a delivery error of [`Self::send`].
     pub fn login(&self, session: u64, login: Login) -> Result<()> {
-        let (role, user) = (login.role, login.user.clone());
-        self.log_in(session, role, user, &Request::Login(login))
+        self.send_login(session, login.role, login.user.clone(), &Request::Login(login))
     }
 
-    /// Logs in a user with a second factor, with the signed challenges of nodes.
+    /// Logs in with a password and a second factor. `signed` has the nodes' challenges, signed by the user.
     ///
     /// # Errors
     ///
-    /// As [`Self::login`].
+    /// Fails in the same cases as [`Self::login`].
     pub fn login_with_key(&self, session: u64, login: Login, signed: Vec<SignedChallenge>) -> Result<()> {
-        let (role, user) = (login.role, login.user.clone());
-        self.log_in(session, role, user, &Request::LoginWithKey { login, signed })
+        self.send_login(session, login.role, login.user.clone(), &Request::LoginWithKey { login, signed })
     }
 
-    fn log_in(&self, session: u64, role: Role, user: Option<UserName>, request: &Request) -> Result<()> {
+    fn send_login(&self, session: u64, role: Role, user: Option<UserName>, request: &Request) -> Result<()> {
         let extras = Extras { earlier_login: self.state.read().earlier_login, ..Extras::default() };
         let options = SendOptions { session, extras: Some(&extras), ..SendOptions::default() };
         let ticket = self.send(request, options)?.response.into_ticket()?;
-        self.state.write(|state| self.adopt(state, role, user, ticket));
+
+        self.state.write(|state| self.store_ticket(state, role, user, ticket));
         Ok(())
     }
 
-    /// Changes the password of the user in `login`, which has the current password (`C_SetPIN`). The cluster
-    /// then rejects the user's tickets. If that user is logged in, the client logs in again with the new
-    /// password.
+    /// Changes the password of the user in `login`, which contains the current password (`C_SetPIN`).
+    ///
+    /// The change invalidates all of the user's tickets. If this client is logged in as that user, it logs in
+    /// again with the new password.
     ///
     /// # Errors
     ///
-    /// The node's, such as `CKR_PIN_INCORRECT` or `CKR_PIN_LEN_RANGE`, and those of [`Self::send`].
+    /// Returns the node's error, such as `CKR_PIN_INCORRECT` or `CKR_PIN_LEN_RANGE`, or a delivery error of
+    /// [`Self::send`].
     pub fn set_pin(&self, session: u64, login: Login, new: Blob) -> Result<()> {
-        let (role, user) = (login.role, login.user.clone());
-        let is_own = self.is_logged_in_as(role, user.as_ref());
-        let again = Login { role, user, password: new.clone() };
+        let is_current_user = self.is_logged_in_as(login.role, login.user.as_ref());
+        let new_login = Login { role: login.role, user: login.user.clone(), password: new.clone() };
         self.send(&Request::SetPin { login, new }, SendOptions { session, ..SendOptions::default() })?;
-        if is_own {
+
+        if is_current_user {
             self.forget();
-            // The password has changed even if this login fails.
-            if let Err(error) = self.login(session, again) {
-                self.log.say(
+            // The password has already changed, so a failed login must not make this call fail.
+            if let Err(error) = self.login(session, new_login) {
+                self.log.write(
                     Level::Warn,
                     format_args!("the password was changed, but the login with it failed: {error}"),
                 );
@@ -82,107 +75,135 @@ impl Client {
         Ok(())
     }
 
+    /// Returns whether the current login is that of `user`, where `None` means the role's default user.
     fn is_logged_in_as(&self, role: Role, user: Option<&UserName>) -> bool {
         let state = self.state.read();
-        let default = match role {
+        let Some(login) = &state.login else { return false };
+
+        let default_user = match role {
             Role::CryptoUser => state.cluster.as_ref().and_then(|cluster| cluster.default_user.clone()),
-            Role::Admin => OFFICER.parse().ok(),
+            Role::Admin => DEFAULT_OFFICER.parse().ok(),
             Role::UnactivatedAdmin | Role::Appliance => None,
         };
-        let named = |user: Option<&UserName>| user.cloned().or_else(|| default.clone());
-        let same = |login: &login::Login| login.role == role && named(login.user.as_ref()) == named(user);
-        state.login.as_ref().is_some_and(same)
+        let default_user = default_user.as_ref();
+        login.role == role && login.user.as_ref().or(default_user) == user.or(default_user)
     }
 
-    /// Logs out: a node revokes the tickets of this process, and the client forgets its own. It does the
-    /// latter even if no node can be reached. A ticket inherited from the parent process is only forgotten,
-    /// since the parent still uses it.
+    /// Logs out. A node revokes the tickets of this process, and the client discards its ticket even if no
+    /// node is reachable.
+    ///
+    /// A ticket inherited from the parent process is discarded but not revoked,
+    /// because the parent still uses it.
     ///
     /// # Errors
     ///
-    /// `CKR_USER_NOT_LOGGED_IN`.
+    /// Returns `CKR_USER_NOT_LOGGED_IN` if there is no login.
     pub fn logout(&self) -> Result<()> {
-        let generation = self.generation.load(Ordering::Acquire);
-        let inherited = match &self.state.read().login {
-            Some(login) => login.inherited,
+        let generation = self.login_generation.load(Ordering::Acquire);
+        let is_inherited = match &self.state.read().login {
+            Some(login) => login.is_inherited,
             None => return Err(ReturnCode::USER_NOT_LOGGED_IN.into()),
         };
-        match (!inherited).then(|| self.send(&Request::Logout, PROBE)) {
-            Some(Ok(_)) => self.state.write(|state| {
-                if state.login.as_ref().is_some_and(|login| login.generation == generation) {
-                    state.earlier_login = EarlierLogin::Ended;
-                }
-            }),
-            Some(Err(error)) => {
-                self.log.say(Level::Warn, format_args!("no node could be told about the logout: {error}"));
-            }
-            None => {}
+
+        if !is_inherited {
+            self.revoke_tickets(generation);
         }
-        self.forget_login(generation);
+        self.discard_login_if_current(generation);
         Ok(())
     }
 
-    /// Returns the name that the login has given; `None` for the default user, and without a login.
+    fn revoke_tickets(&self, generation: LoginGeneration) {
+        match self.send(&Request::Logout, SendOptions::probe(Route::Any)) {
+            Ok(_) => self.state.write(|state| {
+                if state.has_login(generation) {
+                    state.earlier_login = EarlierLogin::Ended;
+                }
+            }),
+            Err(error) => {
+                self.log.write(Level::Warn, format_args!("no node could be told about the logout: {error}"));
+            }
+        }
+    }
+
+    /// Returns the user name of the current login. It's `None` for a role's default user,
+    /// and without a login.
     pub(crate) fn login_name(&self) -> Option<UserName> {
         self.state.read().login.as_ref()?.user.clone()
     }
 
-    /// Returns the role of the user who is logged in.
+    /// Returns the role of the user who is logged in, or `None` without a login.
     pub fn identity(&self) -> Option<Role> {
-        if self.generation.load(Ordering::Acquire) == NOBODY {
+        if self.login_generation.load(Ordering::Acquire) == NO_LOGIN {
             return None;
         }
         self.state.read().login.as_ref().map(|login| login.role)
     }
 
-    /// Forgets the login without telling a node. The next request on each connection ends the login there.
+    /// Discards the login without notifying a node. Each connection is logged out by its next request.
     pub fn forget(&self) {
-        self.forget_login(self.generation.load(Ordering::Acquire));
+        self.discard_login_if_current(self.login_generation.load(Ordering::Acquire));
     }
 
-    /// Forgets the login unless there has been another since.
-    pub(crate) fn forget_login(&self, generation: Generation) {
+    /// Discards the login with this generation, unless another thread has replaced it in the meantime.
+    pub(crate) fn discard_login_if_current(&self, generation: LoginGeneration) {
         self.state.write(|state| {
-            if state.login.as_ref().is_some_and(|login| login.generation == generation) {
+            if state.has_login(generation) {
                 state.login = None;
-                self.generation.store(NOBODY, Ordering::Release);
-                self.renew_at.store(NEVER, Ordering::Release);
+                self.login_generation.store(NO_LOGIN, Ordering::Release);
+                self.renew_at_ms.store(NEVER, Ordering::Release);
             }
         });
     }
 
-    fn adopt(&self, state: &mut State, role: Role, user: Option<UserName>, ticket: Ticket) {
-        let generation = self.generations.fetch_add(1, Ordering::Relaxed) + 1;
-        self.renew_at.store(login::renewal(&ticket, self.now_ms()), Ordering::Release);
-        state.login = Some(login::Login { generation, role, user, ticket, inherited: false });
+    /// Makes a ticket the current login under a new generation, and schedules its renewal.
+    fn store_ticket(&self, state: &mut State, role: Role, user: Option<UserName>, ticket: Ticket) {
+        let generation = self.last_login_generation.fetch_add(1, Ordering::Relaxed) + 1;
+        self.renew_at_ms.store(renewal_time_ms(&ticket, self.now_ms()), Ordering::Release);
+
+        state.login = Some(ActiveLogin { generation, role, user, ticket, is_inherited: false });
         state.earlier_login = EarlierLogin::MayHold;
-        self.generation.store(generation, Ordering::Release);
+        self.login_generation.store(generation, Ordering::Release);
     }
 
-    /// Exchanges the ticket for a new one if it's time. One thread does that, the others go on with the old
-    /// ticket. [`Self::send`] begins with it. Call it also before [`Self::identity`] if no request came
-    /// before: a forked child has its parent's login until then, and that login may have ended with the
-    /// parent.
+    /// Exchanges the ticket for a new one if its renewal time has come. One thread renews the ticket, while
+    /// the other threads continue with the old ticket.
+    ///
+    /// [`Self::send`] calls this method automatically. Also call it before [`Self::identity`] if no request
+    /// has been sent yet: until the renewal, a forked child reports its parent's login, which may have ended
+    /// with the parent.
     pub fn renew_if_due(&self) {
-        let due = self.renew_at.load(Ordering::Acquire);
-        if due == NEVER {
+        let renew_at = self.renew_at_ms.load(Ordering::Acquire);
+        if renew_at == NEVER {
             return;
         }
         let now = self.now_ms();
-        let later = now + RENEWAL_PAUSE_MS;
-        if now < due
-            || self.renew_at.compare_exchange(due, later, Ordering::AcqRel, Ordering::Acquire).is_err()
+        if now < renew_at {
+            return;
+        }
+
+        // Postponing the renewal time claims the renewal for this thread,
+        // and schedules a retry in case it fails.
+        let retry_at = now + RENEWAL_RETRY_DELAY_MS;
+        if self.renew_at_ms.compare_exchange(renew_at, retry_at, Ordering::AcqRel, Ordering::Acquire).is_err()
         {
             return;
         }
-        let generation = self.generation.load(Ordering::Acquire);
-        match self.send(&Request::Renew, PROBE).and_then(|answer| Ok(answer.response.into_ticket()?)) {
-            Ok(ticket) => self.state.write(|state| {
-                if let Some(login) = state.login.take_if(|login| login.generation == generation) {
-                    self.adopt(state, login.role, login.user, ticket);
-                }
-            }),
-            Err(error) => self.log.say(Level::Warn, format_args!("the login can't be renewed: {error}")),
+
+        if let Err(error) = self.renew_ticket() {
+            self.log.write(Level::Warn, format_args!("the login can't be renewed: {error}"));
         }
+    }
+
+    fn renew_ticket(&self) -> Result<()> {
+        let generation = self.login_generation.load(Ordering::Acquire);
+        let ticket = self.send(&Request::Renew, SendOptions::probe(Route::Any))?.response.into_ticket()?;
+
+        // Another thread may have logged out or in during the request. The new ticket is then obsolete.
+        self.state.write(|state| {
+            if let Some(login) = state.login.take_if(|login| login.generation == generation) {
+                self.store_ticket(state, login.role, login.user, ticket);
+            }
+        });
+        Ok(())
     }
 }

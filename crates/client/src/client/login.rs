@@ -5,31 +5,32 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use strongroom_model::{Role, UserName};
 use strongroom_wire::Ticket;
 
-use crate::connection::Generation;
+use crate::connection::LoginGeneration;
+
+/// The minimum time between two renewals of a ticket, in milliseconds.
+const MIN_RENEWAL_INTERVAL_MS: u64 = 500;
 
 /// A login that the client considers valid.
 #[derive(Clone, Debug)]
-pub(crate) struct Login {
-    /// Its number in this process. A renewed ticket gets a new one.
-    pub(crate) generation: Generation,
+pub(crate) struct ActiveLogin {
+    /// The login's sequence number in this process. Renewing the ticket starts a new generation.
+    pub(crate) generation: LoginGeneration,
     pub(crate) role: Role,
-    /// `None`: the default user of the role.
+    /// The user's name, or `None` for the role's default user.
     pub(crate) user: Option<UserName>,
     pub(crate) ticket: Ticket,
-    /// True if the ticket belongs to the parent process. A logout with it would end the parent's login, so
-    /// the client only exchanges or forgets such a ticket.
-    pub(crate) inherited: bool,
+    /// Whether the ticket belongs to the parent process. Logging out with such a ticket would end the
+    /// parent's login, so the client only exchanges or discards it.
+    pub(crate) is_inherited: bool,
 }
 
-/// Returns when to renew a ticket that came at `now_ms`: after half of its remaining lifetime.
-pub(crate) fn renewal(ticket: &Ticket, now_ms: u64) -> u64 {
-    let today = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    let left_ms = ticket.expires.saturating_sub(today).saturating_mul(1000);
-    now_ms.saturating_add((left_ms / 2).max(MIN_RENEWAL_MS))
+/// Returns when to renew a ticket that was received at `now_ms`, which is halfway through its remaining
+/// lifetime. Both times are on the clock of [`Client::now_ms`](super::Client::now_ms).
+pub(crate) fn renewal_time_ms(ticket: &Ticket, now_ms: u64) -> u64 {
+    let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    let remaining_ms = ticket.expires.saturating_sub(unix_time).saturating_mul(1000);
+    now_ms.saturating_add((remaining_ms / 2).max(MIN_RENEWAL_INTERVAL_MS))
 }
-
-/// The shortest time between two renewals.
-const MIN_RENEWAL_MS: u64 = 500;
 
 #[cfg(test)]
 mod tests {
@@ -40,7 +41,7 @@ mod tests {
     #[test]
     fn a_ticket_is_renewed_at_half_its_life() {
         let today = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
-        let at = |expires| renewal(&Ticket { expires, sealed: Blob::new() }, 7);
+        let at = |expires| renewal_time_ms(&Ticket { expires, sealed: Blob::new() }, 7);
         assert!((999_000..=1_001_000).contains(&at(today + 2000)), "{}", at(today + 2000));
         assert_eq!(at(today - 5), 507);
     }

@@ -1,25 +1,31 @@
-//! Sends quick requests of several callers in one write, when there are more callers than cores.
+//! Combines the quick requests of several callers into one write, when there are more callers than cores.
 //!
-//! The system calls and wake-ups of a request take about as long as a signature. Requests in a batch share
-//! them. The callers on one core have a queue. The first one becomes the leader: it takes the requests that
-//! wait in the queue, sends them together with its own, reads the answers, hands them out, and makes the
-//! first caller that still waits the next leader. So each leader works for one batch only.
+//! The system calls and wake-ups of a request take about as long as a signature, and the requests in a batch
+//! share that cost. The callers on each core form a queue, whose first caller becomes the *leader*. The
+//! leader sends the queued requests together with its own, reads the replies and hands them to the other
+//! callers (the *followers*). It then promotes the first caller that is still waiting, so each leader handles
+//! only one batch.
 //!
-//! The rest of the client uses [`RequestBatcher::send`] and the methods of [`Batch`], nothing else. Without
-//! this module every request would be sent with [`Batch::empty`].
+//! The rest of the client uses only [`RequestBatcher::send`] and the methods of [`Batch`]. An unbatched
+//! request is simply sent with [`Batch::empty`].
 //!
-//! - Batching begins at two calls a core ([`InFlight::should_batch`](crate::connection::wait::InFlight::should_batch)):
-//!   with fewer, a caller often finds a free core, and waiting for a leader costs more than its own system
-//!   calls.
-//! - Only quick requests are batched, in limited number, so that no caller waits long for the others.
-//! - Each core has its own queue, since waking a thread on the same core is several times cheaper than on
-//!   another.
-//! - A leader lets other threads on its core run before it takes the requests. Those that the last batch woke
-//!   are about to send their next request. If the last batch had one request only, the leader doesn't wait.
-//! - If another program uses the core meanwhile, and not only once, requests are sent without batches for a
-//!   while. The scheduler divides the core among the threads that want it, and callers that wait for one
-//!   leader get a single thread's share.
-//! - A forked child has new queues ([`NodePool::in_child`](crate::nodes::node_pool::NodePool::in_child)).
+//! The design follows from these trade-offs:
+//!
+//! - Batching starts at two concurrent calls per core
+//!   ([`InFlight::should_batch`](super::wait::InFlight::should_batch)). With fewer calls, a caller often
+//!   finds a free core, and waiting for a leader costs more than making its own system calls.
+//! - A batch has a limited number of requests, all of them quick, so that no caller waits
+//!   long for the others.
+//! - Each core has its own queue, because waking a thread on the same core is several times cheaper than
+//!   waking one on another core.
+//! - A leader yields its core before it collects the queued requests, because the followers of the previous
+//!   batch are about to send their next requests. If the previous batch had no followers,
+//!   the leader doesn't yield.
+//! - If another program repeatedly takes the core during such a yield, batching is suspended for a while. The
+//!   scheduler divides a core among runnable threads, so all followers of one leader together would get only
+//!   a single thread's share.
+//! - A forked child starts with new queues
+//!   ([`NodePool::in_child`](crate::nodes::node_pool::NodePool::in_child)).
 
 use std::collections::VecDeque;
 use std::io;
@@ -31,41 +37,42 @@ use strongroom_model::{NodeId, wipe};
 use strongroom_os::waker::{GroupWaker, WaiterSet};
 use strongroom_wire::{Reply, append, renumber};
 
-use crate::connection::wait::count_down;
-use crate::send::retry::SendError;
+use super::SendError;
+use super::wait::count_down;
 use crate::sync::lock;
 
-/// The number of queues. Cores whose numbers are that far apart share one.
-const QUEUES: usize = 64;
-/// The most requests in a batch.
+/// The number of queues. On a machine with more cores, several cores share a queue.
+const QUEUE_COUNT: usize = 64;
+/// The maximum number of requests in a batch, including the leader's.
 const MAX_REQUESTS: usize = 16;
-/// The most bytes of other callers' requests in a batch. A single longer request is allowed.
+/// The maximum total size of the followers' requests in a batch. A single longer request is still allowed.
 const MAX_BYTES: usize = 32 * 1024;
-/// How often a leader yields its core before it takes the requests. The threads that were woken with it may
-/// be anywhere in the core's run queue, so one yield lets only some of them queue their requests.
-const YIELDS: usize = 2;
-/// If a yield takes longer than this, another program used the core.
-const CORE_TAKEN: Duration = if cfg!(test) { Duration::MAX } else { Duration::from_micros(500) };
-/// Batching stops if it happens a second time within this many batches. Once may be a pause of a virtual
-/// machine.
-const WATCHED_BATCHES: u32 = 256;
-/// How many requests are then sent without a batch.
+/// How often a leader yields its core before it collects requests. The threads that were woken together with
+/// the leader may be anywhere in the core's run queue, so a single yield lets only some of
+/// them queue a request.
+const YIELD_COUNT: usize = 2;
+/// If the leader's yields take longer than this, another program must have used the core.
+const MAX_YIELD_TIME: Duration = if cfg!(test) { Duration::MAX } else { Duration::from_micros(500) };
+/// Batching is suspended if two slow yields occur within this many batches. A single slow yield may only mean
+/// that a virtual machine was paused.
+const SLOW_YIELD_WINDOW: u32 = 256;
+/// The number of requests for which batching is suspended after repeated slow yields.
 const UNBATCHED_REQUESTS: u32 = 4096;
 
-/// The queues for one node.
+/// The batching queues for one node.
 #[derive(Debug)]
 pub(crate) struct RequestBatcher {
-    /// On the heap, since applications have threads with small stacks.
+    /// Boxed, because applications may call from threads with small stacks.
     queues: Box<[CoreQueue]>,
-    /// [`CORE_TAKEN`].
-    core_taken: Duration,
-    /// How many more requests are sent without a batch.
-    unbatched: AtomicU32,
-    /// In how many more batches a taken core counts as the second time.
-    watched: AtomicU32,
+    /// Always [`MAX_YIELD_TIME`], except in tests.
+    max_yield_time: Duration,
+    /// The number of further requests for which batching is suspended.
+    unbatched_remaining: AtomicU32,
+    /// The number of further batches in which a slow yield would count as the second one.
+    window_remaining: AtomicU32,
 }
 
-/// The queue of one core, on cache lines of its own.
+/// The queue of one core. The alignment keeps the queues of different cores on separate cache lines.
 #[derive(Debug)]
 #[repr(align(128))]
 struct CoreQueue {
@@ -76,32 +83,33 @@ struct CoreQueue {
 #[derive(Debug)]
 struct Queue {
     has_leader: bool,
-    /// True if the last batch had several requests.
+    /// Whether other callers were waiting during the previous batch.
     had_followers: bool,
     waiting: VecDeque<Arc<BatchedRequest>>,
 }
 
-/// A request that waits for a leader to send it.
+/// An encoded request that waits for a leader to send it.
 struct BatchedRequest {
     frame: Vec<u8>,
-    /// The only node that may get it.
-    only: Option<NodeId>,
-    turn: Mutex<Option<Turn>>,
+    /// The only node that may receive the request, if its route allows just one.
+    pinned_node: Option<NodeId>,
+    /// The leader sets this before it wakes the request's caller.
+    next_step: Mutex<Option<NextStep>>,
     waiters: WaiterSet,
 }
 
-/// The next step of a caller that waited in the queue.
+/// What a queued caller does after it has been woken.
 #[derive(Debug)]
-enum Turn {
+enum NextStep {
     Lead,
     Finish(Outcome),
 }
 
-/// The outcome of a request that another caller sent.
+/// The outcome of a follower's request.
 #[derive(Debug)]
 enum Outcome {
-    Answered(Reply),
-    /// Its caller must send it by itself.
+    Replied(Reply),
+    /// The follower must send the request itself, without a batch.
     SendAlone,
     Failed(SendError),
 }
@@ -113,14 +121,15 @@ enum Joined<'a> {
     Done(Outcome),
 }
 
-/// Requests of other callers that are sent along with the leader's. When it's dropped, also by a panic, the
-/// callers get their outcomes, and the first caller that still waits becomes the leader. A request without an
-/// outcome is sent by its caller.
+/// The followers' requests that a leader sends along with its own.
+///
+/// Dropping the batch, even during a panic, delivers the outcomes to the followers and promotes the next
+/// leader. A follower whose request has no outcome yet sends the request alone.
 #[derive(Debug)]
 pub(crate) struct Batch<'a> {
-    /// `None`: the leader's request is sent alone.
+    /// The queue that the batch's owner leads, or `None` for an unbatched request.
     core_queue: Option<&'a CoreQueue>,
-    /// Requests without an outcome.
+    /// The requests that have no outcome yet.
     requests: VecDeque<Arc<BatchedRequest>>,
     outcomes: Vec<(Arc<BatchedRequest>, Outcome)>,
 }
@@ -128,30 +137,33 @@ pub(crate) struct Batch<'a> {
 impl Default for RequestBatcher {
     fn default() -> Self {
         Self {
-            queues: std::iter::repeat_with(CoreQueue::new).take(QUEUES).collect(),
-            unbatched: AtomicU32::new(0),
-            watched: AtomicU32::new(0),
-            core_taken: CORE_TAKEN,
+            queues: std::iter::repeat_with(CoreQueue::new).take(QUEUE_COUNT).collect(),
+            unbatched_remaining: AtomicU32::new(0),
+            window_remaining: AtomicU32::new(0),
+            max_yield_time: MAX_YIELD_TIME,
         }
     }
 }
 
 impl RequestBatcher {
-    /// Sends a request in a batch. The leader's caller runs `send`, which sends the leader's own request and
-    /// the batch. Other callers pass the `frame` of theirs on and wait. `only` is the only node that may get
-    /// the request.
+    /// Sends a request as part of a batch.
+    ///
+    /// If this caller becomes the leader, it runs `send`, which must send the caller's own request and the
+    /// batch. A follower instead queues the frame from `encode` and waits for the outcome. A follower also
+    /// runs `send`, with an empty batch, if the leader hands its request back.
     pub(crate) fn send(
         &self,
-        only: Option<NodeId>,
-        frame: impl FnOnce() -> io::Result<Vec<u8>>,
+        pinned_node: Option<NodeId>,
+        encode: impl FnOnce() -> io::Result<Vec<u8>>,
         send: impl FnOnce(&mut Batch<'_>) -> Result<Option<Reply>, SendError>,
     ) -> Result<Option<Reply>, SendError> {
-        let mut batch = match self.join(strongroom_os::thread::core(), only, frame) {
+        let mut batch = match self.join(strongroom_os::thread::core(), pinned_node, encode) {
             Joined::Leader(batch) => batch,
             Joined::Done(Outcome::SendAlone) => Batch::empty(),
-            Joined::Done(Outcome::Answered(reply)) => return Ok(Some(reply)),
+            Joined::Done(Outcome::Replied(reply)) => return Ok(Some(reply)),
             Joined::Done(Outcome::Failed(error)) => return Err(error),
         };
+
         let result = send(&mut batch);
         if let Err(error) = &result {
             batch.fail(error);
@@ -159,43 +171,56 @@ impl RequestBatcher {
         result
     }
 
-    /// Joins the queue of a core. Returns when the caller leads, or when its request has an outcome.
+    /// Joins the queue of a core, and blocks until this caller is the leader or its request has an outcome.
     fn join(
         &self,
         core: usize,
-        only: Option<NodeId>,
-        frame: impl FnOnce() -> io::Result<Vec<u8>>,
+        pinned_node: Option<NodeId>,
+        encode: impl FnOnce() -> io::Result<Vec<u8>>,
     ) -> Joined<'_> {
-        if count_down(&self.unbatched) {
+        let is_suspended = count_down(&self.unbatched_remaining);
+        if is_suspended {
             return Joined::Done(Outcome::SendAlone);
         }
-        let core_queue = &self.queues[core % QUEUES];
+
+        // If the queue already has a leader, wait as a follower. The wait may end with a promotion to leader.
+        let core_queue = &self.queues[core % QUEUE_COUNT];
         if !lock(&core_queue.queue).try_lead() {
-            let Ok(frame) = frame() else { return Joined::Done(Outcome::SendAlone) };
-            let request = Arc::new(BatchedRequest::new(frame, only, core_queue.waker.new_waiter()));
-            if core_queue.enter(&request)
-                && let Turn::Finish(outcome) = request.wait(&core_queue.waker)
+            let Ok(frame) = encode() else { return Joined::Done(Outcome::SendAlone) };
+            let request = Arc::new(BatchedRequest::new(frame, pinned_node, core_queue.waker.new_waiter()));
+            if core_queue.enqueue(&request)
+                && let NextStep::Finish(outcome) = request.wait(&core_queue.waker)
             {
                 return Joined::Done(outcome);
             }
         }
+
+        // This caller is the leader.
         let mut batch = Batch::new(Some(core_queue));
         let had_followers = std::mem::take(&mut lock(&core_queue.queue).had_followers);
         if had_followers {
-            self.let_others_join();
+            self.yield_to_followers();
         }
         batch.take_waiting();
         Joined::Leader(batch)
     }
 
-    /// Yields the core to threads that are about to join, and notices if another program took it.
-    fn let_others_join(&self) {
-        let begun = Instant::now();
-        (0..YIELDS).for_each(|_| std::thread::yield_now());
-        if begun.elapsed() <= self.core_taken {
-            count_down(&self.watched);
-        } else if self.watched.swap(WATCHED_BATCHES, Ordering::Relaxed) > 0 {
-            self.unbatched.store(UNBATCHED_REQUESTS, Ordering::Relaxed);
+    /// Yields the core to threads that are about to queue a request. Suspends batching if other programs keep
+    /// taking the core instead.
+    fn yield_to_followers(&self) {
+        let started = Instant::now();
+        for _ in 0..YIELD_COUNT {
+            std::thread::yield_now();
+        }
+
+        if started.elapsed() <= self.max_yield_time {
+            count_down(&self.window_remaining);
+            return;
+        }
+
+        let is_second_slow_yield = self.window_remaining.swap(SLOW_YIELD_WINDOW, Ordering::Relaxed) > 0;
+        if is_second_slow_yield {
+            self.unbatched_remaining.store(UNBATCHED_REQUESTS, Ordering::Relaxed);
         }
     }
 }
@@ -205,26 +230,27 @@ impl<'a> Batch<'a> {
         Self { core_queue, requests: VecDeque::new(), outcomes: Vec::new() }
     }
 
-    /// Returns a batch without requests of other callers.
+    /// Returns a batch without followers, for sending a request alone.
     pub(crate) const fn empty() -> Self {
         Batch::new(None)
     }
 
-    /// Reports whether all requests have an outcome.
+    /// Returns whether no request in the batch is still waiting for an outcome.
     pub(crate) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }
 
-    /// Appends the frames for a node to `out`. The leader's request has `number`, the others the numbers
-    /// after it. Requests that another node must get are sent back to their callers. Returns the last number.
-    pub(crate) fn write(&mut self, node: NodeId, mut number: u32, out: &mut Vec<u8>) -> u32 {
-        let fits = |request: &Arc<BatchedRequest>| request.only.is_none_or(|only| only == node);
-        if !self.requests.iter().all(fits) {
-            let (fit, unfit): (VecDeque<_>, VecDeque<_>) =
-                std::mem::take(&mut self.requests).into_iter().partition(fits);
-            self.requests = fit;
-            self.outcomes.extend(unfit.into_iter().map(|request| (request, Outcome::SendAlone)));
+    /// Appends the followers' frames to `out`, numbered consecutively after the leader's `number`. Returns
+    /// the last number used. Requests that are pinned to a node other than `node` are handed
+    /// back to their callers.
+    pub(crate) fn append_frames(&mut self, node: NodeId, mut number: u32, out: &mut Vec<u8>) -> u32 {
+        if !self.requests.iter().all(|request| request.may_go_to(node)) {
+            let (kept, misrouted): (VecDeque<_>, VecDeque<_>) =
+                std::mem::take(&mut self.requests).into_iter().partition(|request| request.may_go_to(node));
+            self.requests = kept;
+            self.outcomes.extend(misrouted.into_iter().map(|request| (request, Outcome::SendAlone)));
         }
+
         for request in &self.requests {
             let start = out.len();
             append(out, &request.frame);
@@ -234,22 +260,23 @@ impl<'a> Batch<'a> {
         number
     }
 
-    /// Records the answer to the next request.
-    pub(crate) fn answer(&mut self, reply: Reply) {
-        self.finish_next(Outcome::Answered(reply));
+    /// Records the reply to the first request that has no outcome yet.
+    pub(crate) fn record_reply(&mut self, reply: Reply) {
+        self.finish_next(Outcome::Replied(reply));
     }
 
-    /// Records that the requests without an outcome failed together with the leader's.
+    /// Fails all requests that have no outcome yet, with an error derived from `error`.
     pub(crate) fn fail(&mut self, error: &SendError) {
         while !self.is_empty() {
             self.finish_next(Outcome::Failed(error.for_batched_request()));
         }
     }
 
-    /// Keeps the answers for which `keep` returns true. The other requests are sent again by their callers.
-    pub(crate) fn keep_answers(&mut self, mut keep: impl FnMut(&Reply) -> bool) {
+    /// Keeps only the replies for which `keep` returns true. The other requests are handed back to their
+    /// callers to be retried alone.
+    pub(crate) fn retain_replies(&mut self, mut keep: impl FnMut(&Reply) -> bool) {
         for (_, outcome) in &mut self.outcomes {
-            if matches!(outcome, Outcome::Answered(reply) if !keep(reply)) {
+            if matches!(outcome, Outcome::Replied(reply) if !keep(reply)) {
                 *outcome = Outcome::SendAlone;
             }
         }
@@ -260,19 +287,24 @@ impl<'a> Batch<'a> {
         self.outcomes.push((request, outcome));
     }
 
-    /// Takes waiting requests into the batch.
+    /// Moves requests from the queue into the batch, up to the limits on their number and total size.
     fn take_waiting(&mut self) {
         let Some(core_queue) = self.core_queue else { return };
         let mut queue = lock(&core_queue.queue);
-        let many = queue.waiting.len().min(MAX_REQUESTS - 1);
-        self.requests.reserve(many);
-        self.outcomes.reserve(many);
-        let mut bytes = 0;
-        while let Some(first) = queue.waiting.front() {
-            bytes += first.frame.len();
-            if self.requests.len() + 1 >= MAX_REQUESTS || (bytes > MAX_BYTES && !self.requests.is_empty()) {
+
+        let max_followers = queue.waiting.len().min(MAX_REQUESTS - 1);
+        self.requests.reserve(max_followers);
+        self.outcomes.reserve(max_followers);
+
+        let mut total_bytes = 0;
+        while let Some(next) = queue.waiting.front() {
+            total_bytes += next.frame.len();
+            let is_full = self.requests.len() + 1 >= MAX_REQUESTS;
+            let is_too_large = total_bytes > MAX_BYTES && !self.requests.is_empty();
+            if is_full || is_too_large {
                 break;
             }
+
             self.requests.extend(queue.waiting.pop_front());
             queue.had_followers = true;
         }
@@ -280,19 +312,20 @@ impl<'a> Batch<'a> {
 }
 
 impl Drop for Batch<'_> {
-    /// Wakes the next leader together with the callers that have their answers, so that their next requests
-    /// can join its batch.
+    /// Wakes the followers and the next leader at the same time, so that the followers' next requests can
+    /// join the next leader's batch.
     fn drop(&mut self) {
         while !self.is_empty() {
             self.finish_next(Outcome::SendAlone);
         }
         let Some(core_queue) = self.core_queue else { return };
+
         let mut waiters = WaiterSet::default();
         for (request, outcome) in self.outcomes.drain(..) {
-            waiters = waiters.and(request.set_turn(Turn::Finish(outcome)));
+            waiters = waiters.and(request.set_next_step(NextStep::Finish(outcome)));
         }
         if let Some(next) = core_queue.stop_leading() {
-            waiters = waiters.and(next.set_turn(Turn::Lead));
+            waiters = waiters.and(next.set_next_step(NextStep::Lead));
         }
         core_queue.waker.wake(waiters);
     }
@@ -306,8 +339,9 @@ impl CoreQueue {
         }
     }
 
-    /// Adds a request to the queue. Returns false if there is no leader any more; the caller then leads.
-    fn enter(&self, request: &Arc<BatchedRequest>) -> bool {
+    /// Adds a request to the queue. Returns false instead if the leader has finished in the meantime, in
+    /// which case the caller has become the leader.
+    fn enqueue(&self, request: &Arc<BatchedRequest>) -> bool {
         let mut queue = lock(&self.queue);
         if queue.try_lead() {
             return false;
@@ -316,7 +350,7 @@ impl CoreQueue {
         true
     }
 
-    /// Ends the leader's turn. Returns the first waiting request, whose caller is the next leader.
+    /// Ends the current leadership, and returns the waiting request whose caller becomes the next leader.
     fn stop_leading(&self) -> Option<Arc<BatchedRequest>> {
         let mut queue = lock(&self.queue);
         let next = queue.waiting.pop_front();
@@ -327,33 +361,38 @@ impl CoreQueue {
 }
 
 impl Queue {
-    /// Makes the caller the leader, unless there is one.
+    /// Makes the caller the leader and returns true, unless the queue already has a leader.
     const fn try_lead(&mut self) -> bool {
         !std::mem::replace(&mut self.has_leader, true)
     }
 }
 
 impl BatchedRequest {
-    const fn new(frame: Vec<u8>, only: Option<NodeId>, waiters: WaiterSet) -> Self {
-        Self { frame, only, turn: Mutex::new(None), waiters }
+    const fn new(frame: Vec<u8>, pinned_node: Option<NodeId>, waiters: WaiterSet) -> Self {
+        Self { frame, pinned_node, next_step: Mutex::new(None), waiters }
     }
 
-    /// Waits for the caller's turn.
-    fn wait(&self, waker: &GroupWaker) -> Turn {
+    fn may_go_to(&self, node: NodeId) -> bool {
+        self.pinned_node.is_none_or(|pinned| pinned == node)
+    }
+
+    /// Blocks until a leader has set the next step.
+    fn wait(&self, waker: &GroupWaker) -> NextStep {
         loop {
-            // A turn that is set after this line changes the count, so that `wait` returns at once.
+            // Read the waker's count before checking for a step, to avoid a lost wake-up. Any later wake-up
+            // changes the count, which makes `waker.wait` return immediately.
             let count = waker.count();
-            let turn = lock(&self.turn).take();
-            match turn {
-                Some(turn) => return turn,
+            let next_step = lock(&self.next_step).take();
+            match next_step {
+                Some(next_step) => return next_step,
                 None => waker.wait(count, self.waiters),
             }
         }
     }
 
-    /// Sets the turn. Returns the waiters to wake.
-    fn set_turn(&self, turn: Turn) -> WaiterSet {
-        *lock(&self.turn) = Some(turn);
+    /// Sets the next step, and returns the waiters that must be woken to see it.
+    fn set_next_step(&self, next_step: NextStep) -> WaiterSet {
+        *lock(&self.next_step) = Some(next_step);
         self.waiters
     }
 }
@@ -361,7 +400,7 @@ impl BatchedRequest {
 /// Omits the content of the request, which may be secret.
 impl std::fmt::Debug for BatchedRequest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("BatchedRequest").field("only", &self.only).finish_non_exhaustive()
+        f.debug_struct("BatchedRequest").field("pinned_node", &self.pinned_node).finish_non_exhaustive()
     }
 }
 

@@ -1,51 +1,56 @@
-//! Limits how many requests with very long data are in flight to nodes on this machine.
+//! Limits the number of concurrent requests with very long payloads to nodes on this machine.
 //!
-//! Such a request needs several buffers as long as its data, in the client and in the node. With more
-//! requests than cores, the threads take turns, and each finds that the others have pushed its buffers out of
-//! the caches. One request for each core uses the cores fully, and fewer connections keep large buffers.
+//! Such a bulk request needs several buffers of its payload's size, in the client and in the node. With more
+//! bulk requests than cores, the threads preempt each other and evict each other's buffers from the CPU
+//! caches. One request per core is enough to keep the cores busy, and leaves fewer
+//! connections with large buffers.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::sync::lock;
 
-/// The least length of such data, in bytes. The buffers for shorter data fit into the caches.
-pub(crate) const BULK: usize = 128 * 1024;
-/// The longest wait for other requests. They may be at a node that hangs, or a fault plan may delay them.
+/// The payload length in bytes from which a request counts as bulk. Shorter payloads fit into the CPU caches.
+pub(crate) const MIN_BULK_LEN: usize = 128 * 1024;
+/// The maximum wait for a permit. The limit is soft, because the other requests may be stuck at an
+/// unresponsive node or delayed by a fault plan.
 const MAX_QUEUE_WAIT: Duration = Duration::from_millis(20);
 
-/// The requests in flight.
+/// A semaphore with a soft limit, which counts the bulk requests in flight.
 #[derive(Debug)]
-pub(crate) struct BulkRequests {
+pub(crate) struct BulkLimiter {
     in_flight: Mutex<usize>,
-    fewer: Condvar,
-    /// [`MAX_QUEUE_WAIT`].
-    patience: Duration,
+    released: Condvar,
+    /// Always [`MAX_QUEUE_WAIT`], except in tests.
+    max_wait: Duration,
 }
 
-/// A request in flight, until it's dropped.
-pub(crate) struct BulkRequest<'a>(&'a BulkRequests);
+/// A guard that counts one bulk request as in flight until it's dropped.
+pub(crate) struct BulkPermit<'a>(&'a BulkLimiter);
 
-impl Default for BulkRequests {
+impl Default for BulkLimiter {
     fn default() -> Self {
-        Self { in_flight: Mutex::new(0), fewer: Condvar::new(), patience: MAX_QUEUE_WAIT }
+        Self { in_flight: Mutex::new(0), released: Condvar::new(), max_wait: MAX_QUEUE_WAIT }
     }
 }
 
-impl BulkRequests {
-    /// Waits until fewer requests than `cores` are in flight, but at most for [`MAX_QUEUE_WAIT`].
-    pub(crate) fn begin(&self, cores: usize) -> BulkRequest<'_> {
-        let in_flight = lock(&self.in_flight);
-        let waited = self.fewer.wait_timeout_while(in_flight, self.patience, |in_flight| *in_flight >= cores);
-        *waited.unwrap_or_else(PoisonError::into_inner).0 += 1;
-        BulkRequest(self)
+impl BulkLimiter {
+    /// Waits until fewer than `cores` bulk requests are in flight, or until [`MAX_QUEUE_WAIT`] has passed.
+    pub(crate) fn acquire(&self, cores: usize) -> BulkPermit<'_> {
+        let (mut in_flight, _) = self
+            .released
+            .wait_timeout_while(lock(&self.in_flight), self.max_wait, |in_flight| *in_flight >= cores)
+            .unwrap_or_else(PoisonError::into_inner);
+
+        *in_flight += 1;
+        BulkPermit(self)
     }
 }
 
-impl Drop for BulkRequest<'_> {
+impl Drop for BulkPermit<'_> {
     fn drop(&mut self) {
         *lock(&self.0.in_flight) -= 1;
-        self.0.fewer.notify_one();
+        self.0.released.notify_one();
     }
 }
 
@@ -58,12 +63,12 @@ mod tests {
 
     #[test]
     fn a_request_waits_until_a_core_is_free() {
-        let requests = BulkRequests { patience: Duration::from_secs(60), ..BulkRequests::default() };
-        let (first, _second) = (requests.begin(2), requests.begin(2));
+        let requests = BulkLimiter { max_wait: Duration::from_secs(60), ..BulkLimiter::default() };
+        let (first, _second) = (requests.acquire(2), requests.acquire(2));
         let (begun, has_begun) = mpsc::channel();
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                let _third = requests.begin(2);
+                let _third = requests.acquire(2);
                 begun.send(()).unwrap();
             });
             assert!(has_begun.recv_timeout(Duration::from_millis(30)).is_err());
@@ -74,10 +79,10 @@ mod tests {
 
     #[test]
     fn requests_that_hang_delay_another_only_shortly() {
-        let requests = BulkRequests::default();
-        let _hanging = requests.begin(1);
+        let requests = BulkLimiter::default();
+        let _hanging = requests.acquire(1);
         let start = Instant::now();
-        drop(requests.begin(1));
+        drop(requests.acquire(1));
         assert!((MAX_QUEUE_WAIT..Duration::from_secs(5)).contains(&start.elapsed()));
         assert_eq!(*requests.in_flight.lock().unwrap(), 1);
     }

@@ -1,4 +1,4 @@
-//! The transport of a connection: a socket, TLS over a socket, or memory that client and node share.
+//! The transport of a connection: a plain socket, TLS over a socket, or memory shared with the node.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -12,12 +12,12 @@ use strongroom_wire::{Destination, GOODBYE, SharedMemoryChannel, Stream, Transpo
 use crate::descriptor::Guarded;
 
 /// A connected socket, with TLS or shared memory if the connection uses it. Dropping it closes the socket
-/// without a message to the node.
+/// without sending anything.
 #[derive(Debug)]
 pub(crate) struct Channel {
     stream: Guarded<Stream>,
     tls: Option<Box<Session>>,
-    /// The descriptor that came with the first message.
+    /// The shared memory's descriptor, from the node's first message until the client maps the memory.
     received_fd: Option<File>,
     memory_channel: Option<Guarded<SharedMemoryChannel>>,
 }
@@ -28,29 +28,23 @@ impl Channel {
         Ok(Self { stream: Guarded::new(stream)?, tls: None, received_fd: None, memory_channel: None })
     }
 
-    /// Creates a channel with TLS, after checking the node's certificate.
+    /// Creates a channel with TLS. This runs the TLS handshake, which verifies the node's certificate.
     ///
     /// # Errors
     ///
-    /// `PermissionDenied` if the node isn't trusted or doesn't trust the client, with the reason; and those
-    /// of the socket.
-    pub(crate) fn secured(
+    /// Returns `PermissionDenied` with the reason if either side doesn't trust the other, and the errors of
+    /// the socket.
+    pub(crate) fn with_tls(
         stream: Stream,
         tls: &ClientTls,
         node: IpAddr,
-        within: Duration,
+        timeout: Duration,
     ) -> io::Result<Self> {
         let mut session = tls.session(node).map_err(io::Error::other)?;
         let stream = Guarded::new(stream)?;
-        stream.set_write_timeout(Some(within))?;
-        session.handshake(&stream, within).map_err(|error| match error {
-            HandshakeError::Io(error) => error,
-            HandshakeError::Refused(why) => io::Error::new(
-                io::ErrorKind::PermissionDenied,
-                format!("the node isn't trusted: it {why}; ca_file must name the CA that signed the cluster's certificate"),
-            ),
-            HandshakeError::RefusedByPeer(why) => io::Error::new(io::ErrorKind::PermissionDenied, format!("the node {why}")),
-        })?;
+
+        stream.set_write_timeout(Some(timeout))?;
+        session.handshake(&stream, timeout).map_err(explain_handshake_error)?;
         Ok(Self { stream, tls: Some(Box::new(session)), received_fd: None, memory_channel: None })
     }
 
@@ -58,16 +52,21 @@ impl Channel {
         &self.stream
     }
 
-    /// Reports whether the application has left the socket's descriptor alone. Shared memory seldom uses the
-    /// socket, and checks the descriptor itself when it does.
+    /// Returns whether the descriptor still refers to this channel's socket.
+    ///
+    /// With shared memory, this skips the system call and returns true. Shared memory seldom uses the socket,
+    /// and checks the descriptor each time that it does.
     pub(crate) fn is_ours(&self) -> bool {
         self.is_shared() || self.stream.is_ours()
     }
 
-    /// Closes the sending half of a Unix socket. The node then drops the requests that it hasn't begun on,
-    /// but keeps the client's session objects until the connection is closed. Over TCP it would delete those,
-    /// so there the socket stays as it is. A late answer doesn't stay in the shared memory.
-    pub(crate) fn give_up(&self) {
+    /// Cancels the pending requests after a timeout, without closing the connection.
+    ///
+    /// This shuts down the sending half of a Unix socket. The node then drops the requests that it hasn't
+    /// started, but keeps the client's session objects until the connection is closed. A TCP socket is left
+    /// as it is, because there a shutdown would make the node delete the session objects. A late reply in the
+    /// shared memory is wiped.
+    pub(crate) fn abandon(&self) {
         if let Some(memory_channel) = &self.memory_channel {
             memory_channel.abandon();
         }
@@ -76,43 +75,46 @@ impl Channel {
         }
     }
 
-    /// Does for a local connection over TCP what [`Self::give_up`] does for a Unix socket. Call it only between
-    /// two frames.
-    pub(crate) fn say_goodbye(&mut self) {
+    /// Cancels the pending requests on a loopback TCP connection, as [`Self::abandon`] does on a Unix socket.
+    /// Call this only between two frames.
+    pub(crate) fn send_goodbye(&mut self) {
         if self.stream.transport() == Transport::Loopback && self.stream.is_ours() {
             let _ = self.stream.write_all(&GOODBYE);
         }
     }
 
+    /// Returns whether the channel uses shared memory.
     pub(crate) const fn is_shared(&self) -> bool {
         self.memory_channel.is_some()
     }
 
-    /// Maps the memory that the node offered, and tells the node whether that worked. `limit` is the longest
-    /// time for which the node may leave a message unread.
-    pub(crate) fn share(&mut self, limit: Option<Duration>) -> io::Result<()> {
+    /// Tries to map the shared memory that the node has offered, and reports the outcome to the node. If
+    /// mapping fails, the channel keeps using the socket.
+    pub(crate) fn accept_shared_memory(&mut self, write_timeout: Option<Duration>) -> io::Result<()> {
         let memory_channel = self
             .received_fd
             .take()
-            .and_then(|memory| Guarded::new(SharedMemoryChannel::open(memory).ok()?).ok());
+            .and_then(|file| SharedMemoryChannel::open(file).and_then(Guarded::new).ok());
         self.stream.write_all(&[memory_channel.is_some().into()])?;
+
         self.memory_channel = memory_channel;
         if let Some(memory_channel) = &mut self.memory_channel {
-            memory_channel.set_write_timeout(limit);
+            memory_channel.set_write_timeout(write_timeout);
         }
         Ok(())
     }
 
-    /// Sets how this end and the node's are woken from now on. Without shared memory it does nothing.
+    /// Sets how the client and the node sleep while they wait for each other. Without shared memory, this
+    /// does nothing and doesn't call `wake_policy`.
     pub(crate) fn set_wake_policy(&mut self, wake_policy: impl FnOnce() -> WakePolicy) {
         if let Some(memory_channel) = &mut self.memory_channel {
             memory_channel.set_wake_policy(wake_policy());
         }
     }
 
-    /// Reports whether the node is known to have begun reading the last message. Only shared memory shows
-    /// that.
-    pub(crate) fn was_begun(&self) -> bool {
+    /// Returns whether the node is known to have started reading the last message. Only shared memory reveals
+    /// this, so the result is false for other transports.
+    pub(crate) fn has_node_started_reading(&self) -> bool {
         self.memory_channel.as_ref().is_some_and(|memory_channel| memory_channel.was_taken())
     }
 
@@ -120,19 +122,20 @@ impl Channel {
         self.tls.is_some()
     }
 
-    /// Reports whether the connection uses TCP, with TLS or as a local one in portable mode.
+    /// Returns whether the channel uses TCP, either with TLS or as a loopback connection in portable mode.
     pub(crate) fn is_tcp(&self) -> bool {
         self.stream.transport() != Transport::Unix
     }
 
-    /// Reports whether the socket was closed, by the node or by the application.
+    /// Returns whether the node or the application has closed the socket.
     pub(crate) fn is_closed(&self) -> bool {
         !self.stream.is_ours() || self.stream.is_over()
     }
 
-    /// Reports whether the node has closed a TCP connection. What the client writes then is lost. Writing to
-    /// a closed Unix socket fails, so there this returns false.
-    pub(crate) fn is_over(&self) -> bool {
+    /// Returns whether this is a TCP connection that the node has closed. A write to such a connection
+    /// appears to succeed, but the data is lost. Unix sockets need no such check,
+    /// because there the write fails.
+    pub(crate) fn is_tcp_closed(&self) -> bool {
         self.is_tcp() && self.stream.is_over()
     }
 
@@ -141,80 +144,86 @@ impl Channel {
         self.stream.simulate_replacement();
     }
 
-    /// Reads without waiting. Returns `None` if no bytes have come, and 0 at the end of the connection. With
-    /// TLS, the node has announced that end.
+    /// Reads without blocking. Returns `None` if no data is available, and `Some(0)` at the end of the
+    /// connection. With TLS, `Some(0)` means that the node has sent `close_notify`.
     pub(crate) fn try_read(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         if let Some(memory_channel) = &mut self.memory_channel {
-            return memory_channel.try_read(ours(&self.stream), buffer);
+            return memory_channel.try_read(|| self.stream.if_ours(), buffer);
         }
+
         match &mut self.tls {
             None => self.stream.try_read(buffer),
-            Some(tls) => tls.try_read(&self.stream, buffer).map_err(rejected_by_node),
+            Some(tls) => tls.try_read(&self.stream, buffer).map_err(explain_tls_alert),
         }
     }
 
-    /// Reads, and waits for at most `limit`.
-    pub(crate) fn read_within(&mut self, limit: Option<Duration>, buffer: &mut [u8]) -> io::Result<usize> {
-        if let Some(memory_channel) = &mut self.memory_channel {
-            loop {
-                if let Some(read) = memory_channel.try_read(ours(&self.stream), buffer)? {
-                    return Ok(read);
-                }
-                memory_channel.wait(ours(&self.stream), limit)?;
+    /// Reads, and blocks for at most `timeout` whenever no data is available.
+    pub(crate) fn read_with_timeout(
+        &mut self,
+        timeout: Option<Duration>,
+        buffer: &mut [u8],
+    ) -> io::Result<usize> {
+        if !self.is_shared() && !self.is_tls() {
+            self.stream.wait_readable(timeout)?;
+            return self.stream.read(buffer);
+        }
+
+        loop {
+            if let Some(read) = self.try_read(buffer)? {
+                return Ok(read);
+            }
+            match &mut self.memory_channel {
+                Some(memory_channel) => memory_channel.wait(|| self.stream.if_ours(), timeout)?,
+                None => self.stream.wait_readable(timeout)?,
             }
         }
-        if let Some(tls) = &mut self.tls {
-            loop {
-                if let Some(read) = tls.try_read(&self.stream, buffer).map_err(rejected_by_node)? {
-                    return Ok(read);
-                }
-                self.stream.wait_readable(limit)?;
-            }
-        }
-        self.stream.wait_readable(limit)?;
-        self.stream.read(buffer)
     }
 
-    /// Writes two buffers, one after the other, without copying them into one.
+    /// Writes two slices one after the other, without copying them into one buffer.
     pub(crate) fn write_both(&mut self, first: &[u8], second: &[u8]) -> io::Result<()> {
         if let Some(memory_channel) = &mut self.memory_channel {
-            return memory_channel.write_both(ours(&self.stream), first, second);
+            return memory_channel.write_both(|| self.stream.if_ours(), first, second);
         }
+
         match &mut self.tls {
             None => self.stream.write_both(first, second),
             Some(tls) => tls.write_both(&self.stream, first, second),
         }
     }
 
-    /// Reports whether so many bytes fit into the data area of the shared memory.
-    pub(crate) fn has_data_room(&self, len: usize) -> bool {
+    /// Returns whether the channel has shared memory whose data area can take a payload of `len` bytes.
+    pub(crate) fn fits_data_area(&self, len: usize) -> bool {
         self.memory_channel.as_ref().is_some_and(|memory_channel| len <= memory_channel.data_room())
     }
 
-    /// Writes a frame, and data for which [`Self::has_data_room`] is true.
+    /// Writes a frame, and passes its payload through the data area. [`Self::fits_data_area`] must be true.
     pub(crate) fn write_with_data(&mut self, frame: &[u8], data: &[u8]) -> io::Result<()> {
         let memory_channel = self.memory_channel.as_mut().ok_or(io::ErrorKind::Unsupported)?;
-        memory_channel.write_with_data(ours(&self.stream), frame, data)
+        memory_channel.write_with_data(|| self.stream.if_ours(), frame, data)
     }
 
-    /// Returns the data that came with the last frame in the data area, as
+    /// Takes the payload that came with the last frame through the data area, if there is one. See
     /// [`SharedMemoryChannel::take_data`].
     pub(crate) fn take_data(&mut self, destination: Option<&Destination<'_>>) -> io::Result<Option<Blob>> {
-        self.memory_channel.as_mut().map_or(Ok(None), |memory_channel| memory_channel.take_data(destination))
+        match &mut self.memory_channel {
+            Some(memory_channel) => memory_channel.take_data(destination),
+            None => Ok(None),
+        }
     }
 
-    /// Returns a reader that waits until `end` at most.
-    pub(crate) const fn until(&mut self, end: Instant) -> Until<'_> {
-        Until(self, end)
+    /// Returns a reader for the node's first message, which times out at `deadline`.
+    pub(crate) const fn handshake_reader(&mut self, deadline: Instant) -> HandshakeReader<'_> {
+        HandshakeReader { channel: self, deadline }
     }
 }
 
-/// With TLS, either all bytes count as sent or none: a node can't read a record before it's complete.
+/// With TLS or shared memory, a write is all or nothing. A node can't read a TLS record until it's complete.
 impl Write for Channel {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if let Some(memory_channel) = &mut self.memory_channel {
-            return memory_channel.write_all(ours(&self.stream), bytes).map(|()| bytes.len());
+            return memory_channel.write_all(|| self.stream.if_ours(), bytes).map(|()| bytes.len());
         }
+
         match &mut self.tls {
             None => self.stream.write(bytes),
             Some(tls) => tls.write_all(&self.stream, bytes).map(|()| bytes.len()),
@@ -226,34 +235,48 @@ impl Write for Channel {
     }
 }
 
-/// Returns the socket, unless the application has closed or replaced its descriptor.
-fn ours<'a>(stream: &'a Guarded<Stream>) -> impl Fn() -> Option<&'a Stream> {
-    || stream.is_ours().then_some(&**stream)
+/// Reads the node's first message before a deadline, and keeps any file descriptor that
+/// comes with the message.
+pub(crate) struct HandshakeReader<'a> {
+    channel: &'a mut Channel,
+    deadline: Instant,
 }
 
-/// Explains an error of TLS. In TLS 1.3, a node rejects a client's certificate only after the client has
-/// finished the handshake.
-fn rejected_by_node(error: io::Error) -> io::Error {
+impl Read for HandshakeReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let remaining = self.deadline.saturating_duration_since(Instant::now());
+        if self.channel.is_tls() {
+            return self.channel.read_with_timeout(Some(remaining), buffer);
+        }
+
+        self.channel.stream.wait_readable(Some(remaining))?;
+        let (read, received_fd) = self.channel.stream.receive_with(buffer)?;
+        if received_fd.is_some() {
+            self.channel.received_fd = received_fd;
+        }
+        Ok(read)
+    }
+}
+
+/// Converts a failed TLS handshake to an error that tells the user what to correct.
+fn explain_handshake_error(error: HandshakeError) -> io::Error {
+    let message = match error {
+        HandshakeError::Io(error) => return error,
+        HandshakeError::Refused(reason) => format!(
+            "the node isn't trusted: it {reason}; ca_file must name the CA that signed the cluster's certificate"
+        ),
+        HandshakeError::RefusedByPeer(reason) => format!("the node {reason}"),
+    };
+    io::Error::new(io::ErrorKind::PermissionDenied, message)
+}
+
+/// Reports a TLS alert during a read as a rejection by the node. In TLS 1.3, the client finishes its
+/// handshake before the node checks the client's certificate, so that rejection arrives with the first read.
+fn explain_tls_alert(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::ConnectionAborted => {
             io::Error::new(io::ErrorKind::PermissionDenied, format!("the node {error}"))
         }
         _ => error,
-    }
-}
-
-/// Reads the node's first message, which may bring a descriptor, until a point in time.
-pub(crate) struct Until<'a>(&'a mut Channel, Instant);
-
-impl Read for Until<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let left = self.1.saturating_duration_since(Instant::now());
-        if self.0.tls.is_some() {
-            return self.0.read_within(Some(left), buffer);
-        }
-        self.0.stream.wait_readable(Some(left))?;
-        let (read, received_fd) = self.0.stream.receive_with(buffer)?;
-        self.0.received_fd = received_fd.or(self.0.received_fd.take());
-        Ok(read)
     }
 }

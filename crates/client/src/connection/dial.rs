@@ -1,21 +1,22 @@
-//! Connects to a node over TCP or its Unix socket, even after the process lost access to the socket's path.
+//! Opens a TCP or Unix socket to a node, even after the process has lost access to the Unix socket's path.
 //!
-//! A daemon such as NGINX initialises the module as root. Then it becomes a user that can't enter the
-//! directories above the socket, or it changes its root directory. So the client keeps the socket's directory
-//! open from the first connection on, and connects through that when the path fails. Only Linux can.
+//! A server such as NGINX initializes the module as root. Later it changes its root directory, or switches to
+//! a user who can't enter the directories above the socket. The client therefore keeps the socket's directory
+//! open after the first connection, and connects through that descriptor when the path fails. This works only
+//! on Linux.
 
-use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use std::{fmt, io};
 
 use strongroom_os::socket::{Directory, Stream};
 
 use crate::config::Endpoint;
 use crate::descriptor::Guarded;
 
-/// A node's address. For a Unix socket also its directory, kept open.
+/// A node's address. For a Unix socket, it also holds the socket's directory open after the first connection.
 #[derive(Debug)]
 pub(crate) struct Address {
     endpoint: Endpoint,
@@ -40,43 +41,45 @@ impl Address {
         &self.endpoint
     }
 
-    /// Connects within a time.
-    pub(crate) fn connect(&self, within: Duration) -> io::Result<Stream> {
+    /// Opens a socket to the node, and waits at most `timeout` for each connection attempt.
+    pub(crate) fn connect(&self, timeout: Duration) -> io::Result<Stream> {
         match &self.endpoint {
-            Endpoint::Unix(path) => self.connect_socket(path, within),
-            Endpoint::Tcp { host, port } => connect_tcp(host, *port, within),
+            Endpoint::Unix(path) => self.connect_unix(path, timeout),
+            Endpoint::Tcp { host, port } => connect_tcp(host, *port, timeout),
         }
     }
 
-    fn connect_socket(&self, path: &Path, within: Duration) -> io::Result<Stream> {
-        match Stream::connect_within(path, within) {
+    fn connect_unix(&self, path: &Path, timeout: Duration) -> io::Result<Stream> {
+        match Stream::connect_within(path, timeout) {
             Ok(stream) => {
                 self.open_directory(path);
                 Ok(stream)
             }
             Err(error) if strongroom_os::is_portable() => Err(error),
-            Err(error) => self.connect_despite(path, within, error),
+            Err(error) => self.connect_fallback(path, timeout, error),
         }
     }
 
-    /// Connects through the open directory if `error` says that the path doesn't lead to the socket.
-    fn connect_despite(&self, path: &Path, within: Duration, error: io::Error) -> io::Result<Stream> {
-        if !matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::NotFound) {
-            return Err(error);
+    /// Tries the open directory after connecting by path has failed with `path_error`. If that fails too,
+    /// returns the more informative of the two errors.
+    fn connect_fallback(&self, path: &Path, timeout: Duration, path_error: io::Error) -> io::Result<Stream> {
+        if !matches!(path_error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::NotFound) {
+            return Err(path_error);
         }
-        self.connect_in_directory(path, within).map_err(|in_directory| {
-            match (in_directory.kind(), error.kind()) {
-                // The directory can't be used either.
-                (io::ErrorKind::PermissionDenied, io::ErrorKind::PermissionDenied) => denied(),
-                (io::ErrorKind::PermissionDenied, io::ErrorKind::NotFound) => error,
-                // The directory is where the node listens or used to listen, so this error is the relevant
-                // one.
-                _ => in_directory,
-            }
-        })
+
+        match self.connect_in_directory(path, timeout) {
+            // The open directory is unusable too, so the error of the path is the best explanation.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => match path_error.kind() {
+                io::ErrorKind::PermissionDenied => Err(permission_error()),
+                _ => Err(path_error),
+            },
+            // The node listens or used to listen in the open directory,
+            // so any other error shows its real state.
+            result => result,
+        }
     }
 
-    /// Opens the socket's directory, unless it's open.
+    /// Opens the socket's directory for later fallbacks, unless it's already open.
     fn open_directory(&self, path: &Path) {
         let Some(parent) = path.parent() else { return };
         if self.directory.get().is_none()
@@ -86,34 +89,46 @@ impl Address {
         }
     }
 
-    fn connect_in_directory(&self, path: &Path, within: Duration) -> io::Result<Stream> {
-        let (Some(directory), Some(file)) = (self.directory.get(), path.file_name()) else {
-            return Err(io::ErrorKind::PermissionDenied.into());
-        };
-        if !directory.is_ours() {
-            return Err(io::ErrorKind::PermissionDenied.into());
+    /// Connects through the open directory. Fails with `PermissionDenied` if there is no usable descriptor.
+    fn connect_in_directory(&self, path: &Path, timeout: Duration) -> io::Result<Stream> {
+        if let Some(directory) = self.directory.get()
+            && let Some(file_name) = path.file_name()
+            && directory.is_ours()
+        {
+            return Stream::connect_within(&directory.path().join(file_name), timeout);
         }
-        Stream::connect_within(&directory.path().join(file), within)
+        Err(io::ErrorKind::PermissionDenied.into())
     }
 }
 
-/// Connects to a host. Tries each address that its name resolves to.
-fn connect_tcp(host: &str, port: u16, within: Duration) -> io::Result<Stream> {
+/// Formats the address for messages: a socket's bare path, or `HOST:PORT`.
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.endpoint {
+            Endpoint::Unix(path) => write!(f, "{}", path.display()),
+            endpoint @ Endpoint::Tcp { .. } => write!(f, "{endpoint}"),
+        }
+    }
+}
+
+/// Connects to a host, trying each address that its name resolves to.
+fn connect_tcp(host: &str, port: u16, timeout: Duration) -> io::Result<Stream> {
     let addresses = match host.parse::<IpAddr>() {
         Ok(ip) => vec![(ip, port).into()],
         Err(_) => (host, port).to_socket_addrs()?.collect(),
     };
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
+
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
     for address in addresses {
-        match Stream::connect_tcp(address, within) {
+        match Stream::connect_tcp(address, timeout) {
             Ok(stream) => return Ok(stream),
-            Err(error) => last = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(last)
+    Err(last_error)
 }
 
-fn denied() -> io::Error {
+fn permission_error() -> io::Error {
     let message = format!(
         "permission denied for user {}: the user needs access to every directory above the socket (chmod o+x) \
          and to the socket itself; if SELinux denies it, connect over TLS instead (docs/reference/platforms.md)",
@@ -175,7 +190,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("node.sock");
         let address = at(&path);
-        let past = |why: io::ErrorKind| address.connect_despite(&path, SOON, why.into()).unwrap_err().kind();
+        let past = |why: io::ErrorKind| address.connect_fallback(&path, SOON, why.into()).unwrap_err().kind();
         assert_eq!([past(PermissionDenied), past(NotFound)], [PermissionDenied, NotFound]);
         address.open_directory(&path);
         assert_eq!(past(PermissionDenied), NotFound);

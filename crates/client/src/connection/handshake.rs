@@ -1,4 +1,5 @@
-//! The first message of a connection, and the node's answer to it.
+//! The handshake of a new connection, in which the client sends a [`Hello`] and the node
+//! accepts or rejects it.
 
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -6,44 +7,45 @@ use std::time::{Duration, Instant};
 use strongroom_model::{Error, ReturnCode, limits};
 use strongroom_wire::{BASE_PROTOCOL, Frames, Hello, Request, Welcome, decode_welcome, encode};
 
-use super::{Conn, NOBODY};
-use crate::connection::channel::Channel;
-use crate::send::retry::SendError;
+use super::channel::Channel;
+use super::{Connection, NO_LOGIN, SendError};
 
-/// How long a node may take to answer a [`Hello`].
+/// The maximum time that a node may take to respond to a [`Hello`].
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Conn {
-    /// Introduces the client on a new connection. `limit` is the longest time for which the node may leave a
-    /// message unread.
+impl Connection {
+    /// Opens a channel with `dial`, and performs the handshake on it. `call_timeout` becomes the connection's
+    /// write timeout.
     ///
     /// # Errors
     ///
-    /// [`SendError::NotSent`]; [`SendError::Disconnected`] with the node's error if it rejects the client.
+    /// Returns [`SendError::Disconnected`] with the node's error if the node rejects the client, and
+    /// [`SendError::NotSent`] for any other failure.
     pub(crate) fn open(
         dial: impl Fn() -> io::Result<Channel>,
         hello: &Hello,
-        limit: Option<Duration>,
+        call_timeout: Option<Duration>,
     ) -> Result<(Self, Welcome), SendError> {
-        let offer = |hello: &Hello| {
-            dial().and_then(|channel| Self::introduce(channel, hello, limit)).map_err(SendError::NotSent)
-        };
-        let answer = match offer(hello)? {
-            // Daemons of version 0.2 reject a higher protocol instead of choosing their own.
-            Err(error) if hello.protocol > BASE_PROTOCOL && error.code == ReturnCode::DEVICE_ERROR => {
-                offer(&Hello { protocol: BASE_PROTOCOL, ..hello.clone() })?
+        let channel = dial().map_err(SendError::NotSent)?;
+        match Self::handshake(channel, hello, call_timeout) {
+            // Daemons of version 0.2 reject a higher protocol instead of negotiating, so offer them the base.
+            Err(SendError::Disconnected(error))
+                if hello.protocol > BASE_PROTOCOL && error.code == ReturnCode::DEVICE_ERROR =>
+            {
+                let channel = dial().map_err(SendError::NotSent)?;
+                Self::handshake(channel, &Hello { protocol: BASE_PROTOCOL, ..hello.clone() }, call_timeout)
             }
-            answer => answer,
-        };
-        answer.map_err(SendError::Disconnected)
+            result => result,
+        }
     }
 
-    /// Checks that the node knows a request. Otherwise it would close the connection, and the client could
-    /// lose its session objects.
+    /// Checks that the node's protocol supports a request. A node closes the connection when it can't decode
+    /// a request, which could cost the client its session objects.
     pub(crate) fn check_protocol(&self, request: &Request) -> Result<(), Error> {
         if request.protocol() <= self.protocol {
             return Ok(());
         }
+
         let message = format!(
             "{} needs protocol {}, but node {} speaks protocol {}: upgrade the daemon",
             request.subject().function,
@@ -54,77 +56,94 @@ impl Conn {
         Err(Error::new(ReturnCode::FUNCTION_NOT_SUPPORTED, message))
     }
 
-    fn introduce(
+    fn handshake(
         mut channel: Channel,
         hello: &Hello,
-        limit: Option<Duration>,
-    ) -> io::Result<Result<(Self, Welcome), Error>> {
-        let end = Instant::now() + at_once(limit);
-        channel.stream().set_write_timeout(limit)?;
-        let (mut frames, mut out) = (Frames::new(), Vec::new());
-        encode(hello, &mut out)?;
-        // A node with too many connections sends an error and closes the connection without reading.
-        match channel.write_all(&out) {
-            Err(error) if !is_closed(&error) => return Err(closed_at_once(error)),
-            _ => out.clear(),
-        }
-        let body = match frames.next(&mut channel.until(end), limits::MAX_FRAME) {
-            Ok(None | Some([])) => return Err(rejection()),
-            Ok(Some(body)) => body,
-            Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(no_answer()),
-            Err(error) => return Err(closed_at_once(error)),
-        };
-        let answer = decode_welcome(hello.protocol, body)?.map_err(Error::from);
+        call_timeout: Option<Duration>,
+    ) -> Result<(Self, Welcome), SendError> {
+        let deadline = Instant::now() + handshake_timeout(call_timeout);
+        let mut frames = Frames::new();
+        let mut write_buffer = Vec::new();
+
+        channel.stream().set_write_timeout(call_timeout).map_err(SendError::NotSent)?;
+        send_hello(&mut channel, hello, &mut write_buffer).map_err(SendError::NotSent)?;
+
+        let body = read_response(&mut channel, &mut frames, deadline).map_err(SendError::NotSent)?;
+        let response = decode_welcome(hello.protocol, body).map_err(SendError::NotSent)?;
         frames.wipe();
-        if answer.as_ref().is_ok_and(|(welcome, _)| welcome.memory_channel) {
-            channel.share(limit).map_err(closed_at_once)?;
+        let (welcome, protocol) = response.map_err(|rejection| SendError::Disconnected(rejection.into()))?;
+
+        if welcome.memory_channel {
+            channel
+                .accept_shared_memory(call_timeout)
+                .map_err(|error| SendError::NotSent(explain_if_closed(error)))?;
         }
-        Ok(answer.map(|(welcome, protocol)| {
-            let node = welcome.node;
-            (
-                Self {
-                    channel: Box::new(channel),
-                    frames,
-                    out,
-                    number: 0,
-                    node,
-                    protocol,
-                    attached_login: NOBODY,
-                    core: 0,
-                    broken: false,
-                },
-                welcome,
-            )
-        }))
+
+        let connection = Self {
+            channel: Box::new(channel),
+            frames,
+            write_buffer,
+            last_number: 0,
+            node: welcome.node,
+            protocol,
+            attached_login: NO_LOGIN,
+            core: 0,
+            is_broken: false,
+        };
+        Ok((connection, welcome))
     }
 }
 
-/// Returns how long a node may take for something that it does immediately.
-pub(crate) fn at_once(limit: Option<Duration>) -> Duration {
-    limit.map_or(HELLO_TIMEOUT, |limit| limit.min(HELLO_TIMEOUT))
+/// Returns the timeout for each step of opening a connection. A healthy node completes these steps
+/// immediately, so the timeout is at most [`HELLO_TIMEOUT`].
+pub(crate) fn handshake_timeout(call_timeout: Option<Duration>) -> Duration {
+    call_timeout.map_or(HELLO_TIMEOUT, |timeout| timeout.min(HELLO_TIMEOUT))
 }
 
-/// Explains a closed connection. A node that rejects a client closes it before or after reading the
-/// [`Hello`].
-fn closed_at_once(error: io::Error) -> io::Error {
-    if is_closed(&error) { rejection() } else { error }
+fn send_hello(channel: &mut Channel, hello: &Hello, buffer: &mut Vec<u8>) -> io::Result<()> {
+    encode(hello, buffer)?;
+    let result = channel.write_all(buffer);
+    buffer.clear();
+
+    match result {
+        // A node with too many connections sends a rejection and closes the connection without reading.
+        // Ignore the failed write, so that the rejection is still read.
+        Err(error) if is_closed(&error) => Ok(()),
+        result => result,
+    }
+}
+
+/// Reads the frame with the node's response to a [`Hello`].
+fn read_response<'a>(
+    channel: &mut Channel,
+    frames: &'a mut Frames,
+    deadline: Instant,
+) -> io::Result<&'a [u8]> {
+    match frames.next(&mut channel.handshake_reader(deadline), limits::MAX_FRAME) {
+        Ok(None | Some([])) => Err(closed_early_error()),
+        Ok(Some(body)) => Ok(body),
+        Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            "the node accepts connections but doesn't answer; it may be stopped",
+        )),
+        Err(error) => Err(explain_if_closed(error)),
+    }
+}
+
+/// Replaces the error for a closed connection with one that names the likely causes. A node that rejects a
+/// client may close the connection at any point in the handshake.
+fn explain_if_closed(error: io::Error) -> io::Error {
+    if is_closed(&error) { closed_early_error() } else { error }
 }
 
 fn is_closed(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset)
 }
 
-fn rejection() -> io::Error {
+fn closed_early_error() -> io::Error {
     io::Error::new(
         io::ErrorKind::ConnectionRefused,
         "the node closed the connection at once: it has too many connections, or module and daemon have different versions",
-    )
-}
-
-fn no_answer() -> io::Error {
-    io::Error::new(
-        io::ErrorKind::TimedOut,
-        "the node accepts connections but doesn't answer; it may be stopped",
     )
 }
 
@@ -169,7 +188,7 @@ mod tests {
     }
 
     /// Connects as a client of protocol 15 to a node with these answers. Also returns the client's offers.
-    fn connect(answers: &[Vec<u8>]) -> (Option<Conn>, Vec<u16>) {
+    fn connect(answers: &[Vec<u8>]) -> (Option<Connection>, Vec<u16>) {
         let nodes = RefCell::new(Vec::new());
         let dial = || {
             let (client, mut node) = UnixStream::pair()?;
@@ -177,7 +196,7 @@ mod tests {
             nodes.borrow_mut().push(node);
             Channel::plain(Stream::new(client))
         };
-        let opened = Conn::open(dial, &Hello { protocol: 15, ..Hello::new(InstanceId([1; 16])) }, None);
+        let opened = Connection::open(dial, &Hello { protocol: 15, ..Hello::new(InstanceId([1; 16])) }, None);
         let offers = nodes.take().into_iter().map(|mut node| {
             decode::<Hello>(Frames::new().next(&mut node, 100).unwrap().unwrap()).unwrap().protocol
         });

@@ -1,9 +1,14 @@
-//! One connection to a node.
+//! A [`Connection`] to a node, which exchanges numbered requests and replies, and the machinery below it.
+//!
+//! - `dial.rs` opens the socket, and `handshake.rs` turns the socket into a connection.
+//! - `channel.rs` hides the differences between plain sockets, TLS and shared memory.
+//! - `wait.rs`, `batching.rs` and `bulk.rs` are optimizations for different levels of concurrency.
 
 pub(crate) mod batching;
 pub(crate) mod bulk;
 pub(crate) mod channel;
 pub(crate) mod dial;
+mod error;
 mod handshake;
 pub(crate) mod wait;
 
@@ -16,86 +21,90 @@ use strongroom_wire::{
     encode_before_data, fill_last_data,
 };
 
-use crate::connection::batching::Batch;
-use crate::connection::channel::Channel;
-use crate::connection::wait::InFlight;
-use crate::send::retry::SendError;
-pub(crate) use handshake::{HELLO_TIMEOUT, at_once};
+use self::batching::Batch;
+use self::channel::Channel;
+pub(crate) use self::error::SendError;
+pub(crate) use self::handshake::{HELLO_TIMEOUT, handshake_timeout};
+use self::wait::InFlight;
 
-/// The number of a login in this process. Each connection has the number of the login that the node knows.
-pub(crate) type Generation = u64;
-/// No login.
-pub(crate) const NOBODY: Generation = 0;
-/// An unknown login: the next request must bring the ticket.
-pub(crate) const UNKNOWN: Generation = u64::MAX;
+/// The sequence number of a login in this process. Each connection remembers the generation that its node has
+/// seen, so the ticket is sent only when the login has changed.
+pub(crate) type LoginGeneration = u64;
+/// The generation that stands for no login.
+pub(crate) const NO_LOGIN: LoginGeneration = 0;
+/// A generation that never matches the client's, which forces the next request to attach the login.
+pub(crate) const UNKNOWN_LOGIN: LoginGeneration = u64::MAX;
 
-/// The capacity for a batched request, enough for nearly all.
-const FRAME_CAPACITY: usize = 1000;
+/// The initial capacity for the frame of a batched request. Nearly all such requests fit.
+const BATCHED_FRAME_CAPACITY: usize = 1000;
 
-/// A connection that a node has accepted. Dropping it closes the socket without a message to the node.
-pub(crate) struct Conn {
-    /// Boxed, since each request moves the connection out of the pool and back.
+/// A connection that a node has accepted. Dropping it closes the socket without sending anything.
+pub(crate) struct Connection {
+    /// Boxed, because each request moves the connection out of the pool and back.
     channel: Box<Channel>,
     frames: Frames,
-    out: Vec<u8>,
-    /// The number of the last request.
-    number: u32,
+    write_buffer: Vec<u8>,
+    /// The sequence number of the last request that was sent.
+    last_number: u32,
     /// The node at the other end.
     pub(crate) node: NodeId,
-    /// The highest protocol that both ends speak.
+    /// The negotiated protocol version.
     pub(crate) protocol: u16,
-    /// The login that the node knows.
-    pub(crate) attached_login: Generation,
-    /// The core on which it was last used.
+    /// The login that the node associates with this connection.
+    pub(crate) attached_login: LoginGeneration,
+    /// The CPU core on which the connection was last used.
     pub(crate) core: usize,
-    /// True if it can't be used any more.
-    pub(crate) broken: bool,
+    /// Whether a failure has made the connection unusable.
+    pub(crate) is_broken: bool,
 }
 
-/// Serializes like [`strongroom_wire::Envelope`] without owning the request.
+/// A borrowed [`strongroom_wire::Envelope`], which serializes to the same bytes.
 #[derive(Clone, Copy, Serialize)]
 pub(crate) struct Outgoing<'a> {
     pub(crate) attach: Option<&'a Attach>,
     pub(crate) session: u64,
     pub(crate) extras: Option<&'a Extras>,
     pub(crate) request: &'a Request,
-    /// As [`SendOptions::long_data`](crate::SendOptions::long_data).
+    /// The request's payload, if it's sent separately
+    /// ([`SendOptions::long_data`](crate::SendOptions::long_data)).
     #[serde(skip)]
     pub(crate) long_data: &'a [u8],
-    /// As [`SendOptions::destination`](crate::SendOptions::destination).
+    /// The output buffer for the reply's payload
+    /// ([`SendOptions::destination`](crate::SendOptions::destination)).
     #[serde(skip)]
     pub(crate) destination: Option<&'a Destination<'a>>,
 }
 
 impl<'a> Outgoing<'a> {
-    /// Creates a message with nothing but a request.
+    /// Creates a message without a login change, extras or a separate payload.
     pub(crate) const fn plain(session: u64, request: &'a Request) -> Self {
         Self { attach: None, session, extras: None, request, long_data: &[], destination: None }
     }
 }
 
-/// Encodes a request for a connection whose node knows the client's login.
-pub(crate) fn frame(session: u64, request: &Request) -> io::Result<Vec<u8>> {
-    let mut frame = Vec::with_capacity(FRAME_CAPACITY);
-    let message = Outgoing::plain(session, request);
-    // The batch's leader sets the number.
-    encode(&Numbered::new(0, message), &mut frame)?;
+/// Encodes a request that another caller will send in its batch. The batch's leader attaches the login, and
+/// fills in the sequence number.
+pub(crate) fn encode_for_batch(session: u64, request: &Request) -> io::Result<Vec<u8>> {
+    let mut frame = Vec::with_capacity(BATCHED_FRAME_CAPACITY);
+    encode(&Numbered::new(0, Outgoing::plain(session, request)), &mut frame)?;
     Ok(frame)
 }
 
-impl Conn {
-    /// Reports whether the application has left the descriptor alone. Callers check that before each use.
-    /// They needn't check whether the node is still there, since writing to a closed Unix socket fails.
+impl Connection {
+    /// Returns whether the descriptor still refers to this connection's socket. Callers must check this
+    /// before each use, because the application may have closed or replaced the descriptor.
+    ///
+    /// Callers needn't check whether the node is still running, since writing to a closed Unix socket fails.
     pub(crate) fn is_ours(&self) -> bool {
         self.channel.is_ours()
     }
 
-    /// As [`Channel::give_up`].
-    pub(crate) fn give_up(&self) {
-        self.channel.give_up();
+    /// Cancels the pending requests after a timeout, but keeps the connection open. See [`Channel::abandon`].
+    pub(crate) fn abandon(&self) {
+        self.channel.abandon();
     }
 
-    /// Reports whether the socket was closed.
+    /// Returns whether the node or the application has closed the socket.
     pub(crate) fn is_closed(&self) -> bool {
         self.channel.is_closed()
     }
@@ -105,32 +114,34 @@ impl Conn {
         self.channel.simulate_replacement();
     }
 
-    /// Sends a request together with a batch, and reads the answers. Those to the batch are stored in it.
-    /// After a failure the connection can't be used again.
+    /// Sends a request together with a batch, and reads all replies. Returns the reply to `message`, and
+    /// stores the other replies in `batch`. After an error, the connection must not be used again.
     pub(crate) fn exchange(
         &mut self,
         message: Outgoing<'_>,
         in_flight: &InFlight<'_>,
         batch: &mut Batch<'_>,
     ) -> Result<Reply, SendError> {
-        // An unread answer would count as the answer to the next request.
-        if self.broken || !self.frames.is_empty() || self.channel.is_over() {
+        // Leftover bytes in the read buffer would be mistaken for the reply to this request.
+        if self.is_broken || !self.frames.is_empty() || self.channel.is_tcp_closed() {
             return Err(SendError::NotSent(io::ErrorKind::BrokenPipe.into()));
         }
+
         self.channel.set_wake_policy(|| in_flight.wake_policy());
-        let mut number = self.number.wrapping_add(1);
+        let mut number = self.last_number.wrapping_add(1);
         if message.long_data.is_empty() {
             self.send(Numbered::new(number, message), batch)?;
         } else {
             self.send_long(Numbered::new(number, message))?;
         }
+
         let reply = self.receive(number, &message, in_flight, batch.is_empty())?;
         while !batch.is_empty() {
             number = number.wrapping_add(1);
             match self.receive(number, &message, in_flight, false) {
-                Ok(reply) => batch.answer(reply),
+                Ok(reply) => batch.record_reply(reply),
                 Err(error) => {
-                    self.broken = true;
+                    self.is_broken = true;
                     batch.fail(&error);
                 }
             }
@@ -138,53 +149,58 @@ impl Conn {
         Ok(reply)
     }
 
-    /// Reads the answer to a request. `single`: no other request is on the connection.
+    /// Reads the reply to the request with this sequence number. `is_only_request` is true if no other
+    /// request was sent along with it.
     fn receive(
         &mut self,
         number: u32,
         message: &Outgoing<'_>,
         in_flight: &InFlight<'_>,
-        single: bool,
+        is_only_request: bool,
     ) -> Result<Reply, SendError> {
         let is_tcp = self.channel.is_tcp();
-        let mut answer = in_flight.answer(&mut self.channel, message.request);
-        match self.frames.next(&mut answer, limits::MAX_FRAME) {
-            // A node says goodbye only after it has answered all requests that it carried out.
-            Ok(Some([])) if is_tcp => Err(closed_by_node()),
-            Ok(Some(body)) => {
-                let reply = decode::<Numbered<Reply>>(body);
-                self.frames.wipe();
-                match reply.and_then(|reply| self.add_data(reply, message.destination)) {
-                    Ok(reply) if reply.number() == number => Ok(reply.message),
-                    Ok(reply) => Err(SendError::OutcomeUnknown(wrong_number(number, reply.number()))),
-                    Err(error) => Err(SendError::Fatal(malformed(self.node, &error))),
-                }
-            }
-            Ok(None) if self.channel.is_tls() => Err(closed_by_node()),
-            Ok(None) => Err(SendError::OutcomeUnknown(io::ErrorKind::UnexpectedEof.into())),
-            // A Unix socket returns this error if the node closed it before it read all our bytes. So the
-            // node never read the complete request, if there was only one. Over shared memory, it read none.
-            Err(error)
-                if (single || self.channel.is_shared())
-                    && !is_tcp
-                    && error.kind() == io::ErrorKind::ConnectionReset =>
-            {
-                Err(SendError::NotSent(error))
-            }
-            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                Err(SendError::Fatal(malformed(self.node, &error)))
-            }
-            Err(error) => {
-                if error.kind() == io::ErrorKind::TimedOut {
-                    self.channel.say_goodbye();
-                }
-                Err(SendError::OutcomeUnknown(error))
-            }
+        let mut reader = in_flight.reply_reader(&mut self.channel, message.request);
+
+        // A node sends `GOODBYE` (an empty frame) or TLS's `close_notify` only after it has replied to every
+        // request that it executed. Either one therefore proves that this request wasn't executed.
+        let body = match self.frames.next(&mut reader, limits::MAX_FRAME) {
+            Ok(Some([])) if is_tcp => return Err(closed_by_node_error()),
+            Ok(Some(body)) => body,
+            Ok(None) if self.channel.is_tls() => return Err(closed_by_node_error()),
+            Ok(None) => return Err(SendError::OutcomeUnknown(io::ErrorKind::UnexpectedEof.into())),
+            Err(error) => return Err(self.handle_read_error(error, is_only_request)),
+        };
+        let reply = decode::<Numbered<Reply>>(body);
+        self.frames.wipe();
+
+        match reply.and_then(|reply| self.add_payload(reply, message.destination)) {
+            Ok(reply) if reply.number() == number => Ok(reply.message),
+            Ok(reply) => Err(wrong_number_error(number, reply.number())),
+            Err(error) => Err(malformed_reply_error(self.node, &error)),
         }
     }
 
-    /// Puts the data from the data area into its reply.
-    fn add_data(
+    /// Determines from a failed read whether the node may have executed the request. After a timeout, also
+    /// tells a node on a loopback connection to drop the request.
+    fn handle_read_error(&mut self, error: io::Error, is_only_request: bool) -> SendError {
+        // On a Unix socket, a reset means that the node closed the socket before reading all our bytes. If
+        // only one request was sent, the node never got all of it. Over shared memory, a reset means that the
+        // node read nothing at all.
+        let reset_means_unread = !self.channel.is_tcp() && (is_only_request || self.channel.is_shared());
+
+        match error.kind() {
+            io::ErrorKind::ConnectionReset if reset_means_unread => SendError::NotSent(error),
+            io::ErrorKind::InvalidData => malformed_reply_error(self.node, &error),
+            io::ErrorKind::TimedOut => {
+                self.channel.send_goodbye();
+                SendError::OutcomeUnknown(error)
+            }
+            _ => SendError::OutcomeUnknown(error),
+        }
+    }
+
+    /// Completes a reply whose payload came through the data area of the shared memory.
+    fn add_payload(
         &mut self,
         mut reply: Numbered<Reply>,
         destination: Option<&Destination<'_>>,
@@ -195,88 +211,93 @@ impl Conn {
         Ok(reply)
     }
 
-    /// Sends a request with long data, which never is in a batch. The node can't carry it out before it has
-    /// all data.
+    /// Sends a request with a long payload. Such a request is never batched.
     fn send_long(&mut self, message: Numbered<Outgoing<'_>>) -> Result<(), SendError> {
         let data = message.message.long_data;
-        let sent = if self.channel.has_data_room(data.len()) {
-            encode(&message, &mut self.out).map_err(too_large)?;
-            self.channel.write_with_data(&self.out, data)
+        let result = if self.channel.fits_data_area(data.len()) {
+            encode(&message, &mut self.write_buffer).map_err(too_large_error)?;
+            self.channel.write_with_data(&self.write_buffer, data)
         } else {
-            encode_before_data(&message, data.len(), &mut self.out).map_err(too_large)?;
-            self.channel.write_both(&self.out, data)
+            encode_before_data(&message, data.len(), &mut self.write_buffer).map_err(too_large_error)?;
+            self.channel.write_both(&self.write_buffer, data)
         };
-        self.number = message.number();
-        self.wipe();
-        sent.map_err(|error| SendError::NotSent(write_error(error)))
+        self.last_number = message.number();
+        self.clear_write_buffer();
+
+        // The node can't execute the request without the whole payload, so any failure means "not sent".
+        result.map_err(|error| SendError::NotSent(normalize_write_error(error)))
     }
 
+    /// Sends a request, followed by the requests of its batch.
     fn send(&mut self, message: Numbered<Outgoing<'_>>, batch: &mut Batch<'_>) -> Result<(), SendError> {
-        encode(&message, &mut self.out).map_err(too_large)?;
-        self.number = batch.write(self.node, message.number(), &mut self.out);
-        let sent = match self.channel.write(&self.out) {
-            Ok(written) => match self.channel.write_all(&self.out[written..]) {
-                // The node can't have carried out a request that wasn't written completely, but it may have
-                // carried out those before it.
-                Err(error) if !batch.is_empty() => Err(SendError::OutcomeUnknown(write_error(error))),
-                sent => sent.map_err(|error| SendError::NotSent(write_error(error))),
-            },
-            Err(error) if !batch.is_empty() && self.channel.was_begun() => {
-                Err(SendError::OutcomeUnknown(write_error(error)))
-            }
-            Err(error) => Err(SendError::NotSent(write_error(error))),
-        };
-        self.wipe();
-        sent
+        encode(&message, &mut self.write_buffer).map_err(too_large_error)?;
+        self.last_number = batch.append_frames(self.node, message.number(), &mut self.write_buffer);
+
+        // The first write is separate, because its failure shows that nothing reached a socket.
+        let first_write = self.channel.write(&self.write_buffer);
+        let is_partly_sent = first_write.is_ok();
+        let result = first_write.and_then(|written| self.channel.write_all(&self.write_buffer[written..]));
+        self.clear_write_buffer();
+
+        // The node can't have executed an incomplete request. In a partly sent batch, however, it may have
+        // executed the requests that come before the incomplete one.
+        let Err(error) = result else { return Ok(()) };
+        let error = normalize_write_error(error);
+        if !batch.is_empty() && (is_partly_sent || self.channel.has_node_started_reading()) {
+            return Err(SendError::OutcomeUnknown(error));
+        }
+        Err(SendError::NotSent(error))
     }
 
-    fn wipe(&mut self) {
-        wipe(&mut self.out);
-        self.out.clear();
-        if self.out.capacity() > limits::MAX_KEPT_BUFFER {
-            self.out = Vec::new();
+    /// Wipes the write buffer, and frees it if it has grown large.
+    fn clear_write_buffer(&mut self) {
+        wipe(&mut self.write_buffer);
+        self.write_buffer.clear();
+        if self.write_buffer.capacity() > limits::MAX_KEPT_BUFFER {
+            self.write_buffer = Vec::new();
         }
     }
 }
 
-/// Omits the messages, which may have secrets.
-impl std::fmt::Debug for Conn {
+/// Omits the buffers, which may contain secrets.
+impl std::fmt::Debug for Connection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { node, attached_login, broken, .. } = self;
-        let mut shown = f.debug_struct("Conn");
-        shown.field("node", node).field("attached_login", attached_login).field("broken", broken);
-        shown.finish_non_exhaustive()
+        f.debug_struct("Connection")
+            .field("node", &self.node)
+            .field("attached_login", &self.attached_login)
+            .field("is_broken", &self.is_broken)
+            .finish_non_exhaustive()
     }
 }
 
-impl Drop for Conn {
+impl Drop for Connection {
     fn drop(&mut self) {
-        wipe(&mut self.out);
+        wipe(&mut self.write_buffer);
     }
 }
 
-fn closed_by_node() -> SendError {
+fn closed_by_node_error() -> SendError {
     SendError::NotSent(io::Error::new(io::ErrorKind::ConnectionAborted, "the node closed the connection"))
 }
 
-fn too_large(error: io::Error) -> SendError {
+fn too_large_error(error: io::Error) -> SendError {
     let message = format!("the request is too large for a node: {error}");
     SendError::Fatal(Error::new(ReturnCode::DATA_LEN_RANGE, message))
 }
 
-fn malformed(node: NodeId, error: &io::Error) -> Error {
+fn malformed_reply_error(node: NodeId, error: &io::Error) -> SendError {
     let message =
         format!("node {} sent a malformed response ({error}); the client closed the connection", node.0);
-    Error::new(ReturnCode::DEVICE_ERROR, message)
+    SendError::Fatal(Error::new(ReturnCode::DEVICE_ERROR, message))
 }
 
-fn wrong_number(asked: u32, answered: u32) -> io::Error {
-    let message = format!("the node answered request {answered} of the connection instead of {asked}");
-    io::Error::new(io::ErrorKind::InvalidData, message)
+fn wrong_number_error(expected: u32, actual: u32) -> SendError {
+    let message = format!("the node answered request {actual} of the connection instead of {expected}");
+    SendError::OutcomeUnknown(io::Error::new(io::ErrorKind::InvalidData, message))
 }
 
-/// Names a timeout as such: a socket whose write timeout has expired returns `WouldBlock`.
-fn write_error(error: io::Error) -> io::Error {
+/// Converts `WouldBlock`, which is how a socket reports an expired write timeout, to `TimedOut`.
+fn normalize_write_error(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::WouldBlock => {
             io::Error::new(io::ErrorKind::TimedOut, "the node doesn't read requests")

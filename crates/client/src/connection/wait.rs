@@ -1,21 +1,21 @@
-//! Busy-waits for an answer before it sleeps.
+//! Decides how a caller waits for a reply: by spinning first, or by sleeping immediately.
 //!
-//! A core that falls asleep while a node signs takes longer to wake up than the signature takes, above all on
-//! a virtual machine. So a single caller polls its socket for up to `spin_us` before it sleeps. That pays
-//! only while
+//! If a core goes idle while the node signs, waking the core takes longer than the signature itself,
+//! especially on a virtual machine. A lone caller therefore polls its connection for up to `spin_us` before
+//! it sleeps. Spinning pays off only under three conditions:
 //!
-//! - this client has no other request in flight: with two, the cores stay awake anyway, and polling would
-//!   take them from the node;
-//! - there is a second core, and no other thread wants this one. The caller yields now and then. If
-//!   another thread takes the core, the caller sleeps, and if that happens to many calls, the next callers
-//!   sleep at once, too. Gaps without a context switch, as a virtual machine's host causes, don't count;
-//! - the answer comes in time. The client learns that for each kind of request: after a timeout it sleeps at
-//!   once for the next request of that kind, then for the next two, four, up to [`MAX_SKIPPED`]. One success
-//!   resets that. So it doesn't spin for RSA.
+//! - The client has no other request in flight. With two requests, the cores stay awake anyway, and spinning
+//!   would take CPU time from the node.
+//! - There is a second core, and no other thread needs this one. The caller yields periodically, and stops
+//!   spinning if another thread takes the core. If that happens to many calls, later calls skip spinning too.
+//!   Gaps without a context switch, such as those that a hypervisor causes, don't count.
+//! - The reply arrives within `spin_us`. The client learns this for each kind of request. After a timeout,
+//!   the next request of that kind skips spinning, then the next two, four and so on, up to [`MAX_SKIPPED`].
+//!   One success resets this backoff. In effect, the client doesn't spin for slow operations such as RSA.
 //!
-//! The node's side (`crates/daemon-listener/src/busy_wait.rs`) has code of its own, since it decides by other
-//! facts: it sees the requests of all clients, and doesn't know whether another request will come.
-//! `benches/echo.rs` measures this side.
+//! The node's busy-waiting (`crates/daemon-listener/src/busy_wait.rs`) is separate code, because it has
+//! different inputs: the node sees the requests of all clients, and doesn't know whether another request will
+//! come. `benches/echo.rs` measures the client's side.
 
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
@@ -24,96 +24,104 @@ use std::time::{Duration, Instant};
 use strongroom_os::spin::{self, Spinner};
 use strongroom_wire::{Properties, Request, WakePolicy};
 
-use crate::connection::channel::Channel;
+use super::channel::Channel;
+use crate::sync::CachePadded;
 
-/// The number of kinds of request that are told apart. More than these share an entry.
-const KINDS: usize = 64;
-/// The most requests of a kind that sleep at once before the client spins again.
+/// The number of entries in the hash table of spin histories. Kinds of request that collide share an entry.
+const HISTORY_COUNT: usize = 64;
+/// The maximum number of requests of one kind that skip spinning after a timeout.
 const MAX_SKIPPED: u32 = 256;
-/// A longer gap between two polls can mean that another thread wanted the core. A thread that yields may
-/// then get the core back only after a full time slice, but a thread that sleeps is woken at once.
-const GAP: Duration = Duration::from_micros(3);
-/// A longer gap means that another program used a full time slice.
+/// A longer gap between two polls suggests that another thread needed the core. Sleeping is then better than
+/// spinning: a thread that yields may wait a full time slice for the core,
+/// but a sleeping thread is woken at once.
+const GAP_THRESHOLD: Duration = Duration::from_micros(3);
+/// A longer gap between two polls means that another program ran for a full time slice.
 const TIME_SLICE: Duration = Duration::from_micros(500);
-/// A short gap adds this to a score, and each request that spins subtracts 1. So the score grows if more than
-/// a quarter of the requests have a gap.
+/// The amount that a short gap adds to the contention score. Each spinning request subtracts 1, so the score
+/// grows if more than a quarter of the requests have a gap.
 const GAP_SCORE: u32 = 4;
-/// At this score, the gaps count as caused by other threads.
+/// The contention score at which the core counts as contended.
 const MAX_SCORE: u32 = 16;
-/// How many requests of a kind sleep at once after that. A success doesn't reset this: with more clients than
-/// cores, some of them succeed at the cost of the others.
+/// The number of requests of one kind that skip spinning once the core counts as contended. A success doesn't
+/// reset this count, because with more clients than cores, some spins succeed at the expense of the others.
 const SKIPPED_AFTER_GAPS: u32 = 64;
-/// How many do so if a full time slice follows other gaps. It lasts as long as hundreds of requests.
+/// The number of requests of one kind that skip spinning if a full time slice is lost soon after other gaps.
+/// It's large, because one time slice lasts as long as hundreds of requests.
 const SKIPPED_AFTER_SLICES: u32 = 4096;
-/// Batching begins at this many requests in flight for each core. `batching.rs` says why.
-const BATCHED_PER_CORE: usize = 2;
+/// The number of requests in flight per core at which batching starts. `batching.rs` explains the choice.
+const BATCHING_THRESHOLD_PER_CORE: usize = 2;
 
-/// The settings for waiting for answers, and what the client has learned about spinning.
+/// A client's settings for waiting for replies, and its record of when spinning has paid off.
 #[derive(Debug)]
-pub(crate) struct Wait {
-    budget: Duration,
-    /// How long a node may take to answer.
-    limit: Option<Duration>,
-    /// [`GAP`].
-    gap: Duration,
-    /// [`TIME_SLICE`].
+pub(crate) struct WaitStrategy {
+    /// The maximum time that one request spins.
+    spin_budget: Duration,
+    /// The maximum time that a node may take to reply.
+    timeout: Option<Duration>,
+    /// Always [`GAP_THRESHOLD`], except in tests.
+    gap_threshold: Duration,
+    /// Always [`TIME_SLICE`], except in tests.
     time_slice: Duration,
-    /// [`spin::was_preempted`].
+    /// Always [`spin::was_preempted`], except in tests.
     was_preempted: fn() -> bool,
-    in_flight: OwnCacheLine<AtomicUsize>,
-    /// The number of cores; 0 until asked for.
+    in_flight: CachePadded<AtomicUsize>,
+    /// The cached number of cores, or 0 before the first use.
     cores: AtomicUsize,
-    kinds: [Kind; KINDS],
+    histories: [SpinHistory; HISTORY_COUNT],
 }
 
-/// The history of spinning for one kind of request. Threads may overwrite each other's changes; only speed
-/// depends on them.
+/// The recent results of spinning for one kind of request. Concurrent updates may get lost, which affects
+/// only performance.
 #[derive(Debug)]
-struct Kind {
-    /// How many more requests sleep at once.
+struct SpinHistory {
+    /// The number of further requests that skip spinning.
     skip: AtomicU32,
-    /// How many will do so after the next timeout.
+    /// The value that `skip` gets after the next timeout.
     penalty: AtomicU32,
-    /// The score of recent gaps, up to [`MAX_SCORE`].
-    gaps: AtomicU32,
+    /// The contention score from recent gaps, up to [`MAX_SCORE`].
+    score: AtomicU32,
 }
 
-/// A value that every request writes. It has cache lines of its own, so that writing it doesn't slow down
-/// readers of its neighbours.
-#[derive(Debug)]
-#[repr(align(128))]
-pub(crate) struct OwnCacheLine<T>(pub(crate) T);
-
-/// A request in flight.
+/// A guard that counts a request as in flight until it's dropped.
 #[derive(Debug)]
 pub(crate) struct InFlight<'a> {
-    wait: &'a Wait,
-    /// How many others there were when it began.
+    strategy: &'a WaitStrategy,
+    /// The number of other requests that were in flight when this request started.
     others: usize,
 }
 
-impl Wait {
-    /// Creates a `Wait` that spins for at most `micros` microseconds and waits for at most `limit` in all.
-    pub(crate) fn new(micros: u64, limit: Option<Duration>) -> Self {
+/// Reads a reply. If spinning is likely to pay off, the first read polls before it sleeps.
+pub(crate) struct SpinningReader<'a> {
+    channel: &'a mut Channel,
+    strategy: &'a WaitStrategy,
+    timeout: Option<Duration>,
+    /// The history to update if the next read should spin, and `None` if it should sleep immediately.
+    spin: Option<&'a SpinHistory>,
+}
+
+impl WaitStrategy {
+    /// Creates a strategy that spins for at most `spin_us` microseconds, and then sleeps for at most
+    /// `timeout`.
+    pub(crate) fn new(spin_us: u64, timeout: Option<Duration>) -> Self {
         Self {
-            budget: Duration::from_micros(micros),
-            limit,
-            gap: GAP,
+            spin_budget: Duration::from_micros(spin_us),
+            timeout,
+            gap_threshold: GAP_THRESHOLD,
             time_slice: TIME_SLICE,
             was_preempted: spin::was_preempted,
-            in_flight: OwnCacheLine(AtomicUsize::new(0)),
+            in_flight: CachePadded(AtomicUsize::new(0)),
             cores: AtomicUsize::new(0),
-            kinds: [const { Kind::new() }; KINDS],
+            histories: [const { SpinHistory::new() }; HISTORY_COUNT],
         }
     }
 
-    /// Counts a request as in flight until the result is dropped.
-    pub(crate) fn begin(&self) -> InFlight<'_> {
+    /// Counts a request as in flight until the returned guard is dropped.
+    pub(crate) fn start_request(&self) -> InFlight<'_> {
         let others = self.in_flight.0.fetch_add(1, Ordering::Relaxed);
-        InFlight { wait: self, others }
+        InFlight { strategy: self, others }
     }
 
-    /// Returns the number of cores. With two, a node can work while the caller spins.
+    /// Returns the number of cores that this process may use.
     pub(crate) fn cores(&self) -> usize {
         let mut cores = self.cores.load(Ordering::Relaxed);
         if cores == 0 {
@@ -125,131 +133,153 @@ impl Wait {
 }
 
 impl InFlight<'_> {
-    /// Returns the reader of a request's answer.
-    pub(crate) fn answer<'a>(&'a self, channel: &'a mut Channel, request: &Request) -> SpinningReader<'a> {
-        let wait = self.wait;
+    /// Returns a reader for the reply to `request`, and decides whether that reader spins.
+    pub(crate) fn reply_reader<'a>(
+        &'a self,
+        channel: &'a mut Channel,
+        request: &Request,
+    ) -> SpinningReader<'a> {
+        let strategy = self.strategy;
         let properties = request.properties();
-        let kind = &wait.kinds[kind_of(&properties)];
-        let spins = self.others == 0 && !wait.budget.is_zero() && kind.is_due() && wait.cores() > 1;
-        let limit = wait.limit.map(|limit| limit.saturating_mul(properties.work.time_limit_factor()));
-        SpinningReader { channel, wait, limit, spin: spins.then_some(kind) }
+        let timeout =
+            strategy.timeout.map(|timeout| timeout.saturating_mul(properties.work.time_limit_factor()));
+
+        // The node needs a second core to work on while this caller spins.
+        let history = &strategy.histories[history_index(&properties)];
+        let should_spin = self.others == 0
+            && !strategy.spin_budget.is_zero()
+            && history.should_spin()
+            && strategy.cores() > 1;
+
+        SpinningReader { channel, strategy, timeout, spin: should_spin.then_some(history) }
     }
 
-    /// Returns how caller and node sleep if they share memory. [`WakePolicy`] says why.
+    /// Selects how the caller and the node sleep if they share memory. [`WakePolicy`] explains the choice.
     pub(crate) fn wake_policy(&self) -> WakePolicy {
-        match self.others {
-            0 => WakePolicy::Anywhere,
-            others if others < self.wait.cores() => WakePolicy::NearWaker,
-            _ => WakePolicy::Anywhere,
+        if self.others > 0 && self.others < self.strategy.cores() {
+            WakePolicy::NearWaker
+        } else {
+            WakePolicy::Anywhere
         }
     }
 
-    /// Reports whether so many requests are in flight that sending some of them together saves time.
+    /// Returns whether enough requests are in flight for batching to save time.
     pub(crate) fn should_batch(&self) -> bool {
-        self.others >= self.wait.cores() * BATCHED_PER_CORE
+        self.others >= self.strategy.cores() * BATCHING_THRESHOLD_PER_CORE
     }
 }
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        self.wait.in_flight.0.fetch_sub(1, Ordering::Relaxed);
+        self.strategy.in_flight.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-impl Kind {
+impl SpinHistory {
     const fn new() -> Self {
-        Self { skip: AtomicU32::new(0), penalty: AtomicU32::new(1), gaps: AtomicU32::new(0) }
+        Self { skip: AtomicU32::new(0), penalty: AtomicU32::new(1), score: AtomicU32::new(0) }
     }
 
-    fn is_due(&self) -> bool {
+    /// Returns whether the next request should spin, and counts that request.
+    fn should_spin(&self) -> bool {
         if count_down(&self.skip) {
             return false;
         }
-        count_down(&self.gaps);
+
+        count_down(&self.score);
         true
     }
 
-    /// Records that an answer came in time.
-    fn note_success(&self) {
+    /// Records that a reply arrived while the caller was spinning.
+    fn record_success(&self) {
         if self.penalty.load(Ordering::Relaxed) != 1 {
             self.penalty.store(1, Ordering::Relaxed);
         }
     }
 
-    /// Records that another thread took the core.
-    fn note_gap(&self, full_time_slice: bool) {
-        let before = self.gaps.load(Ordering::Relaxed);
-        let score = if full_time_slice { MAX_SCORE } else { (before + GAP_SCORE).min(MAX_SCORE) };
-        self.gaps.store(score, Ordering::Relaxed);
-        if full_time_slice && before > GAP_SCORE {
+    /// Records that another thread took the core while the caller was spinning.
+    fn record_gap(&self, is_full_time_slice: bool) {
+        let previous_score = self.score.load(Ordering::Relaxed);
+        let score = if is_full_time_slice { MAX_SCORE } else { (previous_score + GAP_SCORE).min(MAX_SCORE) };
+        self.score.store(score, Ordering::Relaxed);
+
+        if is_full_time_slice && previous_score > GAP_SCORE {
             self.skip.store(SKIPPED_AFTER_SLICES, Ordering::Relaxed);
         } else if score == MAX_SCORE {
             self.skip.store(SKIPPED_AFTER_GAPS, Ordering::Relaxed);
         }
     }
 
-    /// Records that no answer came in time.
-    fn note_timeout(&self) {
+    /// Records that the spin budget ran out before the reply arrived.
+    fn record_timeout(&self) {
         let penalty = self.penalty.load(Ordering::Relaxed);
         self.skip.store(penalty, Ordering::Relaxed);
         self.penalty.store((penalty * 2).min(MAX_SKIPPED), Ordering::Relaxed);
     }
 }
 
-/// Reads an answer. Spins until its first bytes come, if that pays.
-pub(crate) struct SpinningReader<'a> {
-    channel: &'a mut Channel,
-    wait: &'a Wait,
-    limit: Option<Duration>,
-    spin: Option<&'a Kind>,
+impl SpinningReader<'_> {
+    /// Polls the channel until data arrives. Returns `None` as soon as spinning stops being worthwhile.
+    fn spin_for_data(&mut self, history: &SpinHistory, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        let strategy = self.strategy;
+        let mut spinner = Spinner::new(Instant::now());
+
+        loop {
+            if let Some(read) = self.channel.try_read(buffer)? {
+                history.record_success();
+                return Ok(Some(read));
+            }
+            if strategy.in_flight.0.load(Ordering::Relaxed) > 1 {
+                return Ok(None);
+            }
+
+            let gap = spinner.pause();
+            if gap > strategy.gap_threshold {
+                if (strategy.was_preempted)() {
+                    history.record_gap(gap > strategy.time_slice);
+                    return Ok(None);
+                }
+                spinner.resume();
+            }
+
+            if spinner.elapsed() > strategy.spin_budget {
+                history.record_timeout();
+                return Ok(None);
+            }
+        }
+    }
 }
 
 impl Read for SpinningReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if let Some(kind) = self.spin.take() {
-            let mut spinner = Spinner::new(Instant::now());
-            loop {
-                if let Some(read) = self.channel.try_read(buffer)? {
-                    kind.note_success();
-                    return Ok(read);
-                }
-                if self.wait.in_flight.0.load(Ordering::Relaxed) > 1 {
-                    break;
-                }
-                let gap = spinner.pause();
-                if gap > self.wait.gap {
-                    if (self.wait.was_preempted)() {
-                        kind.note_gap(gap > self.wait.time_slice);
-                        break;
-                    }
-                    spinner.resume();
-                }
-                if spinner.elapsed() > self.wait.budget {
-                    kind.note_timeout();
-                    break;
-                }
-            }
+        if let Some(history) = self.spin.take()
+            && let Some(read) = self.spin_for_data(history, buffer)?
+        {
+            return Ok(read);
         }
-        self.channel.read_within(self.limit, buffer)
+        self.channel.read_with_timeout(self.timeout, buffer)
     }
 }
 
-/// Decrements a count unless it's 0. Returns whether it was above 0. Threads may overwrite each other's
-/// changes.
-pub(crate) fn count_down(count: &AtomicU32) -> bool {
-    let left = count.load(Ordering::Relaxed);
-    if left > 0 {
-        count.store(left - 1, Ordering::Relaxed);
+/// Decrements a counter unless it's 0, and returns whether it was above 0. The update isn't atomic, so
+/// concurrent decrements may get lost.
+pub(crate) fn count_down(counter: &AtomicU32) -> bool {
+    let remaining = counter.load(Ordering::Relaxed);
+    if remaining > 0 {
+        counter.store(remaining - 1, Ordering::Relaxed);
     }
-    left > 0
+    remaining > 0
 }
 
-/// Returns the entry for requests that take about the same time, below [`KINDS`].
-fn kind_of(properties: &Properties<'_>) -> usize {
+/// Hashes a request's kind of work and mechanism, which together determine its duration, to an index below
+/// [`HISTORY_COUNT`].
+fn history_index(properties: &Properties<'_>) -> usize {
     let mechanism = properties.mechanism.map_or(0, |mechanism| mechanism.0);
-    // Fibonacci hashing, so that neighbouring mechanisms don't share an entry.
-    let hash = (mechanism ^ (properties.work as u64) << 56).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    (hash >> (u64::BITS - KINDS.ilog2())) as usize
+    let key = mechanism ^ ((properties.work as u64) << 56);
+
+    // Fibonacci hashing spreads consecutive mechanism numbers over different entries.
+    let hash = key.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    (hash >> (u64::BITS - HISTORY_COUNT.ilog2())) as usize
 }
 
 #[cfg(test)]

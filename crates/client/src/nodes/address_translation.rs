@@ -1,6 +1,7 @@
-//! Translates the addresses that a cluster announces into those at which this client reaches the nodes.
+//! Translates the addresses that a cluster advertises into addresses that this client can reach.
 //!
-//! A daemon in a container knows neither its outer address nor where others have mounted its volume.
+//! A daemon in a container knows neither its external address, nor where clients have mounted the volume with
+//! its sockets.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,49 +12,70 @@ use strongroom_wire::Member;
 use crate::config::Endpoint;
 use crate::nodes::node_pool::NodePool;
 
-/// How a client sees the daemon, judging by the configured nodes that have answered.
+/// The translation for one daemon, inferred from the configured nodes that the client has identified.
 #[derive(Debug, Default)]
-pub(crate) struct View<'a> {
-    /// The host that stands for an unspecified address (0.0.0.0).
+pub(super) struct AddressTranslator<'a> {
+    /// The host that replaces an unspecified address such as 0.0.0.0.
     host: Option<&'a str>,
-    /// The folder of the sockets, if it's mounted elsewhere.
-    sockets: Option<&'a Path>,
+    /// The directory in which this client sees the sockets, if it differs from the daemon's own path.
+    socket_directory: Option<&'a Path>,
 }
 
-impl<'a> View<'a> {
-    pub(crate) fn of(node_pools: &'a [Arc<NodePool>], members: &[Member]) -> Self {
-        let announced = members.iter().find_map(|member| Path::new(&member.socket).parent());
-        let mut view = Self::default();
-        for node_pool in node_pools.iter().filter(|pool| pool.configured && pool.node().is_some()) {
+impl<'a> AddressTranslator<'a> {
+    pub(super) fn new(node_pools: &'a [Arc<NodePool>], members: &[Member]) -> Self {
+        let advertised_directory = members.iter().find_map(|member| Path::new(&member.socket).parent());
+
+        let mut translator = Self::default();
+        for node_pool in node_pools.iter().filter(|pool| pool.is_configured && pool.node().is_some()) {
             match node_pool.address.endpoint() {
-                Endpoint::Tcp { host, .. } => view.host = view.host.or(Some(host)),
-                Endpoint::Unix(path) => {
-                    // A socket that is mounted or linked alone has no neighbors.
-                    let is_mount = |folder: &&Path| {
-                        announced.is_some_and(|own| own.file_name() == folder.file_name() && !own.exists())
-                    };
-                    view.sockets = view.sockets.or_else(|| path.parent().filter(is_mount));
+                Endpoint::Tcp { host, .. } => translator.host = translator.host.or(Some(host)),
+                Endpoint::Unix(socket) => {
+                    if translator.socket_directory.is_none()
+                        && let Some(directory) = socket.parent()
+                        && advertised_directory.is_some_and(|advertised| is_mount_of(directory, advertised))
+                    {
+                        translator.socket_directory = Some(directory);
+                    }
                 }
             }
         }
-        view
+        translator
     }
 
-    /// Returns a member's socket, if it's on the machine of the node that has listed it.
-    pub(crate) fn socket(&self, member: &Member) -> Option<Endpoint> {
-        let name = Path::new(&member.socket).file_name()?;
-        Some(Endpoint::Unix(
-            self.sockets.map_or_else(|| PathBuf::from(&member.socket), |folder| folder.join(name)),
-        ))
+    /// Returns a member's Unix socket. Only members on the machine of the reporting node have one.
+    pub(super) fn socket(&self, member: &Member) -> Option<Endpoint> {
+        let file_name = Path::new(&member.socket).file_name()?;
+        let path = match self.socket_directory {
+            Some(directory) => directory.join(file_name),
+            None => PathBuf::from(&member.socket),
+        };
+        Some(Endpoint::Unix(path))
     }
 
     /// Returns a member's TCP address, if it has one.
-    pub(crate) fn address(&self, member: &Member) -> Option<Endpoint> {
+    pub(super) fn tcp_address(&self, member: &Member) -> Option<Endpoint> {
         let address: SocketAddr = member.address.as_ref()?.parse().ok()?;
-        let host = self.host.filter(|_| address.ip().is_unspecified());
-        Some(Endpoint::Tcp {
-            host: host.map_or_else(|| address.ip().to_string(), str::to_owned),
-            port: address.port(),
+        let host = match self.host {
+            Some(host) if address.ip().is_unspecified() => host.to_owned(),
+            _ => address.ip().to_string(),
+        };
+        Some(Endpoint::Tcp { host, port: address.port() })
+    }
+
+    /// Returns the member whose translated socket or TCP address is `endpoint`.
+    pub(super) fn find_member<'m>(&self, members: &'m [Member], endpoint: &Endpoint) -> Option<&'m Member> {
+        members.iter().find(|member| {
+            self.socket(member).as_ref() == Some(endpoint)
+                || self.tcp_address(member).as_ref() == Some(endpoint)
         })
     }
+}
+
+/// Returns whether `directory` appears to be the daemon's `advertised` socket directory,
+/// mounted at another path.
+///
+/// The directory names must match. If only a single socket was mounted or linked, the sockets of the other
+/// nodes aren't next to it.
+fn is_mount_of(directory: &Path, advertised: &Path) -> bool {
+    advertised.file_name() == directory.file_name() && !advertised.exists()
 }

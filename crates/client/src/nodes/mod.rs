@@ -3,4 +3,5 @@
 
 mod address_translation;
 pub(crate) mod node_pool;
+pub(crate) mod round_robin;
 pub(crate) mod selection;

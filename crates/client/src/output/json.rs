@@ -1,12 +1,12 @@
-//! Writes JSON for the module, which has no other use for that crate.
+//! JSON serialization for the PKCS#11 module, so that the module needs no direct dependency on `serde_json`.
 
 use serde::Serialize;
 
-/// Writes a value as JSON on one line.
+/// Serializes a value as JSON on a single line.
 ///
 /// # Errors
 ///
-/// Those of the value.
+/// Fails if the value's `Serialize` implementation fails.
 pub fn to_json(value: &impl Serialize) -> Result<String, serde_json::Error> {
     serde_json::to_string(value)
 }

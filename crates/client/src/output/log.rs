@@ -1,39 +1,39 @@
-//! Log messages of the client.
+//! The log levels, and the callback through which a [`Client`](crate::Client) emits log messages.
 
 use std::fmt;
 
-/// The level of a message.
+/// The severity of a log message. Levels are ordered from the most to the least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
-    /// Something failed.
+    /// An operation failed.
     Error = 1,
-    /// Something is wrong, but work goes on.
+    /// There is a problem, but the operation continues.
     Warn,
-    /// Something changed: a node is gone or back.
+    /// A notable event, such as a node becoming unreachable or coming back.
     Info,
-    /// For finding out why.
+    /// Details that help to diagnose a problem.
     Debug,
-    /// Every step.
+    /// A message for every call.
     Trace,
 }
 
-/// Receives the client's log messages. It must neither panic nor call the client. Messages never contain key
-/// material or passwords.
+/// A callback that receives the client's log messages. The callback must not panic or call back into the
+/// client. Messages never contain key material or passwords.
 pub type LogFn = fn(Level, &str);
 
-/// The function to log to, if there is one.
+/// A client's optional log callback.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Log(Option<LogFn>);
 
 impl Log {
     pub(crate) const NONE: Self = Self(None);
 
-    pub(crate) const fn to(function: LogFn) -> Self {
+    pub(crate) const fn new(function: LogFn) -> Self {
         Self(Some(function))
     }
 
-    /// Logs a message. Formats it only if there is a function to log to.
-    pub(crate) fn say(self, level: Level, message: fmt::Arguments<'_>) {
+    /// Logs a message. Without a callback, the message isn't even formatted.
+    pub(crate) fn write(self, level: Level, message: fmt::Arguments<'_>) {
         if let Some(function) = self.0 {
             function(level, &message.to_string());
         }

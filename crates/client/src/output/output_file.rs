@@ -1,8 +1,8 @@
 //! The files to which a library appends lines: its log and its recording.
 //!
-//! Each line opens its file by the path, which follows a rotation and survives a daemon that closes all
-//! descriptors. The worker of a server often can't open the file, because it runs as another user or in a
-//! `chroot`. It writes to a descriptor that its parent has opened with [`hold_output_files`].
+//! The file is reopened by its path for every line. That follows log rotation, and survives a server that
+//! closes all descriptors. A server's worker often can't open the file, because it runs as another user or in
+//! a `chroot`. The worker then falls back to a descriptor that its parent opened with [`hold_output_files`].
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -18,8 +18,8 @@ use crate::output::{process_log, trace_file};
 pub(crate) static LOG: OutputFile = OutputFile::new();
 pub(crate) static RECORDING: OutputFile = OutputFile::new();
 
-/// Opens the files of the log and the recording, if these are on, while the process still has its privileges.
-/// Call it after the configuration was read, which can name the log's file.
+/// Opens fallback descriptors for the log and the recording, if they are enabled. Call this while the process
+/// still has its privileges, but after reading the configuration, which can name the log file.
 pub fn hold_output_files() {
     if let Some(path) = process_log::path() {
         LOG.hold(&path);
@@ -29,15 +29,16 @@ pub fn hold_output_files() {
     }
 }
 
-/// Closes what [`hold_output_files`] has opened. Call it before the library is unloaded.
+/// Closes the descriptors that [`hold_output_files`] opened. Call this before the library is unloaded.
 pub fn release_output_files() {
     LOG.replace(None);
     RECORDING.replace(None);
 }
 
-/// The state of the log's or the recording's file in this process.
+/// The per-process state of the log file or the recording file.
 pub(crate) struct OutputFile {
-    /// No thread waits for this lock, because it stays locked in a child if a fork interrupts its holder.
+    /// The fallback descriptor. No thread ever blocks on this lock, because a fork while the lock is held
+    /// leaves it locked in the child.
     held: RwLock<Option<Guarded<HeldFile>>>,
     has_failed: AtomicBool,
 }
@@ -47,10 +48,10 @@ impl OutputFile {
         Self { held: RwLock::new(None), has_failed: AtomicBool::new(false) }
     }
 
-    /// Appends a line with one write, so that processes can share the file.
+    /// Appends a line with a single write, so that several processes can share the file.
     ///
-    /// Returns only the first error, which the caller tells the user. Later lines mostly fail for the same
-    /// reason.
+    /// Returns an error only for the first failure, which the caller reports to the user. Later lines mostly
+    /// fail for the same reason.
     pub(crate) fn append(&self, path: &Path, line: &str) -> Option<io::Error> {
         let written = match files::create(path, PRIVATE, IfExists::Append) {
             Ok(mut file) => file.write_all(line.as_bytes()),
@@ -62,11 +63,13 @@ impl OutputFile {
         if has_failed_before { None } else { Some(error) }
     }
 
-    /// Opens the file. If that fails, as it does in a worker, the earlier descriptor stays.
+    /// Opens the fallback descriptor. If opening fails, as it does in a worker,
+    /// the previous descriptor is kept.
     fn hold(&self, path: &Path) {
-        // The new descriptor may get the number of one that the application has closed. Dropping the old
-        // value afterward would close it.
-        if self.with_held(|_| ()).is_none() && !self.replace(None) {
+        // Discard a previous descriptor that the application has closed. The new descriptor may get the same
+        // number, and dropping the old guard afterward would then close the new descriptor.
+        let has_valid_descriptor = self.with_held(|_| ()).is_some();
+        if !has_valid_descriptor && !self.replace(None) {
             return;
         }
 
@@ -75,13 +78,15 @@ impl OutputFile {
         }
     }
 
-    /// Calls a function with the held file, unless the application has closed or reused its descriptor.
+    /// Calls `action` with the fallback descriptor, unless the application has closed
+    /// or reused that descriptor.
     fn with_held<T>(&self, action: impl FnOnce(&HeldFile) -> T) -> Option<T> {
         let held = self.held.try_read().ok()?;
-        held.as_ref().filter(|file| file.is_ours()).map(|file| action(file))
+        held.as_ref()?.if_ours().map(action)
     }
 
-    /// Replaces the held file. Returns false if another thread is using it.
+    /// Replaces the fallback descriptor. Returns false, without replacing it,
+    /// if another thread holds the lock.
     fn replace(&self, file: Option<Guarded<HeldFile>>) -> bool {
         let Ok(mut held) = self.held.try_write() else { return false };
         *held = file;

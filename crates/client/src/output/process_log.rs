@@ -1,9 +1,13 @@
-//! The log of the library that an application has loaded: the module, or one for OpenSSL or Java.
-//! `STRONGROOM_LOG` sets its level and switches it on. It goes to the file in `STRONGROOM_LOG_FILE`, or else
-//! to standard error. It has function names, return codes and error messages, and never a secret.
+//! The process-wide log of the library that an application has loaded: the PKCS#11 module, or the library for
+//! OpenSSL or Java.
+//!
+//! `STRONGROOM_LOG` enables the log and sets its level. Lines go to the file that `STRONGROOM_LOG_FILE`
+//! names, or else to standard error. They contain function names, return codes and error messages,
+//! but never secrets.
 
 use std::ffi::OsString;
 use std::fmt;
+use std::panic::PanicHookInfo;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Once, OnceLock};
@@ -18,7 +22,7 @@ use crate::output::output_file::LOG;
 impl Level {
     const ALL: [Self; 5] = [Self::Error, Self::Warn, Self::Info, Self::Debug, Self::Trace];
 
-    /// Returns the name that the log shows.
+    /// Returns the level's name as it appears in the log.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Error => "error",
@@ -29,7 +33,8 @@ impl Level {
         }
     }
 
-    /// Returns the level of a name, for the libraries and the daemon.
+    /// Parses a level's name, ignoring case and surrounding whitespace.
+    /// The libraries and the daemon both use this.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         if text.eq_ignore_ascii_case("warning") {
@@ -39,23 +44,25 @@ impl Level {
     }
 }
 
-/// The names of the levels, for messages.
+/// The list of valid level names, for error messages.
 pub const LEVELS: &str = "off, error, warn, info, debug or trace";
 
+/// The current [`Level`] as a number, or 0 if the log is off.
 static LEVEL: AtomicU8 = AtomicU8::new(0);
-/// The ID of the process that has set [`LEVEL`]. In a forked child, it's the parent's.
+/// The ID of the process that set [`LEVEL`]. In a forked child, this is initially the parent's ID.
 static LEVEL_PROCESS: AtomicU32 = AtomicU32::new(0);
-/// Whether `STRONGROOM_LOG` has set [`LEVEL`], which a configuration file then doesn't change.
+/// Whether `STRONGROOM_LOG` set [`LEVEL`], in which case a configuration file doesn't override it.
 static IS_LEVEL_FROM_VARIABLE: AtomicBool = AtomicBool::new(false);
 
-/// The absolute path of the log file at the first [`set_up`]. An application may change its working directory
-/// and its environment later.
+/// The absolute path from `STRONGROOM_LOG_FILE`. It's fixed by the first [`set_up`], because an application
+/// may change its working directory and its environment later.
 static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
 
-/// The settings from the first configuration file.
+/// The log settings of the first configuration file that had any.
 static CONFIGURED: OnceLock<Logging> = OnceLock::new();
 
-/// Reads the environment variables, and makes panics go to the log instead of standard error.
+/// Configures the log from the environment variables, and redirects panic messages from standard
+/// error to the log.
 pub fn set_up() {
     FILE.get_or_init(|| {
         let name = variable("STRONGROOM_LOG_FILE")?;
@@ -70,34 +77,40 @@ pub fn set_up() {
         set_level("STRONGROOM_LOG", &level.unwrap_or_default().to_string_lossy());
     }
 
+    // The hook affects only this library, which has its own copy of the standard library. An application that
+    // is written in Rust keeps its own hook.
     static HOOK: Once = Once::new();
-    // A library has its own copy of the standard library, so an application in Rust keeps its own hook.
-    HOOK.call_once(|| {
-        std::panic::set_hook(Box::new(|panic| match panic.location() {
-            Some(location) => {
-                write(Level::Error, format_args!("panic at {}:{}", location.file(), location.line()));
-            }
-            None => write(Level::Error, format_args!("panic")),
-        }));
-    });
+    HOOK.call_once(|| std::panic::set_hook(Box::new(log_panic)));
 }
 
-/// Returns an environment variable. A setuid or setgid program ignores them, since its caller controls them.
+fn log_panic(panic: &PanicHookInfo<'_>) {
+    match panic.location() {
+        Some(location) => {
+            write(Level::Error, format_args!("panic at {}:{}", location.file(), location.line()))
+        }
+        None => write(Level::Error, format_args!("panic")),
+    }
+}
+
+/// Returns the value of an environment variable, unless it's unset or empty. A setuid or setgid program
+/// always gets `None`, because an unprivileged user controls its environment.
 pub fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty() && !is_privileged())
 }
 
-/// Applies the settings in the configuration file, unless `STRONGROOM_LOG` has set the level.
+/// Applies the log settings of a configuration file, unless `STRONGROOM_LOG` has set the level.
 pub fn configured(logging: &Logging) {
     if IS_LEVEL_FROM_VARIABLE.load(Ordering::Relaxed) {
         return;
     }
+
     let Some(level) = &logging.log_level else { return };
     CONFIGURED.get_or_init(|| logging.clone());
     set_level("log_level", level);
 }
 
-/// Sets the level to the value of a setting. An unknown one gets a warning instead of an empty log.
+/// Sets the level from the value of the named setting. An invalid value selects `warn` and logs a warning, so
+/// that a typo doesn't silently leave the log empty.
 fn set_level(setting: &str, value: &str) {
     LEVEL_PROCESS.store(std::process::id(), Ordering::Relaxed);
 
@@ -111,8 +124,8 @@ fn set_level(setting: &str, value: &str) {
     write(Level::Warn, format_args!("{setting} isn't one of {LEVELS}: using warn"));
 }
 
-/// Returns whether a value turns the log off. That includes the filters that are meant for the daemon, which
-/// reads the same variable.
+/// Returns whether a value turns the log off. Filter expressions such as `strongroom=debug` do, because they
+/// are meant for the daemon, which reads the same variable.
 fn means_no_log(value: &str) -> bool {
     let value = value.trim().to_ascii_lowercase();
     matches!(value.as_str(), "" | "off" | "0")
@@ -120,12 +133,12 @@ fn means_no_log(value: &str) -> bool {
         || value.contains(['=', ','])
 }
 
-/// Reports whether the log has messages of this level.
+/// Returns whether messages of this level are currently logged.
 pub fn enabled(level: Level) -> bool {
     LEVEL.load(Ordering::Relaxed) >= level as u8
 }
 
-/// Logs a message.
+/// Writes a message to the log, if its level is enabled.
 pub fn write(level: Level, message: fmt::Arguments<'_>) {
     if !enabled(level) {
         return;
@@ -141,7 +154,7 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
     );
 
     let Some(path) = path() else {
-        // The application must not fail because of the log.
+        // Ignore errors, because logging must never make the application fail.
         let _ = write_to_standard_error(&line);
         return;
     };
@@ -153,7 +166,7 @@ pub fn write(level: Level, message: fmt::Arguments<'_>) {
     }
 }
 
-/// Returns the present path of the log's file, or `None` if the log is off or goes to standard error.
+/// Returns the current path of the log file, or `None` if the log is off or goes to standard error.
 pub(crate) fn path() -> Option<PathBuf> {
     if !enabled(Level::Error) {
         return None;
@@ -169,13 +182,13 @@ fn unix_time() -> Duration {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Tells the user on standard error, whatever the log's level is, what they must correct.
+/// Prints a problem that the user must correct to standard error, regardless of the log level.
 pub fn tell_user(message: fmt::Arguments<'_>) {
-    // There is no other place to tell it.
+    // If standard error fails too, there is nowhere left to report the problem.
     let _ = write_to_standard_error(&format!("strongroom[{}]: {message}\n", std::process::id()));
 }
 
-/// Logs a message of a client; see [`Client::log_to`](crate::Client::log_to).
+/// Forwards a client's message to this log. Pass this function to [`Client::log_to`](crate::Client::log_to).
 pub fn of_client(level: Level, message: &str) {
     write(level, format_args!("{message}"));
 }

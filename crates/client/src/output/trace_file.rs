@@ -1,5 +1,5 @@
-//! The recording of one application: `STRONGROOM_TRACE` names a file, to which its library appends a line of
-//! JSON for each call.
+//! The trace file, which records the calls of one application. If `STRONGROOM_TRACE` names a file, the
+//! library appends one line of JSON to it for each call.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -8,42 +8,47 @@ use std::sync::OnceLock;
 use strongroom_os::files::{self, IfExists, PRIVATE};
 use strongroom_wire::{CallLine, CallRecord};
 
+use crate::calls::watch::watch_always;
+use crate::output::json::to_json;
 use crate::output::output_file::RECORDING;
 use crate::output::process_log;
 
-/// The absolute path of the file at the first [`set_up`], since an application may change its working
-/// directory later.
+/// The absolute path of the trace file. It's fixed by the first [`set_up`], because an application may change
+/// its working directory later.
 static FILE: OnceLock<Option<PathBuf>> = OnceLock::new();
 
-/// Reads the environment variable.
+/// Enables the trace file if `STRONGROOM_TRACE` is set. Only the first call has an effect.
 pub fn set_up() {
     FILE.get_or_init(|| {
         let path = std::path::absolute(process_log::variable("STRONGROOM_TRACE")?).ok()?;
-        crate::watch_always();
-        if let Some(folder) = process_log::variable(strongroom_stacks::VARIABLE) {
-            // Its handlers for signals and for the exit can't be removed.
+        watch_always();
+
+        // Under `strongroom explore`, also save the stack of each call. That installs signal and exit
+        // handlers, which can't be removed, so the library must never be unloaded.
+        if let Some(directory) = process_log::variable(strongroom_stacks::VARIABLE) {
             strongroom_os::unload::prevent();
-            strongroom_stacks::set_up(folder.into());
+            strongroom_stacks::set_up(directory.into());
         }
         Some(path)
     });
 }
 
-/// Reports whether there is a file.
+/// Returns whether calls are being recorded to a trace file.
 pub fn is_on() -> bool {
     path().is_some()
 }
 
-/// Returns the path of the file, if there is one.
+/// Returns the path of the trace file, if there is one.
 pub(crate) fn path() -> Option<&'static Path> {
     FILE.get()?.as_deref()
 }
 
-/// Appends a record.
+/// Appends a call's record to the trace file, if there is one. If the call was hit by a fault that has a
+/// breakpoint, this also traps into the debugger.
 pub fn write(record: &CallRecord) {
     let Some(path) = path() else { return };
     let stack = strongroom_stacks::save();
-    let Ok(line) = crate::to_json(&CallLine(record, stack.as_deref())) else { return };
+    let Ok(line) = to_json(&CallLine(record, stack.as_deref())) else { return };
 
     if let Some(error) = RECORDING.append(path, &(line + "\n")) {
         let path = path.display();
@@ -61,13 +66,13 @@ pub fn write(record: &CallRecord) {
     }
 }
 
-/// Appends a line to a recording, for the daemon.
+/// Appends a line to the recording at `path`. The daemon uses this for its own recordings.
 ///
 /// # Errors
 ///
-/// The system's error.
+/// Fails if the file can't be opened or written.
 pub fn append(path: &Path, mut line: String) -> io::Result<()> {
     line.push('\n');
-    // The line takes one write, so that processes can share the file.
+    // Use a single write for the line and its newline, so that several processes can share the file.
     files::create(path, PRIVATE, IfExists::Append)?.write_all(line.as_bytes())
 }

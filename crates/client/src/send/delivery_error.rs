@@ -1,4 +1,4 @@
-//! The errors that a caller gets if no node answered its request. `resend.rs` has the table of causes and
+//! Builds the errors for requests that got no response from any node. `retry.rs` has the table of causes and
 //! return codes.
 
 use std::fmt::{self, Display, Write};
@@ -7,62 +7,98 @@ use std::io;
 use strongroom_model::{Error, NodeId, ReturnCode};
 use strongroom_wire::Request;
 
+use super::PendingRequest;
 use crate::client::Client;
-use crate::config::Endpoint;
+use crate::connection::SendError;
 use crate::nodes::node_pool::NodePool;
 
+/// The failed attempts of one round. It displays as a list of addresses and causes.
+#[derive(Default)]
+pub(super) struct NodeFailures {
+    description: String,
+    /// Whether some failure came from a node that may still be running.
+    any_running: bool,
+}
+
+impl NodeFailures {
+    pub(super) fn add(&mut self, node_pool: &NodePool, error: &SendError) {
+        self.any_running |= !error.is_node_stopped();
+
+        let separator = if self.is_empty() { "" } else { ", " };
+        let _ = write!(self.description, "{separator}{}: {error}", node_pool.address);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.description.is_empty()
+    }
+
+    /// Returns whether there were failures, and each one shows that no process listens at the node's address.
+    pub(super) fn all_stopped(&self) -> bool {
+        !self.is_empty() && !self.any_running
+    }
+}
+
+impl Display for NodeFailures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.description)
+    }
+}
+
 impl Client {
-    /// Returns the error for a request that only one node can carry out, and no process listens there. The
-    /// node's session objects and operations are lost, even if it restarts.
-    pub(crate) fn node_stopped(&self, node: NodeId, request: &Request, reasons: &str) -> Error {
+    /// Returns the error for a request that is pinned to a stopped node. The node's session objects and
+    /// operations are lost, even if it restarts.
+    pub(super) fn node_stopped_error(
+        &self,
+        node: NodeId,
+        request: &Request,
+        failures: &NodeFailures,
+    ) -> Error {
         let message = format!(
-            "node {} of cluster {:?} has stopped; its session objects and unfinished operations are lost: {reasons}",
+            "node {} of cluster {:?} has stopped; its session objects and unfinished operations are lost: {failures}",
             node.0, self.config.name
         );
         Error::new(request.properties().node_gone, message)
     }
 
-    /// Returns the error for a request that reached no suitable node. `reached_before`: this process has
-    /// reached the cluster before.
-    pub(crate) fn unreachable(
+    /// Returns the error for a request that reached no eligible node. `was_reachable` selects between
+    /// `CKR_DEVICE_ERROR`, for a cluster that has become unreachable, and `CKR_TOKEN_NOT_PRESENT`.
+    pub(super) fn unreachable_error(
         &self,
-        only: Option<NodeId>,
-        request: &Request,
-        reached_before: bool,
-        reasons: &str,
+        pending: &PendingRequest<'_>,
+        was_reachable: bool,
+        failures: &NodeFailures,
     ) -> Error {
         let name = &self.config.name;
-        match only {
-            Some(node) if reasons.is_empty() => {
+
+        if let Some(NodeId(node)) = pending.pinned_node {
+            // Without a single failed attempt, the pinned node wasn't in the list of nodes at all.
+            if failures.is_empty() {
                 let message = format!(
-                    "node {} is no longer in cluster {name:?}; its session objects and unfinished operations are lost",
-                    node.0
+                    "node {node} is no longer in cluster {name:?}; its session objects and unfinished operations are lost"
                 );
-                Error::new(request.properties().node_gone, message)
+                return Error::new(pending.request.properties().node_gone, message);
             }
-            Some(node) if reached_before => {
-                let message = format!("node {} of cluster {name:?} can't be reached: {reasons}", node.0);
-                Error::new(ReturnCode::DEVICE_ERROR, message)
-            }
-            _ => {
-                let code =
-                    if reached_before { ReturnCode::DEVICE_ERROR } else { ReturnCode::TOKEN_NOT_PRESENT };
-                let file = self.config.file.as_ref();
-                let source = file.map(|file| format!("; the addresses are from {}", file.display()));
-                let source = source.unwrap_or_default();
-                let message = format!(
-                    "no node of cluster {name:?} can be reached: {reasons}{source}; if the daemon isn't running, start it \
-                     with `strongroom up`"
-                );
-                Error::new(code, message)
+            if was_reachable {
+                let message = format!("node {node} of cluster {name:?} can't be reached: {failures}");
+                return Error::new(ReturnCode::DEVICE_ERROR, message);
             }
         }
+
+        let code = if was_reachable { ReturnCode::DEVICE_ERROR } else { ReturnCode::TOKEN_NOT_PRESENT };
+        let source = match &self.config.file {
+            Some(file) => format!("; the addresses are from {}", file.display()),
+            None => String::new(),
+        };
+        let message = format!(
+            "no node of cluster {name:?} can be reached: {failures}{source}; if the daemon isn't running, start it \
+             with `strongroom up`"
+        );
+        Error::new(code, message)
     }
 }
 
-/// Returns the error for a request that was sent, but whose answer never came.
-pub(crate) fn outcome_unknown(node_pool: &NodePool, error: &io::Error) -> Error {
-    let node = Named(node_pool);
+/// Returns the error for a request that was sent, but whose response never arrived.
+pub(super) fn outcome_unknown_error(node: &NodePool, error: &io::Error) -> Error {
     let message = if error.kind() == io::ErrorKind::TimedOut {
         format!(
             "{node} didn't answer within call_timeout_ms (client.toml); it is unknown whether the request was carried out"
@@ -74,29 +110,4 @@ pub(crate) fn outcome_unknown(node_pool: &NodePool, error: &io::Error) -> Error 
         )
     };
     Error::new(ReturnCode::DEVICE_ERROR, message)
-}
-
-/// Appends the reason why a node gave no answer.
-pub(crate) fn describe(reasons: &mut String, node_pool: &NodePool, error: &dyn Display) {
-    let separator = if reasons.is_empty() { "" } else { ", " };
-    let _ = write!(reasons, "{separator}{}: {error}", address(node_pool));
-}
-
-fn address(node_pool: &NodePool) -> String {
-    match node_pool.address.endpoint() {
-        Endpoint::Unix(path) => path.display().to_string(),
-        endpoint @ Endpoint::Tcp { .. } => endpoint.to_string(),
-    }
-}
-
-/// Prints a node's number and address.
-pub(crate) struct Named<'a>(pub(crate) &'a NodePool);
-
-impl Display for Named<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(node) = self.0.node() {
-            write!(f, "node {} at ", node.0)?;
-        }
-        f.write_str(&address(self.0))
-    }
 }

@@ -1,5 +1,5 @@
-//! Sends a request on one connection: adds the login if the connection needs it, and reads what the answer
-//! says about login, cluster and node.
+//! Sends a request on one connection. This layer attaches the login if the connection doesn't have it yet,
+//! and updates the client's view of the login, the cluster and the node from each reply.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,179 +8,238 @@ use strongroom_model::ReturnCode;
 use strongroom_wire::{Attach, Readiness, Reply, Request};
 
 use super::PendingRequest;
+use super::retry::{is_rejected, must_leave_batch, needs_login_again};
 use crate::client::Client;
-use crate::client::state::left_on_node;
+use crate::client::state::created_session_state;
 use crate::connection::batching::Batch;
 use crate::connection::wait::InFlight;
-use crate::connection::{Conn, Generation, NOBODY, Outgoing, UNKNOWN};
+use crate::connection::{Connection, LoginGeneration, NO_LOGIN, Outgoing, SendError, UNKNOWN_LOGIN};
 use crate::nodes::node_pool::NodePool;
 use crate::output::log::Level;
-use crate::send::delivery_error::Named;
-use crate::send::retry::{SendError, is_rejected, must_leave_batch, needs_login_again};
 
 impl Client {
     /// Sends the request on a connection, and returns the connection to the pool if it's still usable.
     pub(super) fn send_on_connection(
         &self,
         node_pool: &Arc<NodePool>,
-        mut conn: Conn,
+        mut conn: Connection,
         pending: &PendingRequest<'_>,
         batch: &mut Batch<'_>,
     ) -> Result<Reply, SendError> {
         let PendingRequest { session, extras, request, long_data, destination, ref in_flight, .. } = *pending;
+
+        // A node with an older protocol may need substitutes for the request and its extras.
         let older_request = if request.protocol() > conn.protocol { request.downgraded() } else { None };
         let request = older_request.as_ref().unwrap_or(request);
         if let Err(error) = conn.check_protocol(request) {
-            node_pool.give(conn);
+            node_pool.put_back(conn);
             return Err(SendError::Fatal(error));
         }
-        let downgraded = extras.and_then(|extras| extras.downgraded(conn.protocol));
-        let extras = downgraded.as_ref().or(extras);
+        let older_extras = extras.and_then(|extras| extras.downgraded(conn.protocol));
+        let extras = older_extras.as_ref().or(extras);
 
-        let mut logged_in_again = false;
-        let reply = loop {
-            let (generation, attach) = self.attach(&conn);
-            let message =
-                Outgoing { attach: attach.as_ref(), session, extras, request, long_data, destination };
-            let result = conn.exchange(message, in_flight, batch);
-            if matches!(result, Err(SendError::OutcomeUnknown(_))) && request.leaves_session_state() {
-                self.state.write(|state| state.note(session, conn.node));
+        let message = Outgoing { attach: None, session, extras, request, long_data, destination };
+        let reply = match self.exchange_with_login(node_pool, &mut conn, &message, in_flight, batch) {
+            Ok(reply) => reply,
+            Err(error) => {
+                release_after_failure(node_pool, conn, &error);
+                return Err(error);
             }
-            let reply = match result {
-                Err(error) if error.is_timeout() => {
-                    conn.give_up();
-                    node_pool.hold(conn);
-                    return Err(error);
-                }
-                result => result?,
-            };
-            let detached = self.check_batch(batch, &reply, generation, attach.is_some());
-            if is_rejected(&reply) {
-                node_pool.give(conn);
-                let rejection = reply.result.err().unwrap_or_else(|| ReturnCode::DEVICE_ERROR.into());
-                let why = if reply.readiness == Readiness::Busy {
-                    SendError::Busy
-                } else {
-                    SendError::Disconnected
-                };
-                return Err(why(rejection));
-            }
-            if node_pool.note_success() {
-                self.log.say(Level::Info, format_args!("{} is back", Named(node_pool)));
-            }
-            if reply.readiness != Readiness::Ready {
-                self.note_readiness(reply.readiness, node_pool);
-            }
-            if detached && self.only_observes(request, extras) {
-                // The application's next request sends the ticket again, and gets the answer that it would
-                // get without an observer.
-                conn.attached_login = UNKNOWN;
-            } else if detached {
-                conn.attached_login = NOBODY;
-                self.log.say(Level::Warn, format_args!("the cluster no longer accepts the login"));
-                self.forget_login(generation);
-            } else {
-                conn.attached_login = generation;
-            }
-            // A new revision empties the module's cache, so a recording would cause requests.
-            if !self.only_records(request, extras) {
-                self.note_revision(reply.revision);
-            }
-            if detached || logged_in_again || !needs_login_again(&reply, generation, attach.is_some()) {
-                break reply;
-            }
-            logged_in_again = true;
-            conn.attached_login = UNKNOWN;
         };
+
         if matches!(request, Request::Login(_) | Request::Logout) {
-            conn.attached_login = UNKNOWN;
+            conn.attached_login = UNKNOWN_LOGIN;
         }
-        if request.leaves_session_state() && reply.result.as_ref().is_ok_and(left_on_node) {
-            self.state.write(|state| state.note(session, conn.node));
+        if request.leaves_session_state() && reply.result.as_ref().is_ok_and(created_session_state) {
+            self.state.write(|state| state.record_session_node(session, conn.node));
         }
-        let knows_nodes =
+
+        let knows_members =
             reply.epoch <= self.epoch.load(Ordering::Acquire) || matches!(request, Request::Info);
-        if knows_nodes || self.refresh(&mut conn, reply.epoch, in_flight) {
-            node_pool.give(conn);
+        let is_usable = knows_members || self.refresh_members(&mut conn, reply.epoch, in_flight);
+        if is_usable {
+            node_pool.put_back(conn);
         }
         Ok(reply)
     }
 
+    /// Exchanges a message for its reply, attaching the login if the connection needs it. If the node has
+    /// dropped the connection's login, sends the message once more with the ticket.
+    fn exchange_with_login(
+        &self,
+        node_pool: &NodePool,
+        conn: &mut Connection,
+        message: &Outgoing<'_>,
+        in_flight: &InFlight<'_>,
+        batch: &mut Batch<'_>,
+    ) -> Result<Reply, SendError> {
+        let mut is_retry = false;
+        loop {
+            let (login, attach) = self.login_to_attach(conn);
+            let sent_ticket = attach.is_some();
+            let result = conn.exchange(Outgoing { attach: attach.as_ref(), ..*message }, in_flight, batch);
+
+            // Even without a reply, the node may now hold state that closing the session must clean up.
+            if matches!(result, Err(SendError::OutcomeUnknown(_))) && message.request.leaves_session_state() {
+                self.state.write(|state| state.record_session_node(message.session, conn.node));
+            }
+            let reply = result?;
+
+            let is_login_rejected = self.check_batch_replies(batch, &reply, login, sent_ticket);
+            if is_rejected(&reply) {
+                return Err(rejection_error(reply));
+            }
+
+            self.update_node_health(node_pool, reply.readiness);
+            self.update_attached_login(conn, message, login, is_login_rejected);
+
+            // A new revision clears the module's cache, which causes further requests. Recording a program
+            // must not have that effect.
+            if !self.only_records(message.request, message.extras) {
+                self.record_revision(reply.revision);
+            }
+
+            if is_login_rejected || is_retry || !needs_login_again(&reply, login, sent_ticket) {
+                return Ok(reply);
+            }
+            is_retry = true;
+            conn.attached_login = UNKNOWN_LOGIN;
+        }
+    }
+
+    /// Returns the generation of the client's login, and what to attach if the connection
+    /// has a different login.
+    fn login_to_attach(&self, conn: &Connection) -> (LoginGeneration, Option<Attach>) {
+        let generation = self.login_generation.load(Ordering::Acquire);
+        if conn.attached_login == generation {
+            return (generation, None);
+        }
+
+        match &self.state.read().login {
+            Some(login) => (login.generation, Some(Attach::Ticket(login.ticket.clone()))),
+            None => (NO_LOGIN, Some(Attach::Nobody)),
+        }
+    }
+
+    /// Records which login the connection has after a reply. If the node rejected the login, the client
+    /// discards it.
+    fn update_attached_login(
+        &self,
+        conn: &mut Connection,
+        message: &Outgoing<'_>,
+        login: LoginGeneration,
+        is_login_rejected: bool,
+    ) {
+        if !is_login_rejected {
+            conn.attached_login = login;
+        } else if self.only_observes(message.request, message.extras) {
+            // Keep the login for now. The application's next request sends the ticket again, and gets the
+            // same rejection as it would if nothing were observing its calls.
+            conn.attached_login = UNKNOWN_LOGIN;
+        } else {
+            conn.attached_login = NO_LOGIN;
+            self.log.write(Level::Warn, format_args!("the cluster no longer accepts the login"));
+            self.discard_login_if_current(login);
+        }
+    }
+
+    /// Ends the backoff of a node that has accepted a request, and acts on the readiness in its reply.
+    fn update_node_health(&self, node_pool: &NodePool, readiness: Readiness) {
+        if node_pool.record_success() {
+            self.log.write(Level::Info, format_args!("{node_pool} is back"));
+        }
+        if readiness != Readiness::Ready {
+            self.handle_unusual_readiness(node_pool, readiness);
+        }
+    }
+
     #[cold]
-    fn note_readiness(&self, readiness: Readiness, node_pool: &NodePool) {
+    fn handle_unusual_readiness(&self, node_pool: &NodePool, readiness: Readiness) {
         if readiness == Readiness::Watched {
-            self.watch.tell(true);
+            self.watch.set_remote_status(true);
             return;
         }
-        self.log.say(
+
+        self.log.write(
             Level::Debug,
-            format_args!(
-                "{} is disconnected from its cluster, so its data may be out of date",
-                Named(node_pool)
-            ),
+            format_args!("{node_pool} is disconnected from its cluster, so its data may be out of date"),
         );
     }
 
-    /// Checks the answers to the batch. Requests that the node rejected, or carried out without the login,
-    /// are sent again by themselves. Reports whether the node no longer accepts the login.
-    fn check_batch(
+    /// Checks the replies to the other requests in a batch. A request that the node rejected, or handled
+    /// without the login, is handed back to its caller to be retried alone.
+    ///
+    /// Returns whether any reply, including the leader's, shows that the node no longer accepts the login.
+    fn check_batch_replies(
         &self,
         batch: &mut Batch<'_>,
-        first: &Reply,
-        generation: Generation,
+        leader_reply: &Reply,
+        login: LoginGeneration,
         sent_ticket: bool,
     ) -> bool {
-        // The ticket came with the first request, so the node didn't check it if it rejected that.
-        let ticket_unchecked = sent_ticket && is_rejected(first);
-        let mut detached = first.detached;
-        batch.keep_answers(|reply| {
-            self.note_revision(reply.revision);
-            detached |= reply.detached;
-            !ticket_unchecked && !detached && !must_leave_batch(reply, generation)
+        // The ticket travels with the leader's request. If the node rejected that request,
+        // it ignored the ticket.
+        let is_ticket_unchecked = sent_ticket && is_rejected(leader_reply);
+
+        let mut is_login_rejected = leader_reply.detached;
+        batch.retain_replies(|reply| {
+            self.record_revision(reply.revision);
+            is_login_rejected |= reply.detached;
+            !is_ticket_unchecked && !is_login_rejected && !must_leave_batch(reply, login)
         });
-        detached
+        is_login_rejected
     }
 
-    /// Records the revision of the cluster's state. It seldom changes, and a write would take the cache line
-    /// from all other cores.
-    fn note_revision(&self, revision: u64) {
-        let revision = revision.saturating_add(self.earlier.load(Ordering::Relaxed));
+    /// Raises the client's revision to the one in a reply.
+    fn record_revision(&self, revision: u64) {
+        let revision = revision.saturating_add(self.revision_offset.load(Ordering::Relaxed));
+
+        // The revision seldom changes. An unconditional write would evict the cache line
+        // from all other cores.
         if revision > self.revision.load(Ordering::Relaxed) {
             self.revision.fetch_max(revision, Ordering::AcqRel);
         }
     }
 
-    /// Returns the client's login, and what to send if the connection doesn't have that login yet.
-    fn attach(&self, conn: &Conn) -> (Generation, Option<Attach>) {
-        let generation = self.generation.load(Ordering::Acquire);
-        if conn.attached_login == generation {
-            return (generation, None);
-        }
-        match &self.state.read().login {
-            Some(login) => (login.generation, Some(Attach::Ticket(login.ticket.clone()))),
-            None => (NOBODY, Some(Attach::Nobody)),
-        }
-    }
-
-    /// Asks the node for the members of the cluster, since they have changed. Reports whether the connection
-    /// is still usable.
-    fn refresh(&self, conn: &mut Conn, epoch: u64, in_flight: &InFlight<'_>) -> bool {
-        // One thread asks.
-        let before = self.epoch.fetch_max(epoch, Ordering::AcqRel);
-        if before >= epoch {
+    /// Fetches the list of nodes after a reply has shown a new membership epoch. Returns whether the
+    /// connection is still usable.
+    fn refresh_members(&self, conn: &mut Connection, epoch: u64, in_flight: &InFlight<'_>) -> bool {
+        // Claim the new epoch first, so that only one thread sends the request.
+        let previous_epoch = self.epoch.fetch_max(epoch, Ordering::AcqRel);
+        if previous_epoch >= epoch {
             return true;
         }
-        let answer = conn.exchange(Outgoing::plain(0, &Request::Info), in_flight, &mut Batch::empty());
-        let is_usable = answer.is_ok();
-        if let Ok(Reply { result: Ok(response), .. }) = answer
+
+        let result = conn.exchange(Outgoing::plain(0, &Request::Info), in_flight, &mut Batch::empty());
+        let is_usable = result.is_ok();
+        if let Ok(Reply { result: Ok(response), .. }) = result
             && let Ok(info) = response.into_cluster()
         {
-            self.learn(info);
+            self.update_cluster(info);
             self.epoch.fetch_max(epoch, Ordering::AcqRel);
             return true;
         }
-        // The next thread that sees the new epoch asks again.
-        let _ = self.epoch.compare_exchange(epoch, before, Ordering::AcqRel, Ordering::Relaxed);
+
+        // Release the claim, so that the next thread that sees the new epoch tries again.
+        let _ = self.epoch.compare_exchange(epoch, previous_epoch, Ordering::AcqRel, Ordering::Relaxed);
         is_usable
+    }
+}
+
+/// Converts the reply of a busy or disconnected node to the matching error.
+fn rejection_error(reply: Reply) -> SendError {
+    let error = reply.result.err().unwrap_or_else(|| ReturnCode::DEVICE_ERROR.into());
+    if reply.readiness == Readiness::Busy { SendError::Busy(error) } else { SendError::Disconnected(error) }
+}
+
+/// Disposes of a connection after a failed exchange. A rejection leaves the connection usable, and any
+/// failure other than a rejection or a timeout closes it.
+fn release_after_failure(node_pool: &NodePool, conn: Connection, error: &SendError) {
+    if error.is_timeout() {
+        // Closing the connection could make the node delete this process's session objects.
+        conn.abandon();
+        node_pool.hold(conn);
+    } else if matches!(error, SendError::Busy(_) | SendError::Disconnected(_)) {
+        node_pool.put_back(conn);
     }
 }

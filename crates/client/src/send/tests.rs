@@ -13,9 +13,9 @@ fn a_descriptor_that_the_host_took_over_is_neither_used_nor_closed() {
     let client = client(&[&path]);
     client.call(Route::Any, 0, &random()).unwrap();
     let node_pool = Arc::clone(&client.state.read().node_pools[0]);
-    let mut conn = node_pool.take().unwrap();
+    let mut conn = node_pool.take_idle().unwrap();
     conn.simulate_replacement();
-    node_pool.give(conn);
+    node_pool.put_back(conn);
     client.call(Route::Any, 0, &random()).unwrap();
     let on: Vec<_> = node.seen().iter().map(|seen| seen.conn).collect();
     assert_eq!(on, [0, 1]);

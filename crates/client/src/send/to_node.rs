@@ -6,42 +6,46 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use strongroom_model::limits;
-use strongroom_wire::{BASE_PROTOCOL, Hello, PROTOCOL, Reply, Transport};
+use strongroom_wire::{BASE_PROTOCOL, ClusterInfo, Hello, PROTOCOL, Reply, Transport, Welcome};
 
 use super::PendingRequest;
-use crate::TokenDaemon;
 use crate::client::Client;
 use crate::config::Endpoint;
 use crate::connection::batching::Batch;
-use crate::connection::bulk::BULK;
+use crate::connection::bulk::MIN_BULK_LEN;
 use crate::connection::channel::Channel;
 use crate::connection::dial::Address;
-use crate::connection::{Conn, at_once, frame};
+use crate::connection::{Connection, SendError, encode_for_batch, handshake_timeout};
 use crate::nodes::node_pool::NodePool;
 use crate::output::log::Level;
-use crate::send::delivery_error::Named;
-use crate::send::retry::SendError;
 
 impl Client {
-    /// Sends the request to a node, by itself or in a batch. Returns `None` if another node has to get it.
+    /// Sends the request to a node, alone or in a batch. Returns `None` if the node turns out not to be the
+    /// one that the request is pinned to.
     pub(super) fn send_to_node(
         &self,
         node_pool: &Arc<NodePool>,
         pending: &PendingRequest<'_>,
         may_batch: bool,
     ) -> Result<Option<Reply>, SendError> {
-        let is_bulk =
-            pending.long_data.len() >= BULK && matches!(node_pool.address.endpoint(), Endpoint::Unix(_));
-        let _bulk_request = is_bulk.then(|| self.bulk_requests.begin(self.wait.cores()));
-        let send = |batch: &mut Batch<'_>| self.send_with_batch(node_pool, pending, batch);
-        // The leader of a batch doesn't check whether its node knows the other requests.
-        if may_batch && pending.request.protocol() == BASE_PROTOCOL {
-            node_pool.batcher.send(pending.only, || frame(pending.session, pending.request), send)
-        } else {
-            send(&mut Batch::empty())
+        let is_bulk = pending.long_data.len() >= MIN_BULK_LEN
+            && matches!(node_pool.address.endpoint(), Endpoint::Unix(_));
+        let _bulk_permit = if is_bulk { Some(self.bulk_limiter.acquire(self.wait.cores())) } else { None };
+
+        // Only requests that every node supports are batched, because a batch's leader doesn't check the
+        // node's protocol for the other requests.
+        if !may_batch || pending.request.protocol() != BASE_PROTOCOL {
+            return self.send_with_batch(node_pool, pending, &mut Batch::empty());
         }
+
+        node_pool.batcher.send(
+            pending.pinned_node,
+            || encode_for_batch(pending.session, pending.request),
+            |batch| self.send_with_batch(node_pool, pending, batch),
+        )
     }
 
+    /// Sends the request and its batch on the first idle connection that works, or else on a new connection.
     fn send_with_batch(
         &self,
         node_pool: &Arc<NodePool>,
@@ -49,129 +53,195 @@ impl Client {
         batch: &mut Batch<'_>,
     ) -> Result<Option<Reply>, SendError> {
         let mut found_closed = false;
-        while let Some(conn) = node_pool.take() {
-            // With shared memory it takes a moment to notice that a node has stopped. Wait for that once, not
-            // for each connection.
+        while let Some(conn) = node_pool.take_idle() {
+            // Over shared memory, a request takes a moment to notice that the node has stopped. After the
+            // first such failure, check the remaining sockets directly,
+            // to avoid that delay on each connection.
             if found_closed && conn.is_closed() {
                 continue;
             }
-            if !conn.is_ours() || pending.only.is_some_and(|only| only != conn.node) {
+            if !conn.is_ours() || !pending.may_use(&conn) {
                 continue;
             }
+
             match self.send_on_connection(node_pool, conn, pending, batch) {
+                Ok(reply) => return Ok(Some(reply)),
                 Err(failure) if failure.allows_other_connection() => found_closed = true,
-                result => return result.map(Some).map_err(|failure| self.back_off(node_pool, failure)),
+                Err(failure) => {
+                    self.back_off_if_unhealthy(node_pool, &failure);
+                    return Err(failure);
+                }
             }
         }
-        let begun_ms = self.now_ms();
-        node_pool.begin_retry(|| begun_ms);
-        let conn = match self.connect(node_pool) {
-            Ok(conn) => conn,
-            Err(failure) => {
-                if let SendError::NotSent(error) = &failure
-                    && !failure.is_timeout()
-                    && self.note_unreachable(node_pool, error, begun_ms)
-                {
-                    // A certificate that isn't trusted needs a person; a node that is down may come back.
-                    let level = match error.kind() {
-                        io::ErrorKind::PermissionDenied => Level::Warn,
-                        _ => Level::Info,
-                    };
-                    self.log.say(level, format_args!("{} can't be reached: {error}", Named(node_pool)));
-                }
-                return Err(self.back_off(node_pool, failure));
-            }
-        };
-        if pending.only.is_some_and(|only| only != conn.node) {
-            node_pool.give(conn);
+
+        let conn = self.connect_or_back_off(node_pool)?;
+        if !pending.may_use(&conn) {
+            node_pool.put_back(conn);
             return Ok(None);
         }
-        self.send_on_connection(node_pool, conn, pending, batch).map(Some).map_err(|failure| {
+
+        let result = self.send_on_connection(node_pool, conn, pending, batch);
+        if let Err(failure) = &result {
+            // An idle connection may just have been stale, but a broken new connection
+            // counts against the node.
             if matches!(failure, SendError::NotSent(_) | SendError::OutcomeUnknown(_))
                 && !failure.is_timeout()
             {
-                node_pool.note_failure(self.now_ms());
+                node_pool.record_failure(self.now_ms());
             }
-            self.back_off(node_pool, failure)
-        })
+            self.back_off_if_unhealthy(node_pool, failure);
+        }
+        result.map(Some)
     }
 
-    /// Records that connecting has failed. Returns whether the node worked before.
-    fn note_unreachable(&self, node_pool: &NodePool, error: &io::Error, begun_ms: u64) -> bool {
-        match error.kind() {
-            io::ErrorKind::ConnectionRefused => node_pool.note_refusal(begun_ms, self.now_ms()),
-            _ => node_pool.note_failure(self.now_ms()),
+    /// Opens a new connection. If that fails, starts a backoff for the node.
+    // Inlining would add the handshake's large stack frame to every request.
+    #[inline(never)]
+    fn connect_or_back_off(&self, node_pool: &NodePool) -> Result<Connection, SendError> {
+        let started_ms = self.now_ms();
+        node_pool.start_retry(|| started_ms);
+
+        let result = self.connect(node_pool);
+        if let Err(failure) = &result {
+            match failure {
+                SendError::NotSent(error) if !failure.is_timeout() => {
+                    self.record_unreachable(node_pool, error, started_ms);
+                }
+                _ => self.back_off_if_unhealthy(node_pool, failure),
+            }
+        }
+        result
+    }
+
+    /// Starts a backoff for a node that the client couldn't connect to, and logs the first such failure.
+    fn record_unreachable(&self, node_pool: &NodePool, error: &io::Error, started_ms: u64) {
+        let was_healthy = match error.kind() {
+            io::ErrorKind::ConnectionRefused => {
+                node_pool.record_connection_refused(started_ms, self.now_ms())
+            }
+            _ => node_pool.record_failure(self.now_ms()),
+        };
+
+        if was_healthy {
+            // An untrusted certificate needs an operator's attention, whereas a stopped node may come back.
+            let level =
+                if error.kind() == io::ErrorKind::PermissionDenied { Level::Warn } else { Level::Info };
+            self.log.write(level, format_args!("{node_pool} can't be reached: {error}"));
         }
     }
 
-    /// Makes other requests avoid a node for a while that doesn't answer or is disconnected from its cluster.
-    fn back_off(&self, node_pool: &NodePool, failure: SendError) -> SendError {
+    /// Makes other requests avoid a node for a while if the node has timed out or is
+    /// disconnected from its cluster.
+    fn back_off_if_unhealthy(&self, node_pool: &NodePool, failure: &SendError) {
         if failure.is_timeout() {
-            if node_pool.note_silence(self.now_ms()) {
-                self.log.say(Level::Info, format_args!("{} doesn't answer in time", Named(node_pool)));
+            let was_healthy = node_pool.record_timeout(self.now_ms());
+            if was_healthy {
+                self.log.write(Level::Info, format_args!("{node_pool} doesn't answer in time"));
             }
-        } else if let SendError::Disconnected(error) = &failure
-            && node_pool.note_failure(self.now_ms())
-        {
-            self.log.say(Level::Info, format_args!("{} rejects requests: {error}", Named(node_pool)));
-        }
-        failure
-    }
-
-    /// Connects to a node. Over TCP, checks its certificate.
-    fn dial(&self, address: &Address, within: Duration) -> io::Result<Channel> {
-        let stream = address.connect(within)?;
-        match (stream.transport(), &self.config.tls) {
-            (Transport::Unix | Transport::Loopback, _) => Channel::plain(stream),
-            (Transport::Tcp(node), Some(tls)) => Channel::secured(stream, tls.ready(), node.ip(), within),
-            (Transport::Tcp(_), None) => Err(io::Error::new(
-                io::ErrorKind::PermissionDenied,
-                "the configuration has no ca_file, so the client can't check the certificates of nodes that it reaches over TCP",
-            )),
+        } else if let SendError::Disconnected(error) = failure {
+            let was_healthy = node_pool.record_failure(self.now_ms());
+            if was_healthy {
+                self.log.write(Level::Info, format_args!("{node_pool} rejects requests: {error}"));
+            }
         }
     }
 
-    fn connect(&self, node_pool: &Arc<NodePool>) -> Result<Conn, SendError> {
+    /// Opens a new connection to a node, including the handshake.
+    fn connect(&self, node_pool: &NodePool) -> Result<Connection, SendError> {
+        let hello = self.hello()?;
+
+        // In SoftHSM mode, the token's daemon must be running and must have authorized this process.
+        let mut relocated_address = None;
+        if let Some(token) = &self.config.token {
+            let daemon = token.reach().map_err(SendError::Fatal)?;
+            relocated_address = daemon.relocated_address(node_pool.address.endpoint());
+        }
+        let address = relocated_address.as_ref().unwrap_or(&node_pool.address);
+
+        let timeout = self.config.call_timeout();
+        let (conn, welcome) =
+            Connection::open(|| self.dial(address, handshake_timeout(timeout)), &hello, timeout)?;
+        self.validate_cluster(&welcome.cluster).map_err(SendError::NotSent)?;
+
+        self.record_connected(node_pool, welcome);
+        Ok(conn)
+    }
+
+    fn hello(&self) -> Result<Hello, SendError> {
         let (Some(instance), Some(process_group)) = (self.instance, self.process_group) else {
             let error = io::Error::other("the operating system provides no random bytes (getrandom)");
             return Err(SendError::NotSent(error));
         };
-        let hello = Hello {
+
+        Ok(Hello {
             protocol: PROTOCOL,
             instance,
             process_group,
             availability: self.config.availability,
             memory_channel: self.config.shared_memory,
+        })
+    }
+
+    /// Opens a socket to a node. For a remote node, this includes the TLS handshake.
+    fn dial(&self, address: &Address, timeout: Duration) -> io::Result<Channel> {
+        let stream = address.connect(timeout)?;
+        let peer = match stream.transport() {
+            Transport::Unix | Transport::Loopback => return Channel::plain(stream),
+            Transport::Tcp(peer) => peer,
         };
-        let limit = self.config.call_timeout();
-        let daemon =
-            self.config.token.as_ref().map(|token| token.reach()).transpose().map_err(SendError::Fatal)?;
-        let moved = daemon.and_then(|daemon| TokenDaemon::moved(&daemon, node_pool.address.endpoint()));
-        let address = moved.as_ref().unwrap_or(&node_pool.address);
-        let (conn, welcome) = Conn::open(|| self.dial(address, at_once(limit)), &hello, limit)?;
-        if let Some(id) = self.config.cluster_id.as_ref().filter(|id| **id != welcome.cluster.name) {
+
+        let Some(tls) = &self.config.tls else {
+            return Err(io::Error::new(
+                io::ErrorKind::PermissionDenied,
+                "the configuration has no ca_file, so the client can't check the certificates of nodes that it reaches over TCP",
+            ));
+        };
+        Channel::with_tls(stream, tls.ready(), peer.ip(), timeout)
+    }
+
+    /// Checks that a node belongs to the configured cluster, and reports a plausible number of members.
+    fn validate_cluster(&self, cluster: &ClusterInfo) -> io::Result<()> {
+        if let Some(id) = &self.config.cluster_id
+            && *id != cluster.name
+        {
             let message = format!(
                 "the node belongs to cluster {:?}, but cluster_id in the configuration is {id:?}",
-                welcome.cluster.name
+                cluster.name
             );
-            return Err(SendError::NotSent(io::Error::new(io::ErrorKind::PermissionDenied, message)));
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
         }
-        if welcome.cluster.members.len() > limits::MAX_NODES {
+
+        if cluster.members.len() > limits::MAX_NODES {
             let message = format!("the node lists more than {} nodes", limits::MAX_NODES);
-            return Err(SendError::NotSent(io::Error::new(io::ErrorKind::InvalidData, message)));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
+        Ok(())
+    }
+
+    /// Updates the client's state after a node has accepted a new connection.
+    fn record_connected(&self, node_pool: &NodePool, welcome: Welcome) {
         let known = self.cluster();
-        let is_new =
+        let has_changed =
             node_pool.node() != Some(welcome.node) || known.is_none_or(|known| *known != welcome.cluster);
+
         node_pool.set_node(welcome.node);
         node_pool.close_held();
-        if is_new {
-            self.learn(welcome.cluster);
+        if has_changed {
+            self.update_cluster(welcome.cluster);
         }
-        self.established.store(true, Ordering::Release);
-        self.missed.store(false, Ordering::Relaxed);
-        // This may be a daemon that the client hasn't asked yet, or one that has forgotten the client.
+
+        self.has_connected.store(true, Ordering::Release);
+        self.reconnect_timed_out.store(false, Ordering::Relaxed);
+
+        // The connection may lead to a daemon that this client has never queried about token removals, or to
+        // one that no longer remembers the query.
         self.renew_removal_check();
-        Ok(conn)
+    }
+}
+
+impl PendingRequest<'_> {
+    /// Returns whether the connection leads to a node that may receive the request.
+    fn may_use(&self, conn: &Connection) -> bool {
+        self.pinned_node.is_none_or(|node| node == conn.node)
     }
 }

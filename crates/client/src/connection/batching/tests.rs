@@ -31,9 +31,9 @@ fn reply(revision: u64) -> Reply {
 /// Leads a batch: sends the frames, and answers each with the number in it.
 fn lead(mut batch: Batch<'_>) -> Seen {
     let mut out = Vec::new();
-    batch.write(NODE, 1, &mut out);
+    batch.append_frames(NODE, 1, &mut out);
     for number in &out {
-        batch.answer(reply(u64::from(*number)));
+        batch.record_reply(reply(u64::from(*number)));
     }
     Seen::Led(out)
 }
@@ -41,7 +41,7 @@ fn lead(mut batch: Batch<'_>) -> Seen {
 fn call(batcher: &RequestBatcher, only: Option<NodeId>, number: u8) -> Seen {
     match batcher.join(7, only, || Ok(vec![number])) {
         Joined::Leader(batch) => lead(batch),
-        Joined::Done(Outcome::Answered(reply)) => {
+        Joined::Done(Outcome::Replied(reply)) => {
             assert_eq!(reply.revision, u64::from(number));
             Seen::Answered
         }
@@ -129,7 +129,7 @@ fn a_leader_that_panics_releases_the_queue_and_its_followers() {
         let later = queue(scope, &batcher, &[None; 1]);
         let bug = catch_unwind(AssertUnwindSafe(|| {
             let mut leader = leader;
-            leader.answer(reply(0));
+            leader.record_reply(reply(0));
             panic!("a bug");
         }));
         assert!(bug.is_err());
@@ -147,12 +147,12 @@ fn requests_for_another_node_and_rejected_answers_are_sent_back() {
         let callers = queue(scope, &batcher, &[None, Some(NodeId(4)), Some(NODE), None]);
         leader.take_waiting();
         let mut out = Vec::new();
-        leader.write(NODE, 1, &mut out);
+        leader.append_frames(NODE, 1, &mut out);
         assert_eq!(out, [0, 2, 3]);
         for number in out {
-            leader.answer(reply(u64::from(number)));
+            leader.record_reply(reply(u64::from(number)));
         }
-        leader.keep_answers(|reply| reply.revision != 2);
+        leader.retain_replies(|reply| reply.revision != 2);
         drop(leader);
         assert_eq!(ends(callers), [Seen::Answered, Seen::Alone, Seen::Alone, Seen::Answered]);
     });
@@ -185,7 +185,7 @@ fn batching_pauses_when_another_program_uses_the_core() {
         lock(&batcher.queues[7].queue).had_followers = true;
         drop(first(batcher));
     };
-    let batcher = RequestBatcher { core_taken: Duration::ZERO, ..RequestBatcher::default() };
+    let batcher = RequestBatcher { max_yield_time: Duration::ZERO, ..RequestBatcher::default() };
     lead_after_followers(&batcher);
     // The first time may be chance.
     lead_after_followers(&batcher);
@@ -193,21 +193,21 @@ fn batching_pauses_when_another_program_uses_the_core() {
         assert_eq!(call(&batcher, None, 0), Seen::Alone);
     }
     assert_eq!(call(&batcher, None, 0), Seen::Led(Vec::new()));
-    let mut batcher = RequestBatcher { core_taken: Duration::ZERO, ..RequestBatcher::default() };
+    let mut batcher = RequestBatcher { max_yield_time: Duration::ZERO, ..RequestBatcher::default() };
     lead_after_followers(&batcher);
-    batcher.core_taken = Duration::MAX;
-    for _ in 0..WATCHED_BATCHES {
+    batcher.max_yield_time = Duration::MAX;
+    for _ in 0..SLOW_YIELD_WINDOW {
         lead_after_followers(&batcher);
     }
-    batcher.core_taken = Duration::ZERO;
+    batcher.max_yield_time = Duration::ZERO;
     lead_after_followers(&batcher);
     assert_eq!(call(&batcher, None, 0), Seen::Led(Vec::new()), "the first was long ago");
 }
 
 #[test]
 fn a_leader_yields_only_if_the_last_batch_had_followers() {
-    let batcher = RequestBatcher { core_taken: Duration::ZERO, ..RequestBatcher::default() };
-    let offers = || batcher.watched.swap(0, Ordering::Relaxed) > 0;
+    let batcher = RequestBatcher { max_yield_time: Duration::ZERO, ..RequestBatcher::default() };
+    let offers = || batcher.window_remaining.swap(0, Ordering::Relaxed) > 0;
     drop(first(&batcher));
     assert!(offers(), "the first leader yields");
     drop(first(&batcher));
@@ -217,7 +217,9 @@ fn a_leader_yields_only_if_the_last_batch_had_followers() {
         assert!(!offers());
         let waiting = queue(scope, &batcher, &[None]);
         drop(leader);
-        waiting.into_iter().for_each(|caller| drop(caller.join()));
+        for caller in waiting {
+            drop(caller.join());
+        }
         offers();
         drop(first(&batcher));
         assert!(!offers(), "the last batch had one request");

@@ -10,13 +10,13 @@ mod client;
 mod fault_plan;
 mod machines;
 mod message;
+mod problem;
 mod remote;
 mod response;
 mod restore;
 mod seed;
 mod server;
 mod status;
-mod trouble;
 mod unfired;
 
 pub use backup::{
@@ -33,11 +33,11 @@ pub use message::{
     AuditHead, ClusterCertificates, ControlRequest, ControlResponse, CreateCluster, Fault, Officers,
     PasswordCheck, RENEWAL_PERIOD, Renewal, RequestError, ResetPassword,
 };
+pub use problem::{About, ClusterTroubles, Severity, Trouble};
 pub use remote::{FAULT_PORT, FaultConnection, FaultRequest};
 pub use response::FromResponse;
 pub use restore::{ClusterSelection, PlanSummary, PlannedCluster, RestoreRequest, Restored, Selection};
 pub use seed::{SeedKms, SeededKms};
 pub use server::{ControlServer, Handler};
 pub use status::{ClusterStatus, NodeState, NodeStatus, Slot, Slots, Status, ambiguous_label};
-pub use trouble::{About, ClusterTroubles, Severity, Trouble};
 pub use unfired::{UnfiredFault, UnfiredFaults};

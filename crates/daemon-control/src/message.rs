@@ -14,11 +14,11 @@ use super::fault_plan::{
     CallOrigin, FailedCall, FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls,
 };
 use super::machines::{Invited, StoreSettings};
+use super::problem::ClusterTroubles;
+use super::problem::Trouble;
 use super::restore::Restored;
 use super::seed::{SeedKms, SeededKms};
 use super::status::{ClusterStatus, Slots, Status};
-use super::trouble::ClusterTroubles;
-use super::trouble::Trouble;
 use super::unfired::UnfiredFaults;
 
 pub use strongroom_cluster::{Certificates as ClusterCertificates, Officers, RENEWAL_PERIOD, Renewal};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use strongroom_tls::Session;
 use strongroom_wire::{GOODBYE, LONG, Request, Stream, Transport, fill_last_data};
 
-use crate::conversation::WRITE_TIMEOUT;
+use crate::handler::WRITE_TIMEOUT;
 use crate::shared_memory::PooledChannel;
 
 /// How often the thread checks a connection that the client only keeps open.

@@ -14,7 +14,7 @@ use strongroom_tls::{HandshakeError, ServerTls, Session, TlsError};
 
 use crate::channel::Channel;
 use crate::connections::ConnectionGuard;
-use crate::conversation::WRITE_TIMEOUT;
+use crate::handler::WRITE_TIMEOUT;
 use crate::peer::Peer;
 use crate::{EXHAUSTION_DELAY, ListenerContext, STACK};
 

@@ -36,7 +36,7 @@ pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static 
     }
 
     if let Some(property) = action.as_ref().and_then(Action::functions)
-        && let functions = crate::words::names(property).collect::<Vec<_>>()
+        && let functions = crate::names::names(property).collect::<Vec<_>>()
         && let Some(other) = when.functions.iter().find(|function| !functions.contains(function))
     {
         return Err(("function", format!("this can't happen to {other}, only to {}", functions.join(", "))));
@@ -94,7 +94,7 @@ fn check_answer(
     let name = answer.name();
     if let Some(other) = fault.when.functions.iter().find(|function| !answer.suits_function(function)) {
         let suitable: Vec<_> =
-            crate::words::failing().filter(|function| answer.suits_function(function)).collect();
+            crate::names::failing().filter(|function| answer.suits_function(function)).collect();
         return Err((
             "function",
             format!("{other} can't answer with \"{name}\", only {}", suitable.join(", ")),

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::judge::InterceptedCall;
-use crate::words;
+use crate::evaluator::InterceptedCall;
+use crate::names;
 
 /// The most processes, and the most sessions, that are numbered. Later ones have no number.
 const MAX_NUMBERED: usize = 100_000;
@@ -81,12 +81,12 @@ impl Counter {
     /// Continues from a result of [`Self::totals`].
     pub(crate) fn resume(&mut self, (numbered, calls): &(usize, BTreeMap<String, u64>)) {
         self.numbered = self.numbered.max(*numbered).min(MAX_NUMBERED);
-        self.calls.extend(words::failing().filter_map(|name| Some((name, *calls.get(name)?))));
+        self.calls.extend(names::failing().filter_map(|name| Some((name, *calls.get(name)?))));
     }
 
     /// Counts a call of a function, and returns which one it is.
     pub(crate) fn count(&mut self, function: &str) -> Option<u64> {
-        let calls = self.calls.entry(words::failing().find(|name| *name == function)?).or_default();
+        let calls = self.calls.entry(names::failing().find(|name| *name == function)?).or_default();
         *calls += 1;
         Some(*calls)
     }

@@ -1,6 +1,6 @@
 //! Suggests a member of a plan for an unknown one: by its spelling, or by what people mean by the word.
 
-use crate::words::similarity;
+use crate::names::similarity;
 
 /// The similarity from which on an unknown name counts as a typing error, from 0 to 1.
 const SIMILAR: f64 = 0.7;

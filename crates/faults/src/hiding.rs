@@ -6,8 +6,8 @@ use std::time::Duration;
 use strongroom_model::{AwsService, Function};
 
 use crate::matching::Part;
+use crate::names::{failing, is_of_module};
 use crate::plan::{Action, Conditions, Fault, MAX_FAULTS, Plan};
-use crate::words::{failing, is_of_module};
 
 /// The most functions that a warning names.
 const MAX_NAMED: usize = 4;

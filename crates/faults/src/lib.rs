@@ -8,30 +8,30 @@
 mod capacity;
 mod consistency;
 mod counting;
+mod evaluator;
 mod exceptions;
+mod feasibility;
 mod guesses;
 mod hiding;
-mod judge;
 mod matching;
+mod names;
 mod parse;
 mod plan;
-mod possible;
 mod queue;
 mod reach;
-mod read;
-mod words;
+mod source;
 
 pub use capacity::{Capacity, Load};
 pub use counting::Numbers;
+pub use evaluator::{DueEvent, FaultStatus, InterceptedCall, Judge, Outcome, Progress, Verdict};
 pub use exceptions::{AwsException, FailedCall};
-pub use judge::{DueEvent, FaultStatus, InterceptedCall, Judge, Outcome, Progress, Verdict};
+pub use feasibility::Inventory;
+pub use names::{can_fail, is_of_module};
 pub use parse::ACTIONS as FAULT_KINDS;
 pub use plan::{
     Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, MAX_FAULTS, MAX_PLAN, Nodes, Place,
     Plan, Resource,
 };
-pub use possible::Inventory;
 pub use queue::{Queue, Turn};
 pub use reach::Neighbors;
-pub use read::{InvalidPlan, duration};
-pub use words::{can_fail, is_of_module};
+pub use source::{InvalidPlan, duration};

@@ -6,9 +6,9 @@ use strongroom_model::function::Scope;
 use strongroom_model::{AwsService, Function, NodeId, ReturnCode};
 
 use crate::counting::Numbers;
-use crate::judge::InterceptedCall;
+use crate::evaluator::InterceptedCall;
+use crate::names::is_of_module;
 use crate::plan::{Action, Break, Conditions, Fault, Forgotten, Plan, Resource};
-use crate::words::is_of_module;
 
 /// Something that a plan may not know of a call, so that a condition about it is never met.
 #[derive(Clone, Copy, Debug)]

@@ -6,12 +6,12 @@ use strongroom_model::{AwsService, NodeId, ReturnCode, UnusualAnswer, UserName};
 use toml::de::{DeTable, DeValue};
 
 use crate::consistency::{PKCS11_CONDITIONS, check};
+use crate::names;
 use crate::plan::{
     Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_FAULTS, MAX_PLAN, Nodes, Place, Plan,
     Resource,
 };
-use crate::read::{Found, InvalidPlan, Text, duration};
-use crate::words;
+use crate::source::{Found, InvalidPlan, Text, duration};
 
 /// The members of a plan.
 const OF_PLAN: [&str; 2] = ["seed", "fault"];
@@ -168,7 +168,7 @@ fn answering_functions(
     named: Vec<&'static str>,
     table: &DeTable<'_>,
 ) -> Vec<&'static str> {
-    let mut suitable: Vec<_> = words::failing().filter(|function| answer.suits_function(function)).collect();
+    let mut suitable: Vec<_> = names::failing().filter(|function| answer.suits_function(function)).collect();
     if !named.is_empty() {
         suitable.retain(|function| named.contains(function));
     } else if PKCS11_CONDITIONS.iter().any(|name| table.contains_key(*name)) {
@@ -201,10 +201,10 @@ fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, Invali
     let time = |name: &str| table.get(name).map(|value| text.duration(name, value)).transpose();
     let functions = words("function")?.into_iter();
     let functions =
-        functions.map(|(name, span)| words::functions(&name).map_err(|message| text.problem(&span, message)));
+        functions.map(|(name, span)| names::functions(&name).map_err(|message| text.problem(&span, message)));
     let mechanisms = words("mechanism")?.into_iter();
     let mechanisms = mechanisms
-        .map(|(name, span)| words::mechanism(&name).map_err(|message| text.problem(&span, message)));
+        .map(|(name, span)| names::mechanism(&name).map_err(|message| text.problem(&span, message)));
     let user = table.get("user").map(|value| {
         let name: Result<UserName, _> = text.string("user", value)?.trim().parse();
         name.map(|name| name.to_string()).map_err(|error| text.problem(&value.span(), error.message))
@@ -335,8 +335,8 @@ fn returned(text: &Text<'_>, value: Found<'_, '_>, when: &Conditions) -> Result<
         return text.integer("return", value, 1).map(|code| Action::Return(ReturnCode(code)));
     }
     let name = text.string("return", value)?;
-    let code = || words::return_code(name).map(Action::Return);
-    let exception = || words::exception(name).map(Action::Throw);
+    let code = || names::return_code(name).map(Action::Return);
+    let exception = || names::exception(name).map(Action::Throw);
     let found = match when.aws_function() {
         Some(_) => exception().or_else(|message| code().or(Err(message))),
         None => code().or_else(|message| exception().or(Err(message))),

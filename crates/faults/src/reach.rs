@@ -1,7 +1,7 @@
 //! Finds the faults whose effects leave their cluster. A remote client's permission is for one cluster.
 
+use crate::names::is_of_module;
 use crate::plan::{Action, Event, Fault, Forgotten};
-use crate::words::is_of_module;
 
 /// What shares a daemon with a cluster, and must not be affected by its plan. The default is nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

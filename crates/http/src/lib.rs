@@ -6,7 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod deferred;
-mod spelling;
+mod header_case;
 mod tls;
 
 use std::io;
@@ -208,7 +208,7 @@ struct Site {
     limits: Limits,
     tls: Tls,
     handler: Arc<dyn Handler>,
-    /// See [`spelling::of_aws`].
+    /// See [`header_case::of_aws`].
     spelling: Extensions,
     connections: Arc<Semaphore>,
     deferred: DeferredRequests,
@@ -252,7 +252,7 @@ impl ReceivedRequest {
 
 fn run(runtime: Runtime, listener: std::net::TcpListener, mut site: Site, stopped: watch::Receiver<bool>) {
     runtime.block_on(async {
-        site.spelling = spelling::of_aws().await;
+        site.spelling = header_case::of_aws().await;
         match TcpListener::from_std(listener) {
             Ok(listener) => accept(&listener, &site, stopped).await,
             Err(error) => tracing::error!(%error, "{} can't listen", site.name),

@@ -6,9 +6,7 @@
 
 mod clock;
 mod console;
-mod figures;
 mod metrics;
-mod metrics_format;
 mod page;
 mod request;
 mod timeline;
@@ -17,8 +15,8 @@ use serde_json::Value;
 
 pub use clock::{Clock, Epoch, Moment};
 pub use console::Console;
-pub use figures::*;
 pub use metrics::Metrics;
+pub use metrics::snapshot::*;
 pub use request::{Action, Part, Search, SourceError, short, short_reason};
 pub use timeline::{CallFilter, Errors, ListedCall, Mark, MarkKind, Recent, Timeline, Totals};
 

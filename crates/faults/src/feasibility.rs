@@ -6,7 +6,7 @@ use strongroom_model::NodeId;
 
 use crate::plan::{Event, Fault, Nodes, Plan};
 use crate::reach::Neighbors;
-use crate::read::InvalidPlan;
+use crate::source::InvalidPlan;
 
 /// What a cluster has that a plan can name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

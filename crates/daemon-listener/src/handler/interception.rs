@@ -7,7 +7,7 @@ use strongroom_model::{AttributeType, Error, KeyType, ReturnCode};
 use strongroom_node::Connection;
 use strongroom_wire::{Envelope, FailureReport, Numbered, Readiness, Reply, Request, Response, Work, encode};
 
-use super::listing::Asked;
+use super::timeline::Asked;
 use super::{Conversation, Ended, busy};
 use crate::faults::interceptor::removal_error;
 use crate::faults::node::{InjectedFaults, RequestFault};

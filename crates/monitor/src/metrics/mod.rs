@@ -1,6 +1,8 @@
-//! Serves metrics for Prometheus, in OpenMetrics' format or in the older one ([`crate::metrics_format`]).
+//! Serves metrics for Prometheus, in OpenMetrics' format or in the older one ([`mod@format`]).
 
 mod families;
+mod format;
+pub(crate) mod snapshot;
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,8 +10,8 @@ use std::sync::Arc;
 
 use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, Limits, Reply, Server};
 
+use self::format::Format;
 use crate::Source;
-use crate::metrics_format::Format;
 
 /// The server of the metrics, at the path `/metrics`.
 #[derive(Debug)]

@@ -1,10 +1,10 @@
 //! Serves one client's connection from its first message to its last.
 
-mod announcement;
 mod failures;
 mod interception;
-mod listing;
 mod long_data;
+mod notification;
+mod timeline;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,8 +18,8 @@ use strongroom_wire::{
     Response, Welcome, common_protocol, decode, decode_request, encode, encode_welcome, offered_protocol,
 };
 
-use self::listing::{Asked, Done};
 use self::long_data::LongData;
+use self::timeline::{Asked, Done};
 use crate::SharedState;
 use crate::budget::Share;
 use crate::busy_wait::InFlight;

@@ -1,34 +1,35 @@
-//! Encodings of text.
+//! Decodes text files in UTF-8 or UTF-16. The result wipes itself, because such files can contain secrets.
 
 use zeroize::Zeroizing;
 
-/// The encoding of a text.
+/// The character encoding of a text file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
-    /// UTF-8.
+    /// UTF-8, with or without a byte-order mark.
     Utf8,
-    /// UTF-16 with the low byte first, as Windows PowerShell saves it.
+    /// Little-endian UTF-16, which Windows PowerShell writes.
     Utf16Le,
-    /// UTF-16 with the high byte first.
+    /// Big-endian UTF-16.
     Utf16Be,
 }
 
-/// The reason why bytes aren't text. It continues a sentence that begins with the name of the file.
+/// The reason why a file can't be decoded as text. Callers print the message after the name of the file, as
+/// in "plan.toml isn't text in UTF-8".
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotText {
-    /// The bytes aren't valid in the encoding.
+    /// The bytes aren't valid in the file's encoding.
     #[error("isn't text in UTF-8, or in UTF-16 with a byte-order mark: save it as UTF-8")]
     Malformed,
-    /// The text has characters 0.
+    /// The text contains NUL characters, which suggests UTF-16 without a byte-order mark.
     #[error("has NUL characters, as UTF-16 without a byte-order mark has: save it as UTF-8")]
     Nul,
 }
 
 impl Encoding {
-    /// Returns the encoding that the byte-order mark at the start of a text shows, and the length of that mark. Without a mark,
-    /// the encoding is UTF-8.
-    pub fn of(text: &[u8]) -> (Self, usize) {
-        match text {
+    /// Detects the encoding from the byte-order mark at the start of a file, and also returns the length of
+    /// that mark. A file without a mark is treated as UTF-8.
+    pub fn of(file: &[u8]) -> (Self, usize) {
+        match file {
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
             [0xff, 0xfe, ..] => (Self::Utf16Le, 2),
             [0xfe, 0xff, ..] => (Self::Utf16Be, 2),
@@ -36,43 +37,46 @@ impl Encoding {
         }
     }
 
-    /// Decodes a text without its byte-order mark.
+    /// Decodes bytes in this encoding. The caller must already have removed the byte-order mark.
     ///
     /// # Errors
     ///
-    /// [`NotText`].
-    pub fn decode(self, text: &[u8]) -> Result<Zeroizing<String>, NotText> {
-        // A text in UTF-8 is at most half as long again as in UTF-16. The buffer never grows, so that no copy stays in memory.
-        let mut decoded = Zeroizing::new(String::with_capacity(text.len() + text.len() / 2));
-        let number = match self {
-            Self::Utf8 => {
-                decoded.push_str(str::from_utf8(text).map_err(|_| NotText::Malformed)?);
-                None
-            }
-            Self::Utf16Le => Some(u16::from_le_bytes as fn([u8; 2]) -> u16),
-            Self::Utf16Be => Some(u16::from_be_bytes as fn([u8; 2]) -> u16),
-        };
-        if let Some(number) = number {
-            let (units, rest) = text.as_chunks::<2>();
-            for character in char::decode_utf16(units.iter().map(|unit| number(*unit))) {
-                decoded.push(character.map_err(|_| NotText::Malformed)?);
-            }
-            if !rest.is_empty() {
-                return Err(NotText::Malformed);
-            }
+    /// Returns [`NotText`] if the bytes are invalid in this encoding, or contain a NUL character.
+    pub fn decode(self, bytes: &[u8]) -> Result<Zeroizing<String>, NotText> {
+        // Converting UTF-16 to UTF-8 makes a text at most 1.5 times as long. With that capacity the buffer is
+        // never reallocated, which would leave an unwiped copy of the text in memory.
+        let mut text = Zeroizing::new(String::with_capacity(bytes.len() + bytes.len() / 2));
+        match self {
+            Self::Utf8 => text.push_str(str::from_utf8(bytes).map_err(|_| NotText::Malformed)?),
+            Self::Utf16Le => append_utf16(&mut text, bytes, u16::from_le_bytes)?,
+            Self::Utf16Be => append_utf16(&mut text, bytes, u16::from_be_bytes)?,
         }
-        if decoded.contains('\0') { Err(NotText::Nul) } else { Ok(decoded) }
+
+        if text.contains('\0') {
+            return Err(NotText::Nul);
+        }
+        Ok(text)
     }
 }
 
-/// Decodes a text file in UTF-8, or in UTF-16 with a byte-order mark. The text has no byte-order mark.
+/// Decodes a text file in UTF-8, or in UTF-16 with a byte-order mark. The result has no byte-order mark.
 ///
 /// # Errors
 ///
-/// [`NotText`].
+/// Returns [`NotText`] if the file is invalid in its encoding, or contains a NUL character.
 pub fn decode(file: &[u8]) -> Result<Zeroizing<String>, NotText> {
-    let (encoding, mark) = Encoding::of(file);
-    encoding.decode(&file[mark..])
+    let (encoding, mark_len) = Encoding::of(file);
+    encoding.decode(&file[mark_len..])
+}
+
+/// Decodes UTF-16 and appends it to `text`. `read_unit` determines the byte order.
+fn append_utf16(text: &mut String, bytes: &[u8], read_unit: fn([u8; 2]) -> u16) -> Result<(), NotText> {
+    let (units, []) = bytes.as_chunks::<2>() else { return Err(NotText::Malformed) };
+
+    for character in char::decode_utf16(units.iter().copied().map(read_unit)) {
+        text.push(character.map_err(|_| NotText::Malformed)?);
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
-//! Reads text and PEM files as people, editors and Windows save them. All files and lines that a user can write go through this
-//! crate, so that each of them can have any of these forms. It also builds the commands that messages
-//! suggest.
+//! Reads the text, PEM, TOML and JSON that users supply, in the forms in which editors and Windows save them.
+//!
+//! Every file or line that a user can write goes through this crate, so that all of them accept the same
+//! encodings. The crate also prepares text for output: it escapes invisible characters, and completes the
+//! commands that messages suggest.
 
 #![forbid(unsafe_code)]
 
@@ -11,7 +13,7 @@ mod parse;
 mod pem;
 mod suggestions;
 
-pub use address::{deserialize_socket_address, socket_address};
+pub use address::{AddressError, deserialize_socket_address, socket_address};
 pub use encoding::{Encoding, NotText, decode};
 pub use hidden::{is_hidden, visible};
 pub use parse::{ParseError, from_json, from_toml};

@@ -1,49 +1,57 @@
-//! Parses TOML and JSON, with errors that repeat no value. The parsers' own errors quote the input, which can
-//! have a password, also where the user has only named the wrong file.
+//! Parses TOML and JSON with error messages that never quote a value.
+//!
+//! The errors of the underlying parsers quote their input. The input can contain a password, even in a place
+//! where none is expected, for example when the user has named the wrong file.
 
 use serde::de::DeserializeOwned;
 
-use crate::visible;
+use crate::hidden::visible;
 
-/// How serde's messages begin if they go on with the value, and then with what was expected.
-const QUOTING: [&str; 3] = ["invalid type", "invalid value", "unknown variant"];
+/// The phrases in serde's error messages that are followed by the offending value, and then by `, expected`.
+const PHRASES_BEFORE_VALUE: [&str; 3] = ["invalid type", "invalid value", "unknown variant"];
 
-/// A mistake in TOML or JSON. The message has its place, its key if that is known, and what was expected.
+/// A syntax or type error in TOML or JSON. The message has the position of the error, the key if that is
+/// known, and what was expected, but never the value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct ParseError(String);
 
-/// Parses TOML.
+/// Deserializes a TOML document.
 ///
 /// # Errors
 ///
-/// The first mistake.
+/// Returns the first error in the document.
 pub fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
-    toml::from_str(text).map_err(|error: toml::de::Error| {
-        let problem = without_value(error.message());
-        let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {
-            return ParseError(problem);
-        };
-        let start = before.rsplit('\n').next().unwrap_or_default();
-        let line = before.matches('\n').count() + 1;
-        let column = start.chars().count() + 1;
-        let key = key_in(start).map(|key| format!(", in `{key}`")).unwrap_or_default();
-        let cause = pasted_cause(text.lines().nth(line - 1).unwrap_or_default());
-        ParseError(format!("TOML parse error at line {line}, column {column}{key}: {problem}{cause}"))
-    })
+    toml::from_str(text).map_err(|error| describe_toml_error(text, &error))
 }
 
-/// Parses JSON.
+/// Deserializes a JSON document.
 ///
 /// # Errors
 ///
-/// The first mistake.
+/// Returns the first error in the document.
 pub fn from_json<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
-    serde_json::from_str(text).map_err(|error| ParseError(without_value(&error.to_string())))
+    serde_json::from_str(text).map_err(|error| ParseError(redact_value(&error.to_string())))
 }
 
-/// Names what a line from a web page or a word processor can have, and what users don't see as a mistake.
-fn pasted_cause(line: &str) -> &'static str {
+fn describe_toml_error(text: &str, error: &toml::de::Error) -> ParseError {
+    let problem = redact_value(error.message());
+    let Some(before_error) = error.span().and_then(|span| text.get(..span.start)) else {
+        return ParseError(problem);
+    };
+
+    let line_prefix = before_error.rsplit('\n').next().unwrap_or_default();
+    let line = before_error.matches('\n').count() + 1;
+    let column = line_prefix.chars().count() + 1;
+
+    let key = leading_key(line_prefix).map(|key| format!(", in `{key}`")).unwrap_or_default();
+    let hint = paste_hint(text.lines().nth(line - 1).unwrap_or_default());
+    ParseError(format!("TOML parse error at line {line}, column {column}{key}: {problem}{hint}"))
+}
+
+/// Returns a hint if a line has an artifact of pasting from a web page or a word processor, which users
+/// rarely recognize as the error. Returns an empty string otherwise.
+fn paste_hint(line: &str) -> &'static str {
     if line.contains('\u{a0}') {
         ". The line has a no-break space (U+00A0): replace it with a space"
     } else if line.contains(['\u{201c}', '\u{201d}']) {
@@ -55,21 +63,32 @@ fn pasted_cause(line: &str) -> &'static str {
     }
 }
 
-/// Returns the key at the start of a line, if it looks like one of ours. A secret in Base64 can end with `=`.
-fn key_in(line: &str) -> Option<&str> {
-    let key = line.split_once('=')?.0.trim();
-    let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_.".contains(&byte);
-    (!key.is_empty() && key.bytes().all(is_plain)).then_some(key)
+/// Returns the text before a line's first `=`, if that text looks like one of Strongroom's lowercase keys.
+///
+/// Other text isn't safe to quote: a secret in Base64 can end with `=`, and would then look like a key.
+fn leading_key(line: &str) -> Option<&str> {
+    let (key, _) = line.split_once('=')?;
+    let key = key.trim();
+
+    if key.is_empty() || !key.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'.')) {
+        return None;
+    }
+    Some(key)
 }
 
-fn without_value(message: &str) -> String {
-    let message = message.trim_end().replace('\n', " ");
-    let quoting = QUOTING.iter().filter_map(|words| Some(message.find(words)? + words.len())).min();
-    // The value can have these words too, so the last ones count.
-    let expected = |end| message.rfind(", expected ").filter(|at| *at >= end).unwrap_or(message.len());
-    visible(
-        &quoting.map_or_else(|| message.clone(), |end| [&message[..end], &message[expected(end)..]].concat()),
-    )
+/// Removes the quoted value from one of serde's error messages, and makes the rest safe to print on one line.
+fn redact_value(message: &str) -> String {
+    let mut message = message.trim_end().replace('\n', " ");
+
+    let value_start =
+        PHRASES_BEFORE_VALUE.iter().filter_map(|phrase| Some(message.find(phrase)? + phrase.len())).min();
+    if let Some(start) = value_start {
+        // The value itself may contain ", expected ", so the value extends to the last occurrence.
+        let end = message.rfind(", expected ").filter(|end| *end >= start).unwrap_or(message.len());
+        message.replace_range(start..end, "");
+    }
+
+    visible(&message)
 }
 
 #[cfg(test)]

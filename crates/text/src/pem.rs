@@ -1,19 +1,23 @@
-//! PEM (RFC 7468), as OpenSSL reads it: with text around the blocks, and lines of any width.
+//! Reads PEM (RFC 7468) as leniently as OpenSSL does: blocks may be surrounded by other text, and their lines
+//! may have any width.
 
 use base64ct::{Base64, Encoding as _};
 use strongroom_model::Blob;
 use zeroize::Zeroizing;
 
-use crate::{NotText, decode};
+use crate::encoding::{NotText, decode};
 
-/// The longest label, in bytes. Messages quote labels, and in a damaged file of one line a key can stand in the place of one.
-const MAX_LABEL: usize = 48;
+/// The maximum length of a block's label, in bytes. Error messages quote labels, and in a corrupt file
+/// without line breaks a private key could be mistaken for a label.
+const MAX_LABEL_BYTES: usize = 48;
+/// The DER tag of a `SEQUENCE`.
+const SEQUENCE_TAG: u8 = 0x30;
 
-/// A PEM block.
+/// One PEM block, which starts with `-----BEGIN LABEL-----`.
 #[derive(Clone, Copy)]
 pub struct Block<'a> {
     label: &'a str,
-    /// The text between the first and the last line; `None` without the last line.
+    /// The text between the `BEGIN` and `END` lines, or `None` if the matching `END` line is missing.
     body: Option<&'a str>,
 }
 
@@ -23,28 +27,34 @@ impl<'a> Block<'a> {
         self.label
     }
 
-    /// Returns whether a passphrase protects the content.
+    /// Returns whether the block's content is encrypted with a passphrase.
     pub fn is_encrypted(&self) -> bool {
-        // OpenSSL writes this header in its older formats.
-        let has_header =
-            |body: &str| body.trim_start().starts_with("Proc-Type:") && body.contains("ENCRYPTED");
-        self.label.starts_with("ENCRYPTED ") || self.body.is_some_and(has_header)
+        if self.label.starts_with("ENCRYPTED ") {
+            return true;
+        }
+
+        // OpenSSL's traditional key formats keep their label, and mark encryption with a `Proc-Type` header.
+        self.body
+            .is_some_and(|body| body.trim_start().starts_with("Proc-Type:") && body.contains("ENCRYPTED"))
     }
 
-    /// Decodes the content.
+    /// Decodes the block's Base64 content to DER.
     ///
     /// # Errors
     ///
-    /// A message that continues a sentence which begins with the name of the file.
+    /// Fails if the block is truncated, or its content is empty or isn't valid Base64. Callers print the
+    /// message after the name of the file.
     pub fn der(&self) -> Result<Blob, String> {
         let Some(body) = self.body else {
             return Err(format!("is truncated: it must end with -----END {}-----", self.label));
         };
+
+        // A line with a colon is a header such as `Comment:`, because Base64 has no colons.
         let mut base64 = Zeroizing::new(String::with_capacity(body.len()));
-        // Only headers have a colon.
         for line in body.lines().filter(|line| !line.contains(':')) {
             base64.extend(line.chars().filter(|character| !character.is_whitespace()));
         }
+
         match Base64::decode_vec(&base64) {
             Ok(der) if !der.is_empty() => Ok(Blob::from(der)),
             _ => Err(format!("doesn't have valid Base64 after -----BEGIN {}-----", self.label)),
@@ -52,59 +62,77 @@ impl<'a> Block<'a> {
     }
 }
 
-/// Decodes a PEM file. The text around its blocks can have any encoding, as the names of CAs in a bundle do.
+/// Decodes a PEM file to text.
+///
+/// The text around the blocks may be in any 8-bit encoding, as the names of CAs in a bundle sometimes are. If
+/// the file isn't valid Unicode, its non-ASCII bytes are replaced with `?`.
 ///
 /// # Errors
 ///
-/// [`NotText`].
+/// Returns [`NotText`] if the file isn't text, and contains no PEM block even after that replacement.
 pub fn decode_pem(file: &[u8]) -> Result<Zeroizing<String>, NotText> {
-    decode(file).or_else(|why| {
-        let ascii: Vec<u8> = file.iter().map(|&byte| if byte.is_ascii() { byte } else { b'?' }).collect();
-        decode(&Zeroizing::new(ascii)).ok().filter(|text| !blocks(text).is_empty()).ok_or(why)
-    })
-}
-
-/// Returns the PEM blocks in a text.
-pub fn blocks(text: &str) -> Vec<Block<'_>> {
-    text.split("-----BEGIN ").skip(1).filter_map(block).collect()
-}
-
-/// Reads a block after its `-----BEGIN `.
-fn block(rest: &str) -> Option<Block<'_>> {
-    let (label, rest) =
-        rest.split_once("-----").filter(|(label, _)| label.len() <= MAX_LABEL && !label.contains('\n'))?;
-    let is_end = |end: &str| end.strip_prefix(label).is_some_and(|end| end.starts_with("-----"));
-    let body = rest.split_once("-----END ").filter(|(_, end)| is_end(end)).map(|(body, _)| body);
-    Some(Block { label, body })
-}
-
-/// Returns whether bytes are one object in DER: a sequence, as all keys and certificates are.
-pub fn is_der(bytes: &[u8]) -> bool {
-    let [0x30, first, rest @ ..] = bytes else { return false };
-    let (len, content) = match usize::from(*first) {
-        short @ 0..0x80 => (short, rest),
-        long => {
-            let Some((len, content)) = rest.split_at_checked(long - 0x80).filter(|(len, _)| len.len() <= 4)
-            else {
-                return false;
-            };
-            (len.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)), content)
-        }
+    let error = match decode(file) {
+        Ok(text) => return Ok(text),
+        Err(error) => error,
     };
-    len == content.len()
+
+    let ascii: Vec<u8> = file.iter().map(|&byte| if byte.is_ascii() { byte } else { b'?' }).collect();
+    match decode(&Zeroizing::new(ascii)) {
+        Ok(text) if !blocks(&text).is_empty() => Ok(text),
+        _ => Err(error),
+    }
 }
 
-/// Returns the objects in a file whose PEM labels are wanted, in DER. A file in DER is one object, whatever that is.
+/// Returns all PEM blocks in a text, including truncated blocks.
+pub fn blocks(text: &str) -> Vec<Block<'_>> {
+    text.split("-----BEGIN ").skip(1).filter_map(parse_block).collect()
+}
+
+/// Parses the text that follows a `-----BEGIN `. Returns `None` if the text doesn't start with a valid label.
+fn parse_block(text: &str) -> Option<Block<'_>> {
+    let (label, rest) = text.split_once("-----")?;
+    if label.len() > MAX_LABEL_BYTES || label.contains('\n') {
+        return None;
+    }
+
+    if let Some((body, end_line)) = rest.split_once("-----END ")
+        && end_line.strip_prefix(label).is_some_and(|after_label| after_label.starts_with("-----"))
+    {
+        return Some(Block { label, body: Some(body) });
+    }
+    Some(Block { label, body: None })
+}
+
+/// Returns whether the bytes are exactly one DER `SEQUENCE`, as every key and certificate is. Only the outer
+/// tag and length are checked.
+pub fn is_der(bytes: &[u8]) -> bool {
+    let [SEQUENCE_TAG, length_byte, rest @ ..] = bytes else { return false };
+    let length_byte = usize::from(*length_byte);
+
+    // In the short form, the byte is the length itself.
+    if length_byte < 0x80 {
+        return length_byte == rest.len();
+    }
+
+    // In the long form, the byte's low bits give the size of the big-endian length that follows.
+    let Some((length, content)) = rest.split_at_checked(length_byte - 0x80) else { return false };
+    length.len() <= 4 && length.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte)) == content.len()
+}
+
+/// Returns the DER content of each PEM block in a file for which `select` returns true. If the file is itself
+/// in DER, returns the whole file as a single object, without calling `select`.
 ///
 /// # Errors
 ///
-/// A message that continues a sentence which begins with the name of the file.
-pub fn objects(file: &[u8], is_wanted: impl Fn(&Block<'_>) -> bool) -> Result<Vec<Blob>, String> {
+/// Fails if the file isn't text, or a selected block can't be decoded. Callers print the message after the
+/// name of the file.
+pub fn objects(file: &[u8], select: impl Fn(&Block<'_>) -> bool) -> Result<Vec<Blob>, String> {
     if is_der(file) {
         return Ok(vec![Blob::from(file)]);
     }
-    let text = decode_pem(file).map_err(|why| why.to_string())?;
-    blocks(&text).iter().filter(|block| is_wanted(block)).map(Block::der).collect()
+
+    let text = decode_pem(file).map_err(|error| error.to_string())?;
+    blocks(&text).iter().filter(|block| select(block)).map(Block::der).collect()
 }
 
 #[cfg(test)]

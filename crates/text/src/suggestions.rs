@@ -1,5 +1,7 @@
-//! Builds the commands that messages suggest. Without `--home` and `--cluster`, such a command could act on
-//! another cluster than the one that the message is about.
+//! Completes the `strongroom` commands that messages suggest with the options `--home` and `--cluster`.
+//!
+//! Without those options, a suggested command could act on a different cluster than the one that the message
+//! is about.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -7,86 +9,95 @@ use std::path::{Path, PathBuf};
 
 use strongroom_os::terminal::quoted_path;
 
-const PROGRAM: &str = "strongroom ";
+const COMMAND_PREFIX: &str = "strongroom ";
 
-/// The commands that act on the first cluster unless `--cluster` names another.
-const OF_CLUSTER: [&str; 10] =
+/// The subcommands that act on one cluster, which is the first cluster unless `--cluster` names another.
+const CLUSTER_COMMANDS: [&str; 10] =
     ["audit", "cluster", "crypto", "fault", "interactive", "key", "node", "quorum", "trace", "user"];
-/// The other commands that act on a home directory. `invite` and `join` are missing, because messages suggest
-/// them for another machine.
-const OF_HOME: [&str; 10] =
+/// The subcommands that act on a whole home directory. `invite` and `join` aren't listed, because messages
+/// suggest running them on another machine.
+const HOME_COMMANDS: [&str; 10] =
     ["backup", "clock", "console", "down", "import", "root-keys", "serve", "status", "store", "up"];
-/// The subcommands of those that act on a file only.
-const OF_FILE: [&str; 2] = ["quorum token-sign sign", "trace summary"];
+/// The exceptions among the [`CLUSTER_COMMANDS`], which act only on a file and need neither option.
+const FILE_COMMANDS: [&str; 2] = ["quorum token-sign sign", "trace summary"];
 
-/// The home directory and the cluster that a message is about.
+/// The home directory and the cluster that a message is about, and that its suggested commands must act on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandTarget {
-    /// The home directory, unless it's the default one.
+    /// The home directory, or `None` for the default home directory.
     pub home: Option<PathBuf>,
-    /// Whether `STRONGROOM_HOME` names `home`, so that commands need no option for it.
+    /// Whether the variable `STRONGROOM_HOME` already selects `home`, which makes `--home` unnecessary.
     pub is_home_in_environment: bool,
-    /// The cluster, unless it's the first one.
+    /// The name of the cluster, or `None` for the first cluster.
     pub cluster: Option<String>,
 }
 
 impl CommandTarget {
-    /// Returns the target of a message about a home directory, for a reader whose environment is unknown.
+    /// Returns a target that always adds `--home`, for a reader whose environment variables are unknown.
     pub fn of_home(home: &Path) -> Self {
         Self { home: Some(home.to_owned()), ..Self::default() }
     }
 
-    /// Returns the target of a message about a cluster.
+    /// Returns a target that selects the cluster `name`, and leaves the home directory unspecified.
     pub fn of_cluster(name: &str) -> Self {
         Self { cluster: Some(name.to_owned()), ..Self::default() }
     }
 
-    /// Returns the command line for `words`, such as `key list`, with the options that select the target.
-    pub fn command(&self, words: &str) -> String {
-        let mut line = format!("{PROGRAM}{words}");
-        let has_option = |option: &str| words.split(' ').any(|word| word == option);
-        let name = words.split(' ').next().unwrap_or_default();
-        let has_target = (OF_CLUSTER.contains(&name) || OF_HOME.contains(&name))
-            && !OF_FILE.iter().any(|command| words.starts_with(command));
-        if has_option("--help") || !has_target {
+    /// Returns the full command line for `arguments`, such as `key list`, with the options that select this
+    /// target. An option that `arguments` already has isn't added again.
+    pub fn command(&self, arguments: &str) -> String {
+        let mut line = format!("{COMMAND_PREFIX}{arguments}");
+
+        let subcommand = arguments.split(' ').next().unwrap_or_default();
+        let acts_on_cluster = CLUSTER_COMMANDS.contains(&subcommand);
+        let acts_on_home = acts_on_cluster || HOME_COMMANDS.contains(&subcommand);
+        let acts_on_file = FILE_COMMANDS.iter().any(|command| arguments.starts_with(command));
+        if !acts_on_home || acts_on_file || has_option(arguments, "--help") {
             return line;
         }
 
-        // The variable may have been set for one command only. A deletion must not depend on that.
-        let needs_home = !self.is_home_in_environment || words.starts_with("cluster delete");
+        // `STRONGROOM_HOME` may have been set for a single command only. A deletion therefore always names
+        // the home directory, so that it can't hit a cluster in another home directory.
+        let needs_home = !self.is_home_in_environment || arguments.starts_with("cluster delete");
         if let Some(home) = &self.home
             && needs_home
-            && !has_option("--home")
+            && !has_option(arguments, "--home")
         {
             let _ = write!(line, " --home {}", quoted_path(home));
         }
 
         if let Some(cluster) = &self.cluster
-            && OF_CLUSTER.contains(&name)
-            && !has_option("--cluster")
-            && !has_option("--source-cluster-id")
+            && acts_on_cluster
+            && !has_option(arguments, "--cluster")
+            && !has_option(arguments, "--source-cluster-id")
         {
             let _ = write!(line, " --cluster {}", quoted_path(cluster));
         }
         line
     }
 
-    /// Passes each command that a message has between backticks through [`Self::command`]. So the code that
-    /// writes a message needn't know how its reader has selected the target.
+    /// Applies [`Self::command`] to each `strongroom` command that appears between backticks in a message.
+    ///
+    /// The code that creates a message therefore doesn't need to know how the reader has selected the target.
     pub fn complete<'a>(&self, message: &'a str) -> Cow<'a, str> {
-        if !message.contains(PROGRAM) {
+        if !message.contains(COMMAND_PREFIX) {
             return message.into();
         }
 
+        // The first and the last part aren't enclosed in backticks, so they can't be commands.
         let mut parts: Vec<Cow<'_, str>> = message.split('`').map(Cow::from).collect();
         let last = parts.len() - 1;
         for part in parts[..last].iter_mut().skip(1) {
-            if let Some(words) = part.strip_prefix(PROGRAM) {
-                *part = self.command(words).into();
+            if let Some(arguments) = part.strip_prefix(COMMAND_PREFIX) {
+                *part = self.command(arguments).into();
             }
         }
         parts.join("`").into()
     }
+}
+
+fn has_option(arguments: &str, option: &str) -> bool {
+    arguments.split(' ').any(|argument| argument == option)
 }
 
 #[cfg(test)]

@@ -1,79 +1,89 @@
-//! How much one HSM of AWS CloudHSM does in a second.
+//! Models the throughput of one HSM in AWS CloudHSM.
 //!
-//! AWS publishes two figures for each type, RSA-2048 and P-256 signatures (AWS CloudHSM User Guide, "AWS CloudHSM performance
-//! information"). The others are scaled from these by the work that the algorithms need.
+//! AWS publishes two rates for each HSM type: RSA-2048 signatures and P-256 signatures per second (AWS
+//! CloudHSM User Guide, "AWS CloudHSM performance information"). The rates for other public-key operations
+//! are scaled from those two by the amount of work that each algorithm needs.
 
 use std::str::FromStr;
 use std::time::Duration;
 
 use strongroom_model::{Error, HsmType, KeyType, ReturnCode};
 
-/// How long work may wait in an HSM before it's answered with "busy".
-const PATIENCE: Duration = Duration::from_millis(100);
+/// How long a request may wait in an HSM's queue. A request that would wait longer is rejected as busy.
+const MAX_QUEUE_WAIT: Duration = Duration::from_millis(100);
+/// The number of RSA-2048 signatures per second, which is the same for both HSM types.
+const RSA_2048_SIGNATURES_PER_SECOND: f64 = 1000.0;
+/// How many times faster an operation with a public RSA key is than one with the private key.
+const RSA_PUBLIC_SPEEDUP: f64 = 30.0;
+/// The number of modular exponentiations that it takes to find the two primes of an RSA key.
+const EXPONENTIATIONS_PER_RSA_KEY: f64 = 100.0;
+/// The number of secret-key operations per second.
+const SYMMETRIC_OPERATIONS_PER_SECOND: f64 = 10_000.0;
 
-/// The capacity of a type of HSM.
+/// The throughput of one HSM of a given type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capacity(pub HsmType);
 
-/// Work for an HSM.
+/// The kind of an operation, as far as it affects the operation's cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
-    /// With a private key: signing, decrypting, agreeing.
+    /// An operation with a private key: signing, decryption or key agreement.
     Private,
-    /// With a public key: verifying, encrypting.
+    /// An operation with a public key: verification or encryption.
     Public,
-    /// Generating a key or a key pair.
+    /// The generation of a key or a key pair.
     Generate,
 }
 
 impl Capacity {
-    /// Returns the longest time that work waits.
+    /// Returns how long a request may wait in the HSM's queue before the HSM counts as busy.
     pub const fn patience(self) -> Duration {
-        PATIENCE
+        MAX_QUEUE_WAIT
     }
 
-    /// Returns how long an HSM is busy with work for a key of this type and size in bits.
+    /// Returns how long the HSM needs for one operation with a key of the type `key_type` and `bits` bits.
     pub fn cost(self, load: Load, key_type: KeyType, bits: u64) -> Duration {
         let per_second = match key_type {
-            KeyType::Rsa => self.rsa(load, bits as f64),
-            KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery => self.curve(load, bits as f64),
-            _ => SYMMETRIC,
+            KeyType::Rsa => rsa_rate(load, bits as f64),
+            KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery => self.curve_rate(load, bits as f64),
+            _ => SYMMETRIC_OPERATIONS_PER_SECOND,
         };
         Duration::from_secs_f64(1.0 / per_second)
     }
 
-    fn rsa(self, load: Load, bits: f64) -> f64 {
-        // An exponentiation takes time by the cube of the modulus, one with a short exponent by its square.
-        let size = (bits / 2048.0).max(0.25);
-        match load {
-            Load::Private => RSA_2048 / size.powi(3),
-            Load::Public => (PUBLIC * RSA_2048 / size.powi(2)).min(SYMMETRIC),
-            Load::Generate => RSA_2048 / PRIMES / size.powi(4),
-        }
-    }
-
-    fn curve(self, load: Load, bits: f64) -> f64 {
-        let p256 = match self.0 {
+    /// Returns the number of elliptic-curve operations per second.
+    fn curve_rate(self, load: Load, bits: f64) -> f64 {
+        let p256_rate = match self.0 {
             HsmType::Hsm1 => 250.0,
             HsmType::Hsm2m => 1500.0,
         };
-        let size = (bits / 256.0).max(0.5);
+
+        let relative_size = (bits / 256.0).max(0.5);
+        let signing_rate = p256_rate / relative_size.powi(2);
         match load {
-            Load::Private | Load::Generate => p256 / size.powi(2),
-            // A verification multiplies two points.
-            Load::Public => p256 / size.powi(2) / 2.0,
+            Load::Private | Load::Generate => signing_rate,
+            // A verification needs two point multiplications, whereas a signature needs one.
+            Load::Public => signing_rate / 2.0,
         }
     }
 }
 
-/// RSA-2048 signatures per second.
-const RSA_2048: f64 = 1000.0;
-/// How much faster an operation with a public RSA key is.
-const PUBLIC: f64 = 30.0;
-/// How many exponentiations it takes to find two primes.
-const PRIMES: f64 = 100.0;
-/// Operations with secret keys per second.
-const SYMMETRIC: f64 = 10_000.0;
+/// Returns the number of RSA operations per second.
+fn rsa_rate(load: Load, bits: f64) -> f64 {
+    // The cost of an exponentiation grows with the cube of the modulus length. With the short public
+    // exponent, the cost grows only with the square.
+    let relative_size = (bits / 2048.0).max(0.25);
+    match load {
+        Load::Private => RSA_2048_SIGNATURES_PER_SECOND / relative_size.powi(3),
+        Load::Public => {
+            let rate = RSA_PUBLIC_SPEEDUP * RSA_2048_SIGNATURES_PER_SECOND / relative_size.powi(2);
+            rate.min(SYMMETRIC_OPERATIONS_PER_SECOND)
+        }
+        Load::Generate => {
+            RSA_2048_SIGNATURES_PER_SECOND / EXPONENTIATIONS_PER_RSA_KEY / relative_size.powi(4)
+        }
+    }
+}
 
 impl FromStr for Capacity {
     type Err = Error;

@@ -1,198 +1,248 @@
-//! Checks that the members of a fault fit together.
+//! Checks that the members of a fault make sense together, after each member has been parsed on its own.
 
 use strongroom_model::{AwsService, UnusualAnswer};
 use toml::de::DeTable;
 
-use crate::matching::Part;
-use crate::parse::{ACTIONS, ATTEMPTS, BURST, LASTS, MESSAGE, ONWARDS};
-use crate::plan::{Action, Fault, Forgotten};
+use crate::matching::CallProperty;
+use crate::members::{ACTIONS, ATTEMPTS, BURST, DURATION, MESSAGE, ONWARDS, PKCS11_CONDITIONS};
+use crate::names;
+use crate::plan::{Action, Conditions, Fault, Forgotten};
 
-/// The conditions that AWS calls lack.
-pub(crate) const PKCS11_CONDITIONS: [&str; 6] = ["mechanism", "user", "node", "process", "session", "idle"];
+/// A member of a fault that conflicts with the fault's other members.
+pub(crate) struct Conflict {
+    /// The member that the error points to, or `None` if the error is about the fault as a whole.
+    pub(crate) member: Option<&'static str>,
+    pub(crate) message: String,
+}
 
-/// Checks a fault. Returns the member that doesn't fit, with the reason.
-pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, String)> {
-    let Fault { when, delay, action, .. } = fault;
-    let fail = |name, message: &str| Err((name, message.to_owned()));
-    if action.is_none() && delay.is_none() {
+/// Returns the first conflict among the members of a fault. `table` is the TOML table of the fault.
+pub(crate) fn check(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
+    if fault.action.is_none() && fault.delay.is_none() {
         let actions = ACTIONS.map(|name| format!("`{name}`")).join(", ");
-        return Err(("", format!("the fault doesn't say what happens: add one of {actions}")));
+        let message = format!("the fault doesn't say what happens: add one of {actions}");
+        return Err(Conflict { member: None, message });
     }
 
-    if let (Some(from), Some(until)) = (when.from, when.until)
+    check_time_and_count(fault)?;
+    check_functions(fault)?;
+    check_call_properties(fault)?;
+    check_event(fault, table)?;
+    check_burst(fault)?;
+    check_answer(fault, table)?;
+    check_aws_members(fault)?;
+    check_pkcs11_members(fault, table)?;
+    check_onwards(fault)
+}
+
+/// Checks the conditions that select calls by their time or by counting them.
+fn check_time_and_count(fault: &Fault) -> Result<(), Conflict> {
+    let Conditions { from, until, nth, every, .. } = &fault.when;
+    if let (Some(from), Some(until)) = (from, until)
         && until <= from
     {
-        return fail("until", "`until` must be later than `from`");
+        return conflict("until", "`until` must be later than `from`");
     }
-    if !when.nth.is_empty() && when.every.is_some() {
-        return fail("every", "`nth` and `every` can't be in one fault");
+
+    if !nth.is_empty() && every.is_some() {
+        return conflict("every", "`nth` and `every` can't be in one fault");
     }
-    let counts = when.nth.len() + usize::from(when.every.is_some()) + usize::from(when.probability.is_some());
-    if matches!(action, Some(Action::Rate(_))) && (counts > 0 || when.times.is_some() || delay.is_some()) {
-        return fail(
+
+    if fault.is_rate_limit() && (fault.when.count_calls() || fault.delay.is_some()) {
+        return conflict(
             "rate",
             "`rate` counts the calls itself: leave out `nth`, `every`, `probability`, `times` and `delay`",
         );
     }
-
-    if let Some(property) = action.as_ref().and_then(Action::functions)
-        && let functions = crate::names::names(property).collect::<Vec<_>>()
-        && let Some(other) = when.functions.iter().find(|function| !functions.contains(function))
-    {
-        return Err(("function", format!("this can't happen to {other}, only to {}", functions.join(", "))));
-    }
-
-    let needs_key = action.as_ref().is_some_and(Action::needs_key);
-    let needed = [
-        ("session", Part::Session, when.session.is_some()),
-        ("idle", Part::Session, when.idle.is_some()),
-        ("mechanism", Part::Mechanism, !when.mechanisms.is_empty()),
-        ("key", Part::Key, when.key.is_some()),
-        ("forget", Part::Key, needs_key),
-    ];
-    for (name, part, _) in needed.into_iter().filter(|(.., is_needed)| *is_needed) {
-        if let Some(function) = part.unknown_for(&when.functions) {
-            let what = match part {
-                Part::Session => "session",
-                Part::Key => "key",
-                Part::Mechanism => "mechanism",
-            };
-            let message = format!(
-                "a call of {function} has no {what} that a plan knows: leave `{name}` out, or name another function"
-            );
-            return Err((name, message));
-        }
-    }
-
-    let is_event = fault.event().is_some();
-    if table.contains_key(LASTS) && !is_event {
-        return fail(LASTS, "only an event can last: for other faults, use `until`");
-    }
-    if is_event && delay.is_some() {
-        return fail("delay", "an event can't be delayed: use `from`");
-    }
-    if is_event && when.is_timed() && when.until.is_some() {
-        return fail("until", "an event without a condition fires once, at `from`: use `for` for its length");
-    }
-
-    if fault.burst.is_some() && (fault.onwards || !can_happen_to_all(fault)) {
-        return fail(BURST, "`burst` needs `return`, `delay`, `hang` or `drop`, without `onwards`");
-    }
-    if let Some(Action::Answer(answer)) = action {
-        check_answer(fault, *answer, table)?;
-    }
-    check_aws(fault, table)?;
-    if fault.onwards { check_onwards(fault) } else { Ok(()) }
+    Ok(())
 }
 
-/// Checks that the fault's calls can give its answer.
-fn check_answer(
-    fault: &Fault,
-    answer: UnusualAnswer,
-    table: &DeTable<'_>,
-) -> Result<(), (&'static str, String)> {
-    let name = answer.name();
-    if let Some(other) = fault.when.functions.iter().find(|function| !answer.suits_function(function)) {
-        let suitable: Vec<_> =
-            crate::names::failing().filter(|function| answer.suits_function(function)).collect();
-        return Err((
-            "function",
-            format!("{other} can't answer with \"{name}\", only {}", suitable.join(", ")),
-        ));
-    }
-    if let Some(other) = fault.when.mechanisms.iter().find(|kind| !answer.suits_mechanism(Some(**kind))) {
-        return Err(("mechanism", format!("\"{name}\" is for ECDSA, not for {other}")));
-    }
+/// Checks that the action can happen to every function that the fault names.
+fn check_functions(fault: &Fault) -> Result<(), Conflict> {
+    let Some(filter) = fault.action.as_ref().and_then(Action::function_filter) else { return Ok(()) };
 
-    // A program asks for the number of slots and then for their list, and the two must agree.
-    let counting =
-        ["nth", "every", "probability", "times"].into_iter().find(|name| table.contains_key(*name));
-    if let (UnusualAnswer::OtherSlot, Some(member)) = (answer, counting) {
-        return Err((member, format!("\"{name}\" applies to every list of slots: leave `{member}` out")));
+    let allowed: Vec<_> = names::pkcs11_functions(filter).collect();
+    match fault.when.functions.iter().find(|function| !allowed.contains(function)) {
+        Some(function) => {
+            conflict("function", format!("this can't happen to {function}, only to {}", allowed.join(", ")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Checks that at least one of the named functions has the session, mechanism or key that a member refers to.
+fn check_call_properties(fault: &Fault) -> Result<(), Conflict> {
+    let when = &fault.when;
+    let Some(function) = when.functions.first() else { return Ok(()) };
+
+    let requirements = [
+        ("session", CallProperty::Session, when.session.is_some()),
+        ("idle", CallProperty::Session, when.idle.is_some()),
+        ("mechanism", CallProperty::Mechanism, !when.mechanisms.is_empty()),
+        ("key", CallProperty::Key, when.key.is_some()),
+        ("forget", CallProperty::Key, fault.action.as_ref().is_some_and(Action::needs_key)),
+    ];
+    for (member, property, is_required) in requirements {
+        if is_required && !when.functions.iter().any(|function| property.is_known_for(function)) {
+            let property = property.name();
+            let message = format!(
+                "a call of {function} has no {property} that a plan knows: leave `{member}` out, or name \
+                 another function"
+            );
+            return conflict(member, message);
+        }
     }
     Ok(())
 }
 
-fn can_happen_to_all(fault: &Fault) -> bool {
+/// Checks the members that only an event can have, and those that an event can't have.
+fn check_event(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
+    let is_event = fault.event().is_some();
+    if !is_event && table.contains_key(DURATION) {
+        return conflict(DURATION, "only an event can last: for other faults, use `until`");
+    }
+
+    if is_event && fault.delay.is_some() {
+        return conflict("delay", "an event can't be delayed: use `from`");
+    }
+
+    if fault.is_timed_event() && fault.when.until.is_some() {
+        return conflict(
+            "until",
+            "an event without a condition fires once, at `from`: use `for` for its length",
+        );
+    }
+    Ok(())
+}
+
+fn check_burst(fault: &Fault) -> Result<(), Conflict> {
+    if fault.burst.is_some() && (fault.onwards || !can_hit_any_call(fault)) {
+        return conflict(BURST, "`burst` needs `return`, `delay`, `hang` or `drop`, without `onwards`");
+    }
+    Ok(())
+}
+
+/// Checks that the calls which a fault matches can give the fault's unusual answer.
+fn check_answer(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
+    let Some(Action::Answer(answer)) = fault.action else { return Ok(()) };
+    let name = answer.name();
+
+    if let Some(function) = fault.when.functions.iter().find(|function| !answer.suits_function(function)) {
+        let suitable = names::functions_with_answer(answer).join(", ");
+        return conflict("function", format!("{function} can't answer with \"{name}\", only {suitable}"));
+    }
+
+    if let Some(mechanism) = fault.when.mechanisms.iter().find(|kind| !answer.suits_mechanism(Some(**kind))) {
+        return conflict("mechanism", format!("\"{name}\" is for ECDSA, not for {mechanism}"));
+    }
+
+    // A program first queries the number of slots and then their list. The two results must agree, so the
+    // fault can't select individual calls.
+    let counting_members = ["nth", "every", "probability", "times"];
+    if answer == UnusualAnswer::OtherSlot
+        && let Some(member) = counting_members.into_iter().find(|member| table.contains_key(*member))
+    {
+        return conflict(member, format!("\"{name}\" applies to every list of slots: leave `{member}` out"));
+    }
+    Ok(())
+}
+
+/// Checks that a fault uses `attempts`, `message` and exceptions only if it hits nothing but AWS calls.
+fn check_aws_members(fault: &Fault) -> Result<(), Conflict> {
+    let functions = &fault.when.functions;
+    let hits_pkcs11 = functions.is_empty() || functions.iter().any(|name| AwsService::of(name).is_none());
+
+    if fault.attempts.is_some() && hits_pkcs11 {
+        return conflict(ATTEMPTS, "only AWS calls have attempts: use `times` or `burst` for PKCS#11 calls");
+    }
+    if fault.attempts.is_some() && !can_hit_any_call(fault) {
+        return conflict(ATTEMPTS, "`attempts` needs `return`, `delay`, `hang` or `drop`");
+    }
+
+    if let Some(Action::Throw(exception)) = fault.action
+        && hits_pkcs11
+    {
+        let hint = "name only such calls in `function`, as in \"kms:Encrypt\" or \"kms:*\"";
+        return conflict("return", format!("only AWS calls can fail with {}: {hint}", exception.name));
+    }
+
+    let throws = matches!(fault.action, Some(Action::Throw(_) | Action::Rate(_) | Action::Forget(_)));
+    if fault.exception_message.is_some() && (hits_pkcs11 || !throws) {
+        let message =
+            "only AWS exceptions have a message: name AWS calls in `function`, and an exception in `return`";
+        return conflict(MESSAGE, message);
+    }
+    Ok(())
+}
+
+/// Checks that a fault that names an AWS call has no condition or action that exists only in PKCS#11.
+fn check_pkcs11_members(fault: &Fault, table: &DeTable<'_>) -> Result<(), Conflict> {
+    let Some(function) = fault.when.aws_function() else { return Ok(()) };
+
+    if let Some(member) = PKCS11_CONDITIONS.into_iter().find(|member| table.contains_key(*member)) {
+        let property = if member == "idle" { "session" } else { member };
+        let message =
+            format!("a call of {function} has no {property} that a plan knows: leave `{member}` out");
+        return conflict(member, message);
+    }
+
+    match fault.action {
+        Some(Action::Return(_)) => {
+            let message =
+                format!("{function} has no return code: name an exception, such as ThrottlingException");
+            conflict("return", message)
+        }
+        Some(Action::Forget(forgotten)) if forgotten != Forgotten::Key => {
+            conflict("forget", format!("for {function}, only \"key\" can be forgotten"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks that a fault with `onwards` can hit every later call, and has no condition that would limit that.
+fn check_onwards(fault: &Fault) -> Result<(), Conflict> {
+    if !fault.onwards {
+        return Ok(());
+    }
+
+    if fault.event().is_some() {
+        return conflict(
+            ONWARDS,
+            "an event without `for` lasts until the plan is cleared: leave `onwards` out",
+        );
+    }
+    if !can_hit_any_call(fault) {
+        let message =
+            "`onwards` needs something that can happen to every call: `return`, `delay`, `hang` or `drop`";
+        return conflict(ONWARDS, message);
+    }
+
+    let when = &fault.when;
+    let limits =
+        [("times", when.times.is_some()), ("until", when.until.is_some()), ("every", when.every.is_some())];
+    if let Some((member, _)) = limits.into_iter().find(|(_, is_set)| *is_set) {
+        let message = format!(
+            "with `onwards` the fault hits all later calls, until the plan is cleared: leave `{member}` out"
+        );
+        return conflict(member, message);
+    }
+
+    if when.nth.len() > 1 {
+        return conflict(
+            "nth",
+            "with `onwards` the fault hits all later calls: name only the first in `nth`",
+        );
+    }
+    Ok(())
+}
+
+/// Returns whether the fault's effect is possible for a call of any function, as an outage requires.
+fn can_hit_any_call(fault: &Fault) -> bool {
     matches!(
         fault.action,
         None | Some(Action::Return(_) | Action::Throw(_) | Action::Hang(_) | Action::Drop(_))
     )
 }
 
-/// Checks that a fault doesn't mix what only PKCS#11 has with what only AWS has.
-fn check_aws(fault: &Fault, table: &DeTable<'_>) -> Result<(), (&'static str, String)> {
-    let Fault { when, action, .. } = fault;
-    let hits_pkcs11 =
-        when.functions.is_empty() || when.functions.iter().any(|name| AwsService::of(name).is_none());
-    if fault.attempts.is_some() && hits_pkcs11 {
-        let message = "only AWS calls have attempts: use `times` or `burst` for PKCS#11 calls";
-        return Err((ATTEMPTS, message.to_owned()));
-    }
-    if fault.attempts.is_some() && !can_happen_to_all(fault) {
-        return Err((ATTEMPTS, "`attempts` needs `return`, `delay`, `hang` or `drop`".to_owned()));
-    }
-    if let Some(Action::Throw(exception)) = action
-        && hits_pkcs11
-    {
-        let advice = "name only such calls in `function`, as in \"kms:Encrypt\" or \"kms:*\"";
-        return Err(("return", format!("only AWS calls can fail with {}: {advice}", exception.name)));
-    }
-
-    let throws = matches!(action, Some(Action::Throw(_) | Action::Rate(_) | Action::Forget(_)));
-    if fault.exception_message.is_some() && (hits_pkcs11 || !throws) {
-        let message =
-            "only AWS exceptions have a message: name AWS calls in `function`, and an exception in `return`";
-        return Err((MESSAGE, message.to_owned()));
-    }
-
-    let Some(function) = when.aws_function() else { return Ok(()) };
-    if let Some(name) = PKCS11_CONDITIONS.into_iter().find(|name| table.contains_key(*name)) {
-        let what = if name == "idle" { "session" } else { name };
-        return Err((
-            name,
-            format!("a call of {function} has no {what} that a plan knows: leave `{name}` out"),
-        ));
-    }
-    match action {
-        Some(Action::Return(_)) => Err((
-            "return",
-            format!("{function} has no return code: name an exception, such as ThrottlingException"),
-        )),
-        Some(Action::Forget(what)) if *what != Forgotten::Key => {
-            Err(("forget", format!("for {function}, only \"key\" can be forgotten")))
-        }
-        _ => Ok(()),
-    }
-}
-
-/// Checks that a fault can happen to every call, and that nothing else limits it.
-fn check_onwards(fault: &Fault) -> Result<(), (&'static str, String)> {
-    let when = &fault.when;
-    if fault.event().is_some() {
-        return Err((
-            ONWARDS,
-            "an event without `for` lasts until the plan is cleared: leave `onwards` out".to_owned(),
-        ));
-    }
-    if !can_happen_to_all(fault) {
-        let message =
-            "`onwards` needs something that can happen to every call: `return`, `delay`, `hang` or `drop`";
-        return Err((ONWARDS, message.to_owned()));
-    }
-    let limits =
-        [("times", when.times.is_some()), ("until", when.until.is_some()), ("every", when.every.is_some())];
-    if let Some((name, _)) = limits.into_iter().find(|(_, is_given)| *is_given) {
-        let message = format!(
-            "with `onwards` the fault hits all later calls, until the plan is cleared: leave `{name}` out"
-        );
-        return Err((name, message));
-    }
-    if when.nth.len() > 1 {
-        return Err((
-            "nth",
-            "with `onwards` the fault hits all later calls: name only the first in `nth`".to_owned(),
-        ));
-    }
-    Ok(())
+fn conflict(member: &'static str, message: impl Into<String>) -> Result<(), Conflict> {
+    Err(Conflict { member: Some(member), message: message.into() })
 }

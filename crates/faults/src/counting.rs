@@ -1,94 +1,112 @@
-//! Numbers calls, processes and sessions. Plans name calls by these numbers, and recordings have them.
+//! Assigns ordinal numbers to calls, processes and sessions.
+//!
+//! A plan selects calls by these numbers, through the conditions `nth`, `process` and `session`. A recording
+//! shows the same numbers, so that a user can copy them into a plan.
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::evaluator::InterceptedCall;
+use crate::call::InterceptedCall;
 use crate::names;
 
-/// The most processes, and the most sessions, that are numbered. Later ones have no number.
+/// The maximum number of processes, and separately of sessions, that get a number. Any further processes and
+/// sessions stay unnumbered, which bounds the counter's memory.
 const MAX_NUMBERED: usize = 100_000;
 
-/// The numbers of a call, each from 1.
+/// The ordinal numbers that identify a call. Each number starts at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Numbers {
-    /// Which call of its function it is; `None` if it isn't counted.
+    /// The number of the call among all calls of its function, or `None` if the call isn't counted.
     pub nth: Option<u64>,
-    /// Its process, in the order of their first calls.
+    /// The number of the calling process. Processes are numbered in the order of their first calls.
     pub process: Option<u64>,
-    /// Its session within the process, in the order of their first calls.
+    /// The number of the session within its process. Sessions are numbered in the order of their first calls.
     pub session: Option<u64>,
 }
 
-/// The numbers that have been given so far.
+/// The numbers that have been assigned since a plan was loaded.
 #[derive(Debug, Default)]
 pub(crate) struct Counter {
-    /// The keys are the standard's names, so a client can't add others.
+    /// The number of calls of each function. Only known functions become keys, so a client can't grow the
+    /// map.
     calls: HashMap<&'static str, u64>,
+    /// The numbered processes, keyed by their instance IDs.
     processes: HashMap<[u8; 16], Process>,
-    /// By the number of the process, and its handle of the session.
+    /// The number of each session, keyed by the number of its process and that process's session handle.
     sessions: HashMap<(u64, u64), u64>,
-    /// How many processes have a number, including those of other daemons with the same plan.
-    numbered: usize,
+    /// How many processes have a number, including the clients of other daemons that share the plan.
+    process_count: usize,
 }
 
 #[derive(Debug)]
 struct Process {
     number: u64,
-    sessions: u64,
+    session_count: u64,
 }
 
 impl Counter {
-    /// Returns the numbers that the process and the session of a call have already.
+    /// Returns the existing numbers of a call's process and session, without assigning new numbers.
     pub(crate) fn look_up(&self, call: &InterceptedCall<'_>) -> Numbers {
         let process = self.processes.get(&call.process).map(|process| process.number);
         let session = process.and_then(|process| self.sessions.get(&(process, call.session)).copied());
         Numbers { nth: None, process, session }
     }
 
-    /// Numbers the process and the session of a call if they are new, and returns their numbers.
+    /// Returns the numbers of a call's process and session, and first assigns those that are missing.
     pub(crate) fn number(&mut self, call: &InterceptedCall<'_>) -> Numbers {
+        // AWS calls have neither a process nor a session.
         if call.service().is_some() {
             return Numbers::default();
         }
-        if self.numbered < MAX_NUMBERED {
+
+        if self.process_count < MAX_NUMBERED {
             self.processes.entry(call.process).or_insert_with(|| {
-                self.numbered += 1;
-                Process { number: self.numbered as u64, sessions: 0 }
+                self.process_count += 1;
+                Process { number: self.process_count as u64, session_count: 0 }
             });
         }
+
         if call.session != 0
             && self.sessions.len() < MAX_NUMBERED
             && let Some(process) = self.processes.get_mut(&call.process)
         {
             self.sessions.entry((process.number, call.session)).or_insert_with(|| {
-                process.sessions += 1;
-                process.sessions
+                process.session_count += 1;
+                process.session_count
             });
         }
+
         self.look_up(call)
     }
 
-    /// Returns the numbers of all processes.
-    pub(crate) fn processes(&self) -> impl Iterator<Item = u64> + use<> {
-        1..=self.numbered as u64
-    }
-
-    /// Returns the number of processes, and the calls of each function.
-    pub(crate) fn totals(&self) -> (usize, BTreeMap<String, u64>) {
-        (self.numbered, self.calls.iter().map(|(name, calls)| ((*name).to_owned(), *calls)).collect())
-    }
-
-    /// Continues from a result of [`Self::totals`].
-    pub(crate) fn resume(&mut self, (numbered, calls): &(usize, BTreeMap<String, u64>)) {
-        self.numbered = self.numbered.max(*numbered).min(MAX_NUMBERED);
-        self.calls.extend(names::failing().filter_map(|name| Some((name, *calls.get(name)?))));
-    }
-
-    /// Counts a call of a function, and returns which one it is.
+    /// Counts a call of `function`, and returns the call's ordinal number. Returns `None` for a function that
+    /// plans can't name.
     pub(crate) fn count(&mut self, function: &str) -> Option<u64> {
-        let calls = self.calls.entry(names::failing().find(|name| *name == function)?).or_default();
+        let function = names::fallible_functions().find(|name| *name == function)?;
+        let calls = self.calls.entry(function).or_default();
         *calls += 1;
         Some(*calls)
+    }
+
+    /// Returns the numbers of all processes that have made a call so far.
+    pub(crate) fn processes(&self) -> impl Iterator<Item = u64> + use<> {
+        1..=self.process_count as u64
+    }
+
+    /// Returns the number of processes, and the number of calls of each function.
+    pub(crate) fn totals(&self) -> (usize, BTreeMap<String, u64>) {
+        let calls = self.calls.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect();
+        (self.process_count, calls)
+    }
+
+    /// Continues counting from the [`Self::totals`] of another counter.
+    pub(crate) fn resume(&mut self, (process_count, calls): &(usize, BTreeMap<String, u64>)) {
+        self.process_count = self.process_count.max(*process_count).min(MAX_NUMBERED);
+
+        for function in names::fallible_functions() {
+            if let Some(&count) = calls.get(function) {
+                self.calls.insert(function, count);
+            }
+        }
     }
 }
 
@@ -112,7 +130,9 @@ mod tests {
             session: 7,
             idle: None,
         };
-        (0..MAX_NUMBERED as u128).for_each(|process| _ = counter.number(&call(process)));
+        for process in 0..MAX_NUMBERED as u128 {
+            counter.number(&call(process));
+        }
         assert_eq!(counter.number(&call(u128::MAX)), Numbers::default());
         let late = counter.number(&InterceptedCall { session: 8, ..call(1) });
         assert_eq!((late.process, late.session), (Some(2), None));

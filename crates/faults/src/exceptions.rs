@@ -1,33 +1,33 @@
-//! The exceptions with which a plan can fail an AWS call.
+//! The AWS exceptions that a plan can inject, with their HTTP status codes and default messages.
 
-/// An exception of an AWS API.
+/// An exception that an AWS API can return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AwsException {
-    /// Its name, such as `ThrottlingException`.
+    /// The exception's name, such as `ThrottlingException`.
     pub name: &'static str,
-    /// The status of its HTTP response. SDKs retry from 500 on.
+    /// The HTTP status code of the response. AWS SDKs retry a call whose status is 500 or higher.
     pub status: u16,
 }
 
-/// An AWS call that a fault fails.
+/// The details of an AWS call that a fault fails, from which the exception's message is built.
 #[derive(Clone, Copy, Debug)]
 pub struct FailedCall<'a> {
-    /// The name of its exception.
+    /// The name of the exception with which the call fails.
     pub exception: &'a str,
-    /// The caller's ARN.
+    /// The ARN of the caller.
     pub caller: &'a str,
-    /// Its function, such as `kms:Encrypt`.
+    /// The operation as IAM names it, such as `kms:Encrypt`.
     pub function: &'a str,
-    /// The ARN of its key or CA, or else what it names.
+    /// The ARN of the call's key or CA. If the ARN is unknown, this is the identifier from the request.
     pub resource: &'a str,
 }
 
 impl FailedCall<'_> {
-    /// Returns what AWS usually says with the exception, if that's known. Programs choose their branch by
-    /// these words.
-    pub(crate) fn usual_message(&self) -> Option<String> {
+    /// Returns the message that AWS typically sends with the exception, if that message is known. The wording
+    /// matters, because applications branch on the text of these messages.
+    pub(crate) fn default_message(&self) -> Option<String> {
         let Self { exception, caller, function, resource } = *self;
-        Some(match exception {
+        let message = match exception {
             "AccessDeniedException" | "CloudHsmAccessDeniedException" => {
                 format!("User: {caller} is not authorized to perform: {function} on resource: {resource}")
             }
@@ -45,13 +45,17 @@ impl FailedCall<'_> {
                 "You have exceeded the rate at which you may call KMS. Reduce the frequency of your calls."
                     .to_owned()
             }
-            _ => FIXED_MESSAGES.iter().find(|(name, _)| *name == exception)?.1.to_owned(),
-        })
+            _ => {
+                let (_, message) = FIXED_MESSAGES.iter().find(|(name, _)| *name == exception)?;
+                (*message).to_owned()
+            }
+        };
+        Some(message)
     }
 }
 
-/// The usual messages that say nothing about the call. Those of status 500 are from the APIs' models, because
-/// no recording of them is public.
+/// The default messages that don't depend on the call, by exception name. The messages for status 500 come
+/// from the APIs' service models, because no recording of such a response is public.
 const FIXED_MESSAGES: &[(&str, &str)] = &[
     (
         "CloudHsmInternalFailureException",
@@ -71,12 +75,14 @@ const FIXED_MESSAGES: &[(&str, &str)] = &[
     ("UnrecognizedClientException", "The security token included in the request is invalid."),
 ];
 
+/// Builds a slice of [`AwsException`] from lists of exception names, each headed by its HTTP status code.
 macro_rules! exceptions {
     ($($status:literal: $($name:ident)*;)*) => {
         &[$($(AwsException { name: stringify!($name), status: $status },)*)*]
     };
 }
 
+/// All exceptions that a plan can name in `return`.
 pub(crate) static EXCEPTIONS: &[AwsException] = exceptions! {
     400:
         AccessDeniedException AlreadyExistsException CertificateMismatchException

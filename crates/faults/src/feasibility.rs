@@ -1,50 +1,56 @@
-//! Checks that a plan's faults can happen to a cluster.
+//! Checks a parsed plan against the cluster into which it's about to be loaded.
 
 use std::time::Duration;
 
 use strongroom_model::NodeId;
 
 use crate::plan::{Event, Fault, Nodes, Plan};
-use crate::reach::Neighbors;
+use crate::reach::{Neighbors, SideEffect};
 use crate::source::InvalidPlan;
 
-/// What a cluster has that a plan can name.
+/// The resources of a cluster that a plan's faults can refer to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
-    /// The cluster's name.
+    /// The cluster's name, for error messages.
     pub cluster: String,
-    /// Its nodes, also those that are stopped.
+    /// The cluster's nodes, including stopped nodes.
     pub nodes: Vec<NodeId>,
-    /// Whether it has a backup.
+    /// Whether the cluster has at least one backup.
     pub has_backup: bool,
-    /// Whether its changes are on the daemon's disk.
+    /// Whether the cluster stores its changes on the daemon's disk, as opposed to etcd.
     pub uses_disk: bool,
 }
 
 impl Plan {
-    /// Checks that the cluster has what the faults need. Keys, users and later backups may still come, but a node that is added
-    /// gets a number that nobody knows before.
+    /// Checks that the cluster has the resources that the faults need.
+    ///
+    /// A plan may refer to keys, users and backups that are created later. Nodes must already exist, because
+    /// the number of a future node can't be known in advance.
     ///
     /// # Errors
     ///
-    /// The first fault that can't happen, with its place.
-    pub fn check(&self, inventory: &Inventory) -> Result<(), InvalidPlan> {
-        self.faults.iter().try_for_each(|fault| fault.check(inventory))
+    /// Returns the first fault that is impossible in this cluster, with its position in the plan.
+    pub fn check(&self, resources: &Inventory) -> Result<(), InvalidPlan> {
+        for fault in &self.faults {
+            fault.check(resources)?;
+        }
+        Ok(())
     }
 
-    /// Checks that no fault affects a neighbor of the cluster, as a remote client's plan must not.
+    /// Checks that no fault affects anything outside its cluster. The plan of a remote client must pass this
+    /// check.
     ///
     /// # Errors
     ///
-    /// The first fault that does, with its place.
+    /// Returns the first fault that affects one of the `neighbors`, with its position in the plan.
     pub fn check_confined(&self, neighbors: Neighbors) -> Result<(), InvalidPlan> {
         for fault in &self.faults {
-            if let Some((member, how)) = fault.spreads_to(neighbors) {
+            if let Some(SideEffect { member, reason }) = fault.spreads_to(neighbors) {
                 let message = format!(
-                    "remote faults must stay in their cluster, but {how}: load the plan as the daemon's user, or add \
-                     --daemon-wide-faults to `strongroom up --remote-faults`"
+                    "remote faults must stay in their cluster, but {reason}: load the plan as the daemon's \
+                     user, or add --daemon-wide-faults to `strongroom up --remote-faults`"
                 );
-                return Err(fault.problem(member, message));
+                return Err(fault.error(member, message));
             }
         }
         Ok(())
@@ -52,60 +58,65 @@ impl Plan {
 }
 
 impl Fault {
-    fn check(&self, inventory: &Inventory) -> Result<(), InvalidPlan> {
+    fn check(&self, resources: &Inventory) -> Result<(), InvalidPlan> {
         if let Some(node) = self.when.node {
-            self.check_node("node", node, inventory)?;
+            self.check_node("node", node, resources)?;
         }
-        match self.event().map(|(event, _)| event) {
-            Some(Event::Stop(nodes)) => self.check_nodes("stop", nodes, inventory),
-            Some(Event::Disconnect(nodes)) => self.check_nodes("disconnect", nodes, inventory),
-            Some(Event::DamageBackup) if !inventory.has_backup && self.is_due_at_once() => {
+
+        let Some((event, _)) = self.event() else { return Ok(()) };
+        let cluster = &resources.cluster;
+        match event {
+            Event::Stop(nodes) => self.check_nodes("stop", nodes, resources),
+            Event::Disconnect(nodes) => self.check_nodes("disconnect", nodes, resources),
+            Event::DamageBackup if !resources.has_backup && self.starts_immediately() => {
                 let message = format!(
-                    "cluster {} has no backup: run `strongroom backup create` before you load the plan, or add `from`",
-                    inventory.cluster
+                    "cluster {cluster} has no backup: run `strongroom backup create` before you load the \
+                     plan, or add `from`"
                 );
-                Err(self.problem("damage", message))
+                Err(self.error("damage", message))
             }
-            Some(Event::FullDisk) if !inventory.uses_disk => {
+            Event::FullDisk if !resources.uses_disk => {
                 let message = format!(
-                    "cluster {} has its changes in etcd, not on the disk of this daemon: leave the fault out",
-                    inventory.cluster
+                    "cluster {cluster} has its changes in etcd, not on the disk of this daemon: leave the \
+                     fault out"
                 );
-                Err(self.problem("full", message))
+                Err(self.error("full", message))
             }
             _ => Ok(()),
         }
     }
 
-    fn is_due_at_once(&self) -> bool {
+    /// Returns whether the fault's event starts as soon as the plan is loaded.
+    fn starts_immediately(&self) -> bool {
         self.when.is_timed() && self.when.from.is_none_or(|from| from == Duration::ZERO)
     }
 
-    fn check_nodes(&self, member: &str, nodes: &Nodes, inventory: &Inventory) -> Result<(), InvalidPlan> {
-        match nodes {
-            Nodes::All => Ok(()),
-            Nodes::Listed(nodes) => {
-                nodes.iter().try_for_each(|node| self.check_node(member, *node, inventory))
+    fn check_nodes(&self, member: &str, nodes: &Nodes, resources: &Inventory) -> Result<(), InvalidPlan> {
+        if let Nodes::Listed(nodes) = nodes {
+            for node in nodes {
+                self.check_node(member, *node, resources)?;
             }
         }
+        Ok(())
     }
 
-    fn check_node(&self, member: &str, node: NodeId, inventory: &Inventory) -> Result<(), InvalidPlan> {
-        let Inventory { cluster, nodes, .. } = inventory;
+    fn check_node(&self, member: &str, node: NodeId, resources: &Inventory) -> Result<(), InvalidPlan> {
+        let Inventory { cluster, nodes, .. } = resources;
         if nodes.contains(&node) {
             return Ok(());
         }
-        let message = match nodes.as_slice() {
-            [] => format!("cluster {cluster} has no nodes yet: add one before you load the plan"),
-            nodes => {
-                let nodes: Vec<_> = nodes.iter().map(|node| node.0.to_string()).collect();
-                format!("cluster {cluster} has no node {}; its nodes are {}", node.0, nodes.join(", "))
-            }
+
+        let message = if nodes.is_empty() {
+            format!("cluster {cluster} has no nodes yet: add one before you load the plan")
+        } else {
+            let numbers: Vec<_> = nodes.iter().map(|node| node.0.to_string()).collect();
+            format!("cluster {cluster} has no node {}; its nodes are {}", node.0, numbers.join(", "))
         };
-        Err(self.problem(member, message))
+        Err(self.error(member, message))
     }
 
-    fn problem(&self, member: &str, message: String) -> InvalidPlan {
+    /// Returns an error that points to the value of one of the fault's members.
+    fn error(&self, member: &str, message: String) -> InvalidPlan {
         let place = self.places.iter().find(|(name, _)| name == member).map(|(_, place)| *place);
         InvalidPlan { place: place.unwrap_or_default(), message }
     }

@@ -1,12 +1,15 @@
-//! Suggests a member of a plan for an unknown one: by its spelling, or by what people mean by the word.
+//! Suggests the right member when a plan has an unknown one, based on similar spellings and common synonyms.
 
-use crate::names::similarity;
+use crate::names::{similarity, truncate_for_message};
 
-/// The similarity from which on an unknown name counts as a typing error, from 0 to 1.
-const SIMILAR: f64 = 0.7;
+/// The minimum similarity, from 0 to 1, at which an unknown name counts as a typo of a known name.
+const MIN_SIMILARITY: f64 = 0.7;
 
-/// Words that people guess for the members of a fault, and what to write instead. If a name contains several,
-/// the first one here decides, so that `error_count` is a count. The vaguest words come last.
+/// Names that users guess for the members of a fault, separated by spaces, and the hint for each group of
+/// names.
+///
+/// If an unknown name contains words from several entries, the first entry wins. For example, `error_count`
+/// gets the hint for `count` and not the hint for `error`. The vaguest words therefore come last.
 const GUESSES: [(&str, &str); 24] = [
     ("latency sleep wait slow lag pause jitter", "`delay`, as in delay = \"50ms\""),
     (
@@ -49,58 +52,69 @@ const GUESSES: [(&str, &str); 24] = [
     ("action type kind effect", "the action as the member, as in return = \"CKR_DEVICE_ERROR\""),
 ];
 
-/// Returns the message for a member that isn't one of `known`.
-pub(crate) fn unknown_member(name: &str, known: &[&str]) -> String {
-    let shown: String = name.chars().take(80).collect();
-    let advice = advice(&shown, known).unwrap_or_else(|| {
-        let names: Vec<_> = known.iter().map(|name| format!("`{name}`")).collect();
-        format!("use one of {}", names.join(", "))
+/// Returns the error message for the member `name`, which isn't among the `known` members of its table.
+pub(crate) fn unknown_member_message(name: &str, known: &[&str]) -> String {
+    let name = truncate_for_message(name);
+    let hint = find_hint(&name, known).unwrap_or_else(|| {
+        let members: Vec<_> = known.iter().map(|member| format!("`{member}`")).collect();
+        format!("use one of {}", members.join(", "))
     });
-    format!("there is no member {shown:?}; {advice}")
+    format!("there is no member {name:?}; {hint}")
 }
 
-fn advice(name: &str, known: &[&str]) -> Option<String> {
+/// Returns a hint at the member that the user probably meant by `name`.
+fn find_hint(name: &str, known: &[&str]) -> Option<String> {
+    let candidates = candidates(known);
+    let words = split_words(name);
+    let joined = words.concat();
+
+    // A real member must win over an equally similar guess. The candidates are reversed because `max_by`
+    // returns the last of several maxima.
+    let scored = candidates.iter().rev().map(|(candidate, hint)| (similarity(&joined, candidate), hint));
+    let (best_score, best_hint) = scored.max_by(|(left, _), (right, _)| left.total_cmp(right))?;
+    if best_score >= MIN_SIMILARITY {
+        return Some(best_hint.clone());
+    }
+
+    // A compound name such as `max_latency_ms` may contain a candidate as one of its words.
+    let contained = candidates.iter().find(|(candidate, _)| words.iter().any(|word| word == candidate));
+    if let Some((_, hint)) = contained {
+        return Some(hint.clone());
+    }
+
+    // In a short name, a single typo is enough to push the similarity below the threshold.
+    candidates
+        .into_iter()
+        .find(|(candidate, _)| candidate.len() > 2 && strsim::damerau_levenshtein(&joined, candidate) == 1)
+        .map(|(_, hint)| hint)
+}
+
+/// Returns the names that an unknown member is compared with, each with its hint. The `known` members come
+/// first, so that they take precedence over guesses.
+fn candidates<'a>(known: &[&'a str]) -> Vec<(&'a str, String)> {
     let mut candidates: Vec<_> =
-        known.iter().map(|name| (*name, format!("the nearest is `{name}`"))).collect();
-    let is_of_fault = known.contains(&"function");
-    if is_of_fault {
+        known.iter().map(|member| (*member, format!("the nearest is `{member}`"))).collect();
+
+    let is_fault_table = known.contains(&"function");
+    if is_fault_table {
         candidates.push(("seed", "write `seed` above the first [[fault]]".to_owned()));
-        for (guesses, member) in GUESSES {
-            candidates.extend(guesses.split(' ').map(|guess| (guess, format!("use {member}"))));
+        for (guesses, hint) in GUESSES {
+            candidates.extend(guesses.split(' ').map(|guess| (guess, format!("use {hint}"))));
         }
     }
-
-    // Among equally similar words `max_by` returns the last, and a member must win over a guess.
-    let words = words_of(name);
-    let whole = words.concat();
-    let rated = candidates.iter().rev().map(|(word, advice)| (similarity(&whole, word), advice));
-    let (best, nearest) = rated.max_by(|(one, _), (other, _)| one.total_cmp(other))?;
-    if best >= SIMILAR {
-        return Some(nearest.clone());
-    }
-
-    // A name such as `max_latency_ms` contains the word. The members come first among the candidates.
-    let contained = candidates.iter().find(|(candidate, _)| words.iter().any(|word| word == candidate));
-    if let Some((_, advice)) = contained {
-        return Some(advice.clone());
-    }
-
-    // One typing error makes a short name dissimilar.
-    let is_near =
-        |candidate: &str| candidate.len() > 2 && strsim::damerau_levenshtein(&whole, candidate) == 1;
-    candidates.into_iter().find(|(candidate, _)| is_near(candidate)).map(|(_, advice)| advice)
+    candidates
 }
 
 /// Splits a name in snake case, kebab case or camel case into lowercase words.
-fn words_of(name: &str) -> Vec<String> {
+fn split_words(name: &str) -> Vec<String> {
     let mut spaced = String::new();
     let mut follows_lowercase = false;
-    for char in name.chars() {
-        if char.is_uppercase() && follows_lowercase {
+    for character in name.chars() {
+        if character.is_uppercase() && follows_lowercase {
             spaced.push(' ');
         }
-        spaced.push(char.to_ascii_lowercase());
-        follows_lowercase = char.is_lowercase();
+        spaced.push(character.to_ascii_lowercase());
+        follows_lowercase = character.is_lowercase();
     }
 
     spaced.split([' ', '_', '-']).map(str::to_owned).collect()

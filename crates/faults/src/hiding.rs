@@ -1,101 +1,114 @@
-//! Finds the faults that an earlier one hides. Only the first fault that applies to a call fires, so a test
-//! with a hidden fault passes without it.
+//! Finds the faults in a plan that can never fire, because an earlier fault hits all their calls.
+//!
+//! Only the first fault that applies to a call fires. A test with a hidden fault therefore passes without
+//! exercising that fault, and the user should get a warning.
 
 use std::time::Duration;
 
-use strongroom_model::{AwsService, Function};
+use strongroom_model::AwsService;
 
-use crate::matching::Part;
-use crate::names::{failing, is_of_module};
+use crate::matching::CallProperty;
+use crate::names::fallible_functions;
 use crate::plan::{Action, Conditions, Fault, MAX_FAULTS, Plan};
 
-/// The most functions that a warning names.
-const MAX_NAMED: usize = 4;
+/// The maximum number of functions that a warning lists by name.
+const MAX_LISTED_FUNCTIONS: usize = 4;
 
-/// A fault that no call of some functions can fire, whatever the application does.
+/// A fault that can't fire for some or all of its functions, whatever calls the application makes.
 #[derive(Debug)]
 pub(crate) struct HiddenFault {
-    /// Its place in the plan, from 0.
+    /// The index of the hidden fault in the plan.
     pub(crate) fault: usize,
-    /// The place of the earlier fault that hits those calls.
-    pub(crate) by: usize,
-    /// The functions.
+    /// The index of the earlier fault that hits the calls first.
+    pub(crate) hidden_by: usize,
+    /// The functions for which the fault is hidden.
     functions: Vec<&'static str>,
-    /// Whether the fault has no other functions.
-    is_complete: bool,
+    /// Whether `functions` covers all functions of the fault, so that the fault can't fire at all.
+    is_fully_hidden: bool,
 }
 
-/// A fault, with the functions whose calls it can hit.
+/// A fault, with the set of functions whose calls it can hit.
 struct Candidate<'a> {
     fault: &'a Fault,
-    /// One flag for each function of [`failing`].
+    /// For each of the [`fallible_functions`], whether the fault can hit calls of that function.
     hits: Vec<bool>,
 }
 
 impl Plan {
-    /// Returns the faults that are hidden for certain, in the order of the plan, and at most [`MAX_FAULTS`].
+    /// Returns the faults that are certain to be hidden, in the order of the plan. The result has at most
+    /// [`MAX_FAULTS`] entries.
     pub(crate) fn hidden_faults(&self) -> Vec<HiddenFault> {
         let candidates: Vec<_> = self.faults.iter().map(Candidate::new).collect();
-        (0..candidates.len()).flat_map(|at| hidden_at(&candidates, at)).take(MAX_FAULTS).collect()
+        (0..candidates.len())
+            .flat_map(|index| find_hiding_faults(&candidates, index))
+            .take(MAX_FAULTS)
+            .collect()
     }
 
-    /// Returns the warning about a hidden fault, with its correction.
+    /// Returns the warning about a hidden fault, including a hint on how to correct the plan.
     pub(crate) fn describe_hidden(&self, hidden: &HiddenFault) -> String {
-        let earlier = &self.faults[hidden.by];
+        let earlier = &self.faults[hidden.hidden_by];
         let later = &self.faults[hidden.fault];
-        let functions =
-            if hidden.is_complete { String::new() } else { format!(" for {}", list(&hidden.functions)) };
+        let functions = if hidden.is_fully_hidden {
+            String::new()
+        } else {
+            format!(" for {}", list_functions(&hidden.functions))
+        };
 
         format!(
             "{} never fires{functions}, because {} hits those calls first: {}",
-            self.name(later),
-            self.name(earlier),
-            self.correction(earlier, later, hidden.is_complete)
+            self.fault_name(later),
+            self.fault_name(earlier),
+            self.correction(earlier, later, hidden.is_fully_hidden)
         )
     }
 
-    /// Explains that the fault at `at` hasn't fired, because the one at `by` has hit its calls so far.
-    pub(crate) fn describe_overtaken(&self, at: usize, by: usize) -> String {
-        let winner = &self.faults[by];
-        let fault = &self.faults[at];
-        let cause =
-            format!("{} hasn't fired, because {} hit its calls first", self.name(fault), self.name(winner));
+    /// Returns the warning that the fault at `index` hasn't fired, because the fault at `winner_index` has
+    /// hit all its calls so far.
+    pub(crate) fn describe_preempted(&self, index: usize, winner_index: usize) -> String {
+        let fault = &self.faults[index];
+        let winner = &self.faults[winner_index];
+        let cause = format!(
+            "{} hasn't fired, because {} hit its calls first",
+            self.fault_name(fault),
+            self.fault_name(winner)
+        );
 
-        // An outage also hits the calls of earlier faults, so the order doesn't matter.
-        if winner.onwards || winner.burst.is_some() || !can_swap(winner, fault) {
+        // An outage takes precedence even over earlier faults, so swapping the two faults wouldn't help.
+        let is_outage = winner.onwards || winner.burst.is_some();
+        if is_outage || !can_swap(winner, fault) {
             return cause;
         }
         format!("{cause}: swap them, unless you want that order")
     }
 
-    fn correction(&self, earlier: &Fault, later: &Fault, is_complete: bool) -> String {
-        let takes_delay = |fault: &Fault| fault.delay.is_none() && fault.event().is_none();
-        let has_delay_to_move = earlier.action.is_none() && takes_delay(later);
+    /// Returns a hint on how to change the plan so that `earlier` no longer hides `later`.
+    fn correction(&self, earlier: &Fault, later: &Fault, is_fully_hidden: bool) -> String {
+        let can_move_delay = earlier.action.is_none() && later.can_take_delay();
 
         if can_swap(earlier, later) {
-            if has_delay_to_move {
-                return format!(
-                    "swap them, and repeat `delay` in {} to slow its calls, too",
-                    self.name(later)
-                );
+            if can_move_delay {
+                let later = self.fault_name(later);
+                return format!("swap them, and repeat `delay` in {later} to slow its calls, too");
             }
             return "swap them".to_owned();
         }
 
-        let instead = if has_delay_to_move {
-            format!("move `delay` into {}", self.name(later))
-        } else if !is_complete {
-            format!("name only other functions in {}", self.name(later))
-        } else if later.action.is_none() && takes_delay(earlier) {
-            format!("move `delay` into {}", self.name(earlier))
+        let alternative = if can_move_delay {
+            format!("move `delay` into {}", self.fault_name(later))
+        } else if !is_fully_hidden {
+            format!("name only other functions in {}", self.fault_name(later))
+        } else if later.action.is_none() && earlier.can_take_delay() {
+            format!("move `delay` into {}", self.fault_name(earlier))
         } else {
             "choose different calls for them, for example with `nth` or `times`".to_owned()
         };
-        format!("swapping them would hide the other one, so {instead}")
+        format!("swapping them would hide the other one, so {alternative}")
     }
 
-    /// Names a fault by its line. The faults of an inline list can share one.
-    fn name(&self, fault: &Fault) -> String {
+    /// Returns the phrase that identifies a fault in a warning. The line is enough, unless several faults of
+    /// an inline list share that line.
+    fn fault_name(&self, fault: &Fault) -> String {
         if self.faults.iter().any(|other| other.line == fault.line && other.number != fault.number) {
             return format!("fault {} in line {}", fault.number, fault.line);
         }
@@ -105,13 +118,14 @@ impl Plan {
 
 impl<'a> Candidate<'a> {
     fn new(fault: &'a Fault) -> Self {
-        Self { fault, hits: failing().map(|function| fault.can_hit(function)).collect() }
+        Self { fault, hits: fallible_functions().map(|function| fault.can_hit(function)).collect() }
     }
 
-    /// Reports whether this fault hits each call that a later one would, in the functions that both have.
+    /// Returns whether this fault hits every call that `later` would hit, among the functions that both
+    /// faults have.
     fn covers(&self, later: &Self) -> bool {
         let earlier = self.fault;
-        if !earlier.when.follow_from(&later.fault.when) || !earlier.concerns_all_calls_of(later.fault) {
+        if !earlier.when.are_implied_by(&later.fault.when) || !earlier.applies_to_all_calls_of(later.fault) {
             return false;
         }
         if earlier.when.probability.is_some_and(|probability| probability < 1.0) {
@@ -119,66 +133,74 @@ impl<'a> Candidate<'a> {
         }
 
         let Conditions { nth, every, times, .. } = &earlier.when;
-        if nth.is_empty() && every.is_none_or(|every| every == 1) && times.is_none() {
+        let hits_every_match = nth.is_empty() && every.is_none_or(|every| every == 1) && times.is_none();
+        if hits_every_match {
             return true;
         }
 
-        // Each fault counts the calls that it matches, and a burst adds others. The numbers of two faults can
-        // be compared only if both count the same calls.
-        self.hits == later.hits
+        // `nth`, `every` and `times` refer to each fault's own count of matching calls, to which a burst adds
+        // further calls. The numbers of two faults are comparable only if both faults count the same calls.
+        let count_same_calls = self.hits == later.hits
             && earlier.burst.is_none()
-            && later.fault.when.follow_from(&earlier.when)
-            && later.fault.concerns_all_calls_of(earlier)
-            && earlier.when.has_all_numbers_of(&later.fault.when)
+            && later.fault.when.are_implied_by(&earlier.when)
+            && later.fault.applies_to_all_calls_of(earlier);
+        count_same_calls && earlier.when.select_all_calls_of(&later.fault.when)
     }
 
-    /// Returns the functions in which this fault hides a later one, each with its place in [`failing`].
-    fn hides(&self, later: &Self) -> Vec<(usize, &'static str)> {
+    /// Returns the functions for which this fault hides `later`, each with its index in
+    /// [`fallible_functions`].
+    fn hidden_functions(&self, later: &Self) -> Vec<(usize, &'static str)> {
         if !self.covers(later) {
             return Vec::new();
         }
 
-        // An SDK's retry that outlasts this fault meets the later one.
-        let outlasts_retries = self.fault.reaches_retry(u32::MAX, Duration::ZERO);
-        let shared = failing().enumerate().filter(|(index, _)| self.hits[*index] && later.hits[*index]);
-        shared.filter(|(_, function)| outlasts_retries || AwsService::of(function).is_none()).collect()
+        // If this fault ends before an AWS SDK stops retrying, the remaining retries meet the later fault.
+        let hits_all_retries = self.fault.reaches_retry(u32::MAX, Duration::ZERO);
+        fallible_functions()
+            .enumerate()
+            .filter(|(index, _)| self.hits[*index] && later.hits[*index])
+            .filter(|(_, function)| hits_all_retries || AwsService::of(function).is_none())
+            .collect()
     }
 }
 
 impl Fault {
-    /// Reports whether the fault can hit a call of a function, in its turn among the other faults.
+    /// Returns whether the fault competes with the other faults for calls of `function`.
     fn can_hit(&self, function: &'static str) -> bool {
-        // Rates decide before all other faults, and timed events need no call.
-        if matches!(self.action, Some(Action::Rate(_))) || (self.event().is_some() && self.when.is_timed()) {
+        // Rate limits are applied before all other faults, and timed events need no call.
+        if self.is_rate_limit() || self.is_timed_event() {
             return false;
         }
 
-        let is_named = match self.when.functions.as_slice() {
-            [] => !is_of_module(function) && AwsService::of(function).is_none(),
-            functions => functions.contains(&function),
-        };
-        let applies = self.action.as_ref().and_then(Action::functions);
-        let has = |part: Part| part.unknown_for(&[function]).is_none();
-        is_named
-            && applies.is_none_or(|applies| Function::named(function).is_some_and(applies))
-            && ((self.when.session.is_none() && self.when.idle.is_none()) || has(Part::Session))
-            && (self.when.mechanisms.is_empty() || has(Part::Mechanism))
-            && (!self.needs_key() || has(Part::Key))
+        let needs_session = self.when.session.is_some() || self.when.idle.is_some();
+        let needs_mechanism = !self.when.mechanisms.is_empty();
+        self.when.include_function(function)
+            && self.action.as_ref().is_none_or(|action| action.applies_to_function(function))
+            && (!needs_session || CallProperty::Session.is_known_for(function))
+            && (!needs_mechanism || CallProperty::Mechanism.is_known_for(function))
+            && (!self.needs_key() || CallProperty::Key.is_known_for(function))
     }
 
     fn needs_key(&self) -> bool {
         self.when.key.is_some() || self.action.as_ref().is_some_and(Action::needs_key)
     }
 
-    /// Reports whether the action can happen to each call that another fault can hit.
-    fn concerns_all_calls_of(&self, other: &Self) -> bool {
+    /// Returns whether a `delay` member could be added to the fault.
+    fn can_take_delay(&self) -> bool {
+        self.delay.is_none() && self.event().is_none()
+    }
+
+    /// Returns whether this fault's action is possible for every call that `other` can hit.
+    fn applies_to_all_calls_of(&self, other: &Self) -> bool {
         match &self.action {
             Some(action) if action.needs_key() => other.needs_key(),
             Some(Action::Answer(answer)) if answer.is_signature() => {
+                if matches!(other.action, Some(Action::Answer(other)) if other.is_signature()) {
+                    return true;
+                }
+
                 let mechanisms = &other.when.mechanisms;
-                matches!(other.action, Some(Action::Answer(other)) if other.is_signature())
-                    || (!mechanisms.is_empty()
-                        && mechanisms.iter().all(|mechanism| answer.suits_mechanism(Some(*mechanism))))
+                !mechanisms.is_empty() && mechanisms.iter().all(|kind| answer.suits_mechanism(Some(*kind)))
             }
             _ => true,
         }
@@ -186,10 +208,10 @@ impl Fault {
 }
 
 impl Conditions {
-    /// Reports whether a call that meets the other conditions also meets these, apart from the functions and
-    /// the conditions that count calls.
-    fn follow_from(&self, other: &Self) -> bool {
-        // The pattern names each field, so that a new condition can't be forgotten here.
+    /// Returns whether every call that meets `other` also meets these conditions. The comparison ignores the
+    /// functions and the conditions that count calls.
+    fn are_implied_by(&self, other: &Self) -> bool {
+        // The pattern lists every field, so that adding a condition causes a compile error here.
         let Self {
             mechanisms,
             user,
@@ -207,9 +229,9 @@ impl Conditions {
             times: _,
         } = self;
 
-        let has_mechanisms = !other.mechanisms.is_empty()
+        let includes_mechanisms = !other.mechanisms.is_empty()
             && other.mechanisms.iter().all(|mechanism| mechanisms.contains(mechanism));
-        (mechanisms.is_empty() || has_mechanisms)
+        (mechanisms.is_empty() || includes_mechanisms)
             && (user.is_none() || *user == other.user)
             && (key.is_none() || *key == other.key)
             && (node.is_none() || *node == other.node)
@@ -220,60 +242,64 @@ impl Conditions {
             && until.is_none_or(|until| other.until.is_some_and(|other| other <= until))
     }
 
-    /// Reports whether `nth`, `every` and `times` choose each call that the other conditions can choose.
-    fn has_all_numbers_of(&self, other: &Self) -> bool {
-        let Self { nth, every, times, .. } = self;
-        let is_multiple = |number: u64| every.is_none_or(|every| number.is_multiple_of(every));
+    /// Returns whether `nth`, `every` and `times` select every call number that `other` can select.
+    fn select_all_calls_of(&self, other: &Self) -> bool {
+        let Self { nth, times, .. } = self;
         if other.nth.is_empty() {
-            return nth.is_empty() && times.is_none() && other.every.is_some_and(is_multiple);
+            let includes_interval = other.every.is_some_and(|interval| self.every_selects(interval));
+            return nth.is_empty() && times.is_none() && includes_interval;
         }
 
         other.nth.iter().all(|&number| {
             (nth.is_empty() || nth.contains(&number))
-                && is_multiple(number)
+                && self.every_selects(number)
                 && times.is_none_or(|times| number <= times)
         })
     }
 }
 
-/// Returns how the fault at `at` is hidden. Each function is reported with the first fault that hides it.
-fn hidden_at(candidates: &[Candidate<'_>], at: usize) -> Vec<HiddenFault> {
-    let later = &candidates[at];
-    let count = later.hits.iter().filter(|hits| **hits).count();
-    let mut is_open = later.hits.clone();
+/// Finds the earlier faults that hide the fault at `index`. Each hidden function is attributed to the first
+/// fault that hides it.
+fn find_hiding_faults(candidates: &[Candidate<'_>], index: usize) -> Vec<HiddenFault> {
+    let later = &candidates[index];
+    let function_count = later.hits.iter().filter(|hits| **hits).count();
+    let mut is_reachable = later.hits.clone();
     let mut found = Vec::new();
 
-    for (by, earlier) in candidates[..at].iter().enumerate() {
-        if !is_open.contains(&true) {
+    for (hidden_by, earlier) in candidates[..index].iter().enumerate() {
+        if !is_reachable.contains(&true) {
             break;
         }
 
         let mut functions = Vec::new();
-        for (index, function) in earlier.hides(later) {
-            if is_open[index] {
-                is_open[index] = false;
+        for (function_index, function) in earlier.hidden_functions(later) {
+            if is_reachable[function_index] {
+                is_reachable[function_index] = false;
                 functions.push(function);
             }
         }
+
         if !functions.is_empty() {
-            found.push(HiddenFault { fault: at, by, is_complete: functions.len() == count, functions });
+            let is_fully_hidden = functions.len() == function_count;
+            found.push(HiddenFault { fault: index, hidden_by, functions, is_fully_hidden });
         }
     }
     found
 }
 
-/// Reports whether the earlier fault could still fire behind the later one.
+/// Returns whether `earlier` could still fire if the two faults changed places.
 fn can_swap(earlier: &Fault, later: &Fault) -> bool {
-    Candidate::new(later).hides(&Candidate::new(earlier)).is_empty()
+    Candidate::new(later).hidden_functions(&Candidate::new(earlier)).is_empty()
 }
 
-fn list(functions: &[&str]) -> String {
-    if functions.len() <= MAX_NAMED {
+/// Joins function names for a warning, and abbreviates a long list.
+fn list_functions(functions: &[&str]) -> String {
+    if functions.len() <= MAX_LISTED_FUNCTIONS {
         return functions.join(", ");
     }
 
-    let (named, others) = functions.split_at(MAX_NAMED - 1);
-    format!("{} and {} other functions", named.join(", "), others.len())
+    let (listed, omitted) = functions.split_at(MAX_LISTED_FUNCTIONS - 1);
+    format!("{} and {} other functions", listed.join(", "), omitted.len())
 }
 
 #[cfg(test)]

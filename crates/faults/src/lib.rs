@@ -1,10 +1,12 @@
-//! Fault plans: which calls fail, when, and how. And the capacity of HSMs.
+//! Fault plans, which say which calls fail, when and how, and a model of the capacity of real HSMs.
 //!
-//! [`Plan::parse`] reads a plan. A [`Judge`] counts the calls and returns what happens to each. It does no I/O and has no clock, so
-//! that the same plan and the same calls always give the same result. The daemon carries out what it returns.
+//! [`Plan::parse`] reads a plan from TOML. A [`Judge`] counts calls and decides what happens to each of them.
+//! The evaluation does no I/O and reads no clock, so the same plan and the same calls always lead to the same
+//! outcomes. The daemon is responsible for applying each [`Outcome`].
 
 #![forbid(unsafe_code)]
 
+mod call;
 mod capacity;
 mod consistency;
 mod counting;
@@ -14,20 +16,24 @@ mod feasibility;
 mod guesses;
 mod hiding;
 mod matching;
+mod members;
 mod names;
+mod outcome;
 mod parse;
 mod plan;
 mod queue;
 mod reach;
 mod source;
 
+pub use call::InterceptedCall;
 pub use capacity::{Capacity, Load};
 pub use counting::Numbers;
-pub use evaluator::{DueEvent, FaultStatus, InterceptedCall, Judge, Outcome, Progress, Verdict};
+pub use evaluator::{FaultStatus, Judge, Progress};
 pub use exceptions::{AwsException, FailedCall};
 pub use feasibility::Inventory;
+pub use members::ACTIONS as FAULT_KINDS;
 pub use names::{can_fail, is_of_module};
-pub use parse::ACTIONS as FAULT_KINDS;
+pub use outcome::{DueEvent, Outcome, Verdict};
 pub use plan::{
     Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, MAX_FAULTS, MAX_PLAN, Nodes, Place,
     Plan, Resource,

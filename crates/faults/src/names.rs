@@ -1,121 +1,175 @@
-//! The words that a plan may contain: functions, mechanisms and return codes; and the nearest one to a misspelt word.
+//! Looks up the names that a plan can contain: functions, mechanisms, return codes and AWS exceptions.
+//!
+//! Lookups ignore case and surrounding whitespace. For a misspelled name, the error suggests the most similar
+//! known name.
+
+use std::fmt;
 
 use strongroom_model::function::Scope;
 use strongroom_model::wildcard::matches_function;
-use strongroom_model::{AwsService, Function, MechanismType, ReturnCode, ck, mechanisms_and_aliases};
+use strongroom_model::{
+    AwsService, Function, MechanismType, ReturnCode, UnusualAnswer, ck, mechanisms_and_aliases,
+};
 
 use crate::exceptions::{AwsException, EXCEPTIONS};
 
-/// The similarity from which on a word is suggested, from 0 to 1.
-const SIMILAR: f64 = 0.4;
+/// The minimum similarity, from 0 to 1, at which a known name is suggested for an unknown name.
+const MIN_SIMILARITY: f64 = 0.4;
+/// The maximum number of characters of an unknown name that an error message quotes.
+const MAX_QUOTED_CHARS: usize = 80;
 
-macro_rules! more_codes {
+/// Builds a slice of `(name, code)` pairs from the names of `CKR_` constants.
+macro_rules! return_codes {
     ($($name:ident)*) => { &[$((stringify!($name), ReturnCode(ck::$name))),*] };
 }
 
-/// Codes of the standard that Strongroom itself never returns.
-static MORE_CODES: &[(&str, ReturnCode)] = more_codes! {
+/// The standard return codes that a plan can inject although Strongroom itself never returns them.
+static INJECTION_ONLY_CODES: &[(&str, ReturnCode)] = return_codes! {
     CKR_CANCEL CKR_FIPS_SELF_TEST_FAILED CKR_FUNCTION_CANCELED CKR_INFORMATION_SENSITIVE CKR_KEY_CHANGED
     CKR_KEY_EXHAUSTED CKR_KEY_NEEDED CKR_LIBRARY_LOAD_FAILED CKR_MUTEX_BAD CKR_MUTEX_NOT_LOCKED
     CKR_OPERATION_CANCEL_FAILED CKR_OPERATION_NOT_VALIDATED CKR_PENDING CKR_PIN_TOO_WEAK CKR_PUBLIC_KEY_INVALID
     CKR_RANDOM_NO_RNG CKR_TOKEN_RESOURCE_EXCEEDED CKR_USER_TOO_MANY_TYPES CKR_VENDOR_DEFINED
 };
 
-/// Reports whether a plan can name a PKCS#11 function, such as `C_Sign`, and make it fail.
+/// The reason why a name in a plan can't be used.
+#[derive(Debug)]
+pub(crate) enum NameError {
+    /// No function, mechanism, return code or exception has this name. `kind` says which was expected.
+    Unknown { kind: &'static str, name: String, suggestion: Option<&'static str> },
+    /// The PKCS#11 function exists, but the module never consults the daemon about its calls.
+    LocalFunction(&'static str),
+    /// The return code is `CKR_OK`, which wouldn't make a call fail.
+    SuccessCode,
+}
+
+impl NameError {
+    fn unknown(kind: &'static str, name: &str, known: impl Iterator<Item = &'static str>) -> Self {
+        let name = truncate_for_message(name);
+        let suggestion = most_similar(&name, known);
+        Self::Unknown { kind, name, suggestion }
+    }
+}
+
+impl fmt::Display for NameError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unknown { kind, name, suggestion: Some(suggestion) } => {
+                write!(f, "there is no {kind} {name:?}; the nearest is `{suggestion}`")
+            }
+            Self::Unknown { kind, name, suggestion: None } => write!(f, "there is no {kind} {name:?}"),
+            Self::LocalFunction(name) => {
+                let allowed: Vec<_> =
+                    fallible_functions().filter(|function| is_of_module(function)).collect();
+                write!(
+                    f,
+                    "{name} can't be failed by a plan: it has neither a slot nor a session, and isn't one of {}",
+                    allowed.join(", ")
+                )
+            }
+            Self::SuccessCode => f.write_str("CKR_OK isn't an error: leave the fault out"),
+        }
+    }
+}
+
+impl std::error::Error for NameError {}
+
+/// Returns whether a plan can make the PKCS#11 function with this name fail.
 pub fn can_fail(function: &str) -> bool {
     Function::named(function).is_some_and(|function| !function.is_local())
 }
 
-/// Reports whether a function has neither a slot nor a session. Only a fault that names it meets it.
+/// Returns whether a PKCS#11 function has neither a slot nor a session, like `C_Initialize`. A fault matches
+/// such a function only if the fault names it.
 pub fn is_of_module(function: &str) -> bool {
     Function::named(function).is_some_and(|function| function.scope() == Scope::Module)
 }
 
-/// Returns the functions that can fail.
-pub(crate) fn failing() -> impl Iterator<Item = &'static str> {
-    names(|function| !function.is_local()).chain(AwsService::all_functions())
+/// Returns the names of all PKCS#11 functions and AWS operations that a plan can make fail.
+pub(crate) fn fallible_functions() -> impl Iterator<Item = &'static str> {
+    pkcs11_functions(|function| !function.is_local()).chain(AwsService::all_functions())
 }
 
-/// Returns the names of the PKCS#11 functions with a property.
-pub(crate) fn names(property: fn(Function) -> bool) -> impl Iterator<Item = &'static str> {
-    Function::ALL.iter().copied().filter(move |function| property(*function)).map(Function::name)
+/// Returns the names of the PKCS#11 functions for which `filter` returns true.
+pub(crate) fn pkcs11_functions(filter: fn(Function) -> bool) -> impl Iterator<Item = &'static str> {
+    Function::ALL.iter().copied().filter(move |function| filter(*function)).map(Function::name)
 }
 
-/// Finds one function, or all that match a pattern such as `C_Sign*` or `kms:*`.
-pub(crate) fn functions(text: &str) -> Result<Vec<&'static str>, String> {
-    if !text.contains('*') {
-        return function(text).map(|function| vec![function]);
+/// Returns the names of the functions that can give an unusual answer.
+pub(crate) fn functions_with_answer(answer: UnusualAnswer) -> Vec<&'static str> {
+    fallible_functions().filter(|function| answer.suits_function(function)).collect()
+}
+
+/// Looks up one function by its name, or all functions that match a pattern such as `C_Sign*` or `kms:*`.
+pub(crate) fn find_functions(pattern: &str) -> Result<Vec<&'static str>, NameError> {
+    if !pattern.contains('*') {
+        return find_function(pattern).map(|function| vec![function]);
     }
 
-    let found: Vec<_> = failing().filter(|name| matches_function(text.trim(), name)).collect();
-    if found.is_empty() {
-        return Err(unknown("function", text, failing()));
+    let functions: Vec<_> =
+        fallible_functions().filter(|name| matches_function(pattern.trim(), name)).collect();
+    if functions.is_empty() {
+        return Err(NameError::unknown("function", pattern, fallible_functions()));
     }
-    Ok(found)
+    Ok(functions)
 }
 
-/// Finds an exception by its name.
-pub(crate) fn exception(text: &str) -> Result<AwsException, String> {
-    let found = EXCEPTIONS.iter().find(|known| known.name.eq_ignore_ascii_case(text.trim()));
-    found.copied().ok_or_else(|| unknown("AWS exception", text, EXCEPTIONS.iter().map(|known| known.name)))
+fn find_function(name: &str) -> Result<&'static str, NameError> {
+    if let Some(function) = fallible_functions().find(|known| is_same_name(known, name)) {
+        return Ok(function);
+    }
+
+    match pkcs11_functions(Function::is_local).find(|known| is_same_name(known, name)) {
+        Some(function) => Err(NameError::LocalFunction(function)),
+        None => Err(NameError::unknown("function", name, fallible_functions())),
+    }
 }
 
-/// Finds a function by its name.
-pub(crate) fn function(text: &str) -> Result<&'static str, String> {
-    find(failing(), text).ok_or_else(|| match find(names(Function::is_local), text) {
-        Some(name) => format!(
-            "{name} can't be failed by a plan: it has neither a slot nor a session, and isn't one of {}",
-            failing().filter(|name| is_of_module(name)).collect::<Vec<_>>().join(", ")
-        ),
-        None => unknown("function", text, failing()),
-    })
+pub(crate) fn find_exception(name: &str) -> Result<AwsException, NameError> {
+    match EXCEPTIONS.iter().find(|known| is_same_name(known.name, name)) {
+        Some(exception) => Ok(*exception),
+        None => Err(NameError::unknown("AWS exception", name, EXCEPTIONS.iter().map(|known| known.name))),
+    }
 }
 
-/// Finds a mechanism by its name.
-pub(crate) fn mechanism(text: &str) -> Result<MechanismType, String> {
-    let names = || mechanisms_and_aliases().map(|spec| spec.name);
-    let found = find(names(), text).and_then(|name| mechanisms_and_aliases().find(|spec| spec.name == name));
-    found.map(|spec| spec.kind).ok_or_else(|| unknown("mechanism", text, names()))
+pub(crate) fn find_mechanism(name: &str) -> Result<MechanismType, NameError> {
+    match mechanisms_and_aliases().find(|spec| is_same_name(spec.name, name)) {
+        Some(spec) => Ok(spec.kind),
+        None => Err(NameError::unknown("mechanism", name, mechanisms_and_aliases().map(|spec| spec.name))),
+    }
 }
 
-/// Finds a return code by its name.
-pub(crate) fn return_code(text: &str) -> Result<ReturnCode, String> {
-    let codes = || {
-        let own = ReturnCode::all().iter().filter_map(|code| Some((code.name()?, *code)));
-        own.chain(MORE_CODES.iter().copied())
-    };
-    let names = || codes().map(|(name, _)| name);
-    let found = find(names(), text).and_then(|name| codes().find(|(other, _)| *other == name));
-    match found {
-        Some((_, ReturnCode::OK)) => Err("CKR_OK isn't an error: leave the fault out".to_owned()),
+pub(crate) fn find_return_code(name: &str) -> Result<ReturnCode, NameError> {
+    match named_return_codes().find(|(known, _)| is_same_name(known, name)) {
+        Some((_, ReturnCode::OK)) => Err(NameError::SuccessCode),
         Some((_, code)) => Ok(code),
-        None => Err(unknown("return code", text, names())),
+        None => Err(NameError::unknown("return code", name, named_return_codes().map(|(known, _)| known))),
     }
 }
 
-/// Finds a word, whatever its case.
-fn find(mut known: impl Iterator<Item = &'static str>, text: &str) -> Option<&'static str> {
-    known.find(|known| known.eq_ignore_ascii_case(text.trim()))
+fn named_return_codes() -> impl Iterator<Item = (&'static str, ReturnCode)> {
+    let own_codes = ReturnCode::all().iter().filter_map(|code| Some((code.name()?, *code)));
+    own_codes.chain(INJECTION_ONLY_CODES.iter().copied())
 }
 
-/// Returns the message for an unknown word, with the nearest known one.
-fn unknown<'a>(what: &str, text: &str, known: impl Iterator<Item = &'a str>) -> String {
-    let shown: String = text.chars().take(80).collect();
-    match nearest(&shown, known) {
-        Some(nearest) => format!("there is no {what} {shown:?}; the nearest is `{nearest}`"),
-        None => format!("there is no {what} {shown:?}"),
-    }
+fn is_same_name(known: &str, input: &str) -> bool {
+    known.eq_ignore_ascii_case(input.trim())
 }
 
-fn nearest<'a>(text: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let rated = known.map(|known| (similarity(text, known), known));
-    rated
-        .max_by(|(one, _), (other, _)| one.total_cmp(other))
-        .filter(|(best, _)| *best >= SIMILAR)
+/// Returns the known name that is most similar to `name`, unless even that name is too different.
+fn most_similar(name: &str, known: impl Iterator<Item = &'static str>) -> Option<&'static str> {
+    known
+        .map(|known| (similarity(name, known), known))
+        .max_by(|(left, _), (right, _)| left.total_cmp(right))
+        .filter(|(score, _)| *score >= MIN_SIMILARITY)
         .map(|(_, known)| known)
 }
 
-/// Returns how similar two words are, whatever their case, from 0 to 1.
-pub(crate) fn similarity(one: &str, other: &str) -> f64 {
-    strsim::normalized_damerau_levenshtein(&one.to_ascii_lowercase(), &other.to_ascii_lowercase())
+/// Returns the similarity of two names, ignoring case, from 0 for unrelated names to 1 for equal names.
+pub(crate) fn similarity(left: &str, right: &str) -> f64 {
+    strsim::normalized_damerau_levenshtein(&left.to_ascii_lowercase(), &right.to_ascii_lowercase())
+}
+
+/// Truncates a name from a plan to the length that an error message may quote.
+pub(crate) fn truncate_for_message(name: &str) -> String {
+    name.chars().take(MAX_QUOTED_CHARS).collect()
 }

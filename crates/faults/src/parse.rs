@@ -1,303 +1,345 @@
-//! Reads a plan. A plan with a mistake is refused as a whole.
+//! Parses a fault plan from TOML. A single error makes the whole plan invalid.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use strongroom_model::{AwsService, NodeId, ReturnCode, UnusualAnswer, UserName};
+use strongroom_model::{AwsService, MechanismType, NodeId, ReturnCode, UnusualAnswer, UserName};
 use toml::de::{DeTable, DeValue};
 
-use crate::consistency::{PKCS11_CONDITIONS, check};
-use crate::names;
+use crate::consistency;
+use crate::members::{
+    ACTIONS, ATTEMPTS, BURST, DURATION, MESSAGE, ONWARDS, PKCS11_CONDITIONS, PLAN_MEMBERS, fault_members,
+};
+use crate::names::{self, NameError};
 use crate::plan::{
     Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_FAULTS, MAX_PLAN, Nodes, Place, Plan,
     Resource,
 };
-use crate::source::{Found, InvalidPlan, Text, duration};
+use crate::source::{InvalidPlan, Source, Value, duration};
 
-/// The members of a plan.
-const OF_PLAN: [&str; 2] = ["seed", "fault"];
-/// The members that say when a fault happens.
-const CONDITIONS: [&str; 14] = [
-    "function",
-    "mechanism",
-    "user",
-    "key",
-    "node",
-    "process",
-    "session",
-    "idle",
-    "nth",
-    "every",
-    "probability",
-    "times",
-    "from",
-    "until",
-];
-/// The members that say what happens. A fault has one of them.
-pub const ACTIONS: [&str; 13] = [
-    "return",
-    "hang",
-    "drop",
-    "rate",
-    "forget",
-    "full",
-    "answer",
-    "stop",
-    "disconnect",
-    "clock",
-    "remove_token",
-    "damage",
-    "delay",
-];
-/// The length of an event.
-pub(crate) const LASTS: &str = "for";
-/// Makes a fault happen to all later calls, too.
-pub(crate) const ONWARDS: &str = "onwards";
-/// Makes a fault happen to several calls in a row.
-pub(crate) const BURST: &str = "burst";
-/// Limits a fault to the first attempts of an AWS call.
-pub(crate) const ATTEMPTS: &str = "attempts";
-/// The message of an AWS exception.
-pub(crate) const MESSAGE: &str = "message";
+/// The maximum value of `rate`, in calls per second.
+const MAX_RATE: f64 = 1e9;
+/// The maximum offset of a `clock` event. A century is small enough that no sum of times overflows.
+const MAX_CLOCK_OFFSET_SECONDS: i64 = 100 * 366 * 86_400;
 
-/// What [`Action::Full`] can name. The last two are events.
-const RESOURCES: [&str; 4] = ["sessions", "keys", "disk", "audit-log"];
+/// A string from a plan, with its byte range for error messages.
+type SpannedString = (String, Range<usize>);
+
+/// One `[[fault]]` table of a plan. The methods that read a member return `None` if the member is missing.
+struct FaultTable<'a, 't> {
+    source: &'a Source<'t>,
+    table: &'a DeTable<'t>,
+}
 
 impl Plan {
-    /// Reads a plan.
+    /// Parses a plan from the content of a TOML file.
     ///
     /// # Errors
     ///
-    /// The first mistake, with its line and column.
+    /// Returns the first error in the plan, with its line and column.
     pub fn parse(bytes: &[u8]) -> Result<Self, InvalidPlan> {
-        let start = Place { line: 1, column: 1 };
-        let at_start = |message: String| InvalidPlan { place: start, message };
         if bytes.len() > MAX_PLAN {
-            return Err(at_start(format!("the plan has {} bytes; {MAX_PLAN} are allowed", bytes.len())));
+            return Err(error_at_start(format!(
+                "the plan has {} bytes; {MAX_PLAN} are allowed",
+                bytes.len()
+            )));
         }
-        let text = strongroom_text::decode(bytes).map_err(|why| at_start(format!("the plan {why}")))?;
-        let text = Text::new(&text);
-        let parsed = DeTable::parse(text.text).map_err(|error| {
-            text.problem(&error.span().unwrap_or_default(), error.message().replace('\n', ", "))
+
+        let text =
+            strongroom_text::decode(bytes).map_err(|error| error_at_start(format!("the plan {error}")))?;
+        let source = Source::new(&text);
+        let document = DeTable::parse(&text).map_err(|error| {
+            source.error(&error.span().unwrap_or_default(), error.message().replace('\n', ", "))
         })?;
-        let table = parsed.get_ref();
-        let of_fault = |name: &str| fault_members().any(|known| known == name);
-        if let Some((name, _)) = table.iter().find(|(name, _)| of_fault(name.get_ref())) {
-            let message =
-                format!("`{}` belongs to a fault: write [[fault]] on the line above", name.get_ref());
-            return Err(text.problem(&name.span(), message));
-        }
-        text.check_members(table, &OF_PLAN)?;
-        let seed = table.get("seed").map_or(Ok(0), |value| text.integer("seed", value, 0))?;
-        let Some(faults) = table.get("fault") else {
-            return Ok(Self { seed, faults: Vec::new() });
+        let table = document.get_ref();
+        check_top_level(&source, table)?;
+
+        let seed = table.get("seed").map_or(Ok(0), |value| source.integer("seed", value, 0))?;
+        let faults = match table.get("fault") {
+            Some(value) => parse_faults(&source, value)?,
+            None => Vec::new(),
         };
-        let DeValue::Array(entries) = faults.get_ref() else {
-            return Err(text.problem(&faults.span(), "write [[fault]] with two brackets on each side"));
-        };
-        if entries.len() > MAX_FAULTS {
-            let message = format!("the plan has {} faults; {MAX_FAULTS} are allowed", entries.len());
-            return Err(text.problem(&faults.span(), message));
-        }
-        let faults = entries
-            .iter()
-            .zip(1..)
-            .map(|(entry, number)| fault(&text, entry, number))
-            .collect::<Result<_, _>>()?;
         Ok(Self { seed, faults })
     }
 }
 
-fn fault_members() -> impl Iterator<Item = &'static str> {
-    CONDITIONS.into_iter().chain(ACTIONS).chain([LASTS, ONWARDS, BURST, ATTEMPTS, MESSAGE])
+/// Returns an error about the file as a whole.
+fn error_at_start(message: String) -> InvalidPlan {
+    InvalidPlan { place: Place { line: 1, column: 1 }, message }
 }
 
-fn fault(text: &Text<'_>, entry: Found<'_, '_>, number: usize) -> Result<Fault, InvalidPlan> {
-    let DeValue::Table(table) = entry.get_ref() else {
-        return Err(text.problem(&entry.span(), "a fault is a table"));
-    };
-    let known: Vec<_> = fault_members().collect();
-    text.check_members(table, &known)?;
-    let mut when = conditions(text, table)?;
-    let delay = table.get("delay").map(|value| delay(text, value)).transpose()?;
-    let mut given = ACTIONS.iter().filter(|name| **name != "delay" && table.contains_key(**name));
-    let action = match (given.next(), given.next()) {
-        (Some(name), None) => Some(action(text, table, name, &when)?),
-        (None, _) => None,
-        (Some(one), Some(other)) => {
-            let span = table.get(*other).map_or(entry.span(), |value| value.span());
-            let message = format!("`{one}` and `{other}` can't be in one fault: write two [[fault]]");
-            return Err(text.problem(&span, message));
+/// Checks the top-level members of a plan. A fault's member at that level gets its own hint, because the user
+/// has most likely omitted the `[[fault]]` header.
+fn check_top_level(source: &Source<'_>, table: &DeTable<'_>) -> Result<(), InvalidPlan> {
+    for (name, _) in table {
+        if fault_members().any(|member| member == name.get_ref()) {
+            let message =
+                format!("`{}` belongs to a fault: write [[fault]] on the line above", name.get_ref());
+            return Err(source.error(&name.span(), message));
         }
-    };
-    if let Some(Action::Answer(answer)) = action {
-        when.functions = answering_functions(answer, when.functions, table);
     }
 
-    let onwards = table.get(ONWARDS).map_or(Ok(false), |value| text.boolean(ONWARDS, value))?;
-    let burst = table.get(BURST).map(|value| text.integer(BURST, value, 1)).transpose()?;
-    let attempts = table.get(ATTEMPTS).map(|value| text.integer(ATTEMPTS, value, 1)).transpose()?;
-    let message = table.get(MESSAGE).map(|value| text.string(MESSAGE, value)).transpose()?;
+    source.check_members(table, &PLAN_MEMBERS)
+}
 
-    let line = text.place(entry.span().start).line;
-    let places =
-        table.iter().map(|(name, value)| (name.get_ref().to_string(), text.place(value.span().start)));
+fn parse_faults<'t>(source: &Source<'t>, value: Value<'_, 't>) -> Result<Vec<Fault>, InvalidPlan> {
+    let DeValue::Array(entries) = value.get_ref() else {
+        return Err(source.error(&value.span(), "write [[fault]] with two brackets on each side"));
+    };
+    if entries.len() > MAX_FAULTS {
+        let message = format!("the plan has {} faults; {MAX_FAULTS} are allowed", entries.len());
+        return Err(source.error(&value.span(), message));
+    }
+
+    entries.iter().zip(1..).map(|(entry, number)| parse_fault(source, entry, number)).collect()
+}
+
+fn parse_fault<'t>(source: &Source<'t>, entry: Value<'_, 't>, number: usize) -> Result<Fault, InvalidPlan> {
+    let DeValue::Table(table) = entry.get_ref() else {
+        return Err(source.error(&entry.span(), "a fault is a table"));
+    };
+    source.check_members(table, &fault_members().collect::<Vec<_>>())?;
+
+    let members = FaultTable { source, table };
+    let mut when = members.conditions()?;
+    let delay = table.get("delay").map(|value| parse_delay(source, value)).transpose()?;
+    let action = members.action(&when)?;
+    if let Some(Action::Answer(answer)) = action {
+        when.functions = members.functions_for_answer(answer, when.functions);
+    }
+
     let fault = Fault {
         number,
-        line,
-        text: members(text, table),
-        places: places.collect(),
+        line: source.place(entry.span().start).line,
+        text: members.to_single_line(),
+        places: members.places(),
         when,
         delay,
         action,
-        onwards,
-        burst,
-        attempts,
-        exception_message: message.map(str::to_owned),
+        onwards: table.get(ONWARDS).map_or(Ok(false), |value| source.boolean(ONWARDS, value))?,
+        burst: members.positive_integer(BURST)?,
+        attempts: members.positive_integer(ATTEMPTS)?,
+        exception_message: members.string(MESSAGE)?,
     };
-    check(&fault, table).map_err(|(name, message)| {
-        let span = table.get(name).map_or(entry.span(), |value| value.span());
-        text.problem(&span, message)
+
+    consistency::check(&fault, table).map_err(|conflict| {
+        let member = conflict.member.and_then(|name| table.get(name));
+        source.error(&member.unwrap_or(entry).span(), conflict.message)
     })?;
     Ok(fault)
 }
 
-/// Returns the functions for an answer: those of the named ones that can give it, or without names all that
-/// can. If no named one can, they stay for [`check`] to refuse.
-fn answering_functions(
-    answer: UnusualAnswer,
-    named: Vec<&'static str>,
-    table: &DeTable<'_>,
-) -> Vec<&'static str> {
-    let mut suitable: Vec<_> = names::failing().filter(|function| answer.suits_function(function)).collect();
-    if !named.is_empty() {
-        suitable.retain(|function| named.contains(function));
-    } else if PKCS11_CONDITIONS.iter().any(|name| table.contains_key(*name)) {
-        suitable.retain(|function| AwsService::of(function).is_none());
+impl FaultTable<'_, '_> {
+    fn conditions(&self) -> Result<Conditions, InvalidPlan> {
+        let Self { source, table } = self;
+        let function_names = self.strings("function")?;
+        let mechanism_names = self.strings("mechanism")?;
+
+        Ok(Conditions {
+            functions: resolve_functions(source, &function_names)?,
+            mechanisms: resolve_mechanisms(source, &mechanism_names)?,
+            user: table.get("user").map(|value| parse_user(source, value)).transpose()?,
+            key: self.string("key")?,
+            node: table.get("node").map(|value| parse_node(source, "node", value)).transpose()?,
+            process: self.positive_integer("process")?,
+            session: self.positive_integer("session")?,
+            idle: self.duration("idle")?,
+            nth: self.positive_integers("nth")?,
+            every: self.positive_integer("every")?,
+            probability: table
+                .get("probability")
+                .map(|value| source.number("probability", value, 1.0))
+                .transpose()?,
+            times: self.positive_integer("times")?,
+            from: self.duration("from")?,
+            until: self.duration("until")?,
+        })
     }
 
-    if suitable.is_empty() { named } else { suitable }
+    /// Reads the fault's action, not counting `delay`. Fails if the fault has more than one action.
+    fn action(&self, when: &Conditions) -> Result<Option<Action>, InvalidPlan> {
+        let mut actions = ACTIONS
+            .into_iter()
+            .filter(|name| *name != "delay")
+            .filter_map(|name| Some((name, self.table.get(name)?)));
+
+        let Some((name, value)) = actions.next() else { return Ok(None) };
+        if let Some((second_name, second_value)) = actions.next() {
+            let message = format!("`{name}` and `{second_name}` can't be in one fault: write two [[fault]]");
+            return Err(self.source.error(&second_value.span(), message));
+        }
+
+        let lasts = self.duration(DURATION)?;
+        parse_action(self.source, name, value, when, lasts).map(Some)
+    }
+
+    /// Narrows the functions that a fault names to those that can give an unusual answer. A fault that names
+    /// no function gets all functions that can.
+    ///
+    /// If none of the named functions can give the answer, the list stays unchanged, so that
+    /// [`consistency::check`] reports the error.
+    fn functions_for_answer(&self, answer: UnusualAnswer, named: Vec<&'static str>) -> Vec<&'static str> {
+        let mut suitable = names::functions_with_answer(answer);
+        if !named.is_empty() {
+            suitable.retain(|function| named.contains(function));
+        } else if PKCS11_CONDITIONS.iter().any(|name| self.table.contains_key(*name)) {
+            suitable.retain(|function| AwsService::of(function).is_none());
+        }
+
+        if suitable.is_empty() { named } else { suitable }
+    }
+
+    /// Returns the members in their original order and spelling, joined into one line.
+    fn to_single_line(&self) -> String {
+        let mut members: Vec<_> = self.table.iter().collect();
+        members.sort_by_key(|(name, _)| name.span().start);
+
+        let mut assignments = Vec::new();
+        for (name, value) in members {
+            let words: Vec<_> = self.source.slice(value.span()).split_whitespace().collect();
+            assignments.push(format!("{} = {}", name.get_ref(), words.join(" ")));
+        }
+        assignments.join(", ")
+    }
+
+    /// Returns the name of each member with the position of its value.
+    fn places(&self) -> Vec<(String, Place)> {
+        self.table
+            .iter()
+            .map(|(name, value)| (name.get_ref().to_string(), self.source.place(value.span().start)))
+            .collect()
+    }
+
+    fn string(&self, name: &str) -> Result<Option<String>, InvalidPlan> {
+        self.table.get(name).map(|value| self.source.string(name, value).map(str::to_owned)).transpose()
+    }
+
+    /// Reads a member that is a string or a list of strings. A missing member is an empty list.
+    fn strings(&self, name: &str) -> Result<Vec<SpannedString>, InvalidPlan> {
+        let Some(value) = self.table.get(name) else { return Ok(Vec::new()) };
+        self.source.one_or_many(value, |item| Ok((self.source.string(name, item)?.to_owned(), item.span())))
+    }
+
+    fn positive_integer(&self, name: &str) -> Result<Option<u64>, InvalidPlan> {
+        self.table.get(name).map(|value| self.source.integer(name, value, 1)).transpose()
+    }
+
+    /// Reads a member that is a positive integer or a list of such integers. A missing member is an empty
+    /// list.
+    fn positive_integers(&self, name: &str) -> Result<Vec<u64>, InvalidPlan> {
+        let Some(value) = self.table.get(name) else { return Ok(Vec::new()) };
+        self.source.one_or_many(value, |item| self.source.integer(name, item, 1))
+    }
+
+    fn duration(&self, name: &str) -> Result<Option<Duration>, InvalidPlan> {
+        self.table.get(name).map(|value| self.source.duration(name, value)).transpose()
+    }
 }
 
-/// Returns the members as the plan has them, on one line.
-fn members(text: &Text<'_>, table: &DeTable<'_>) -> String {
-    let mut members: Vec<_> = table.iter().map(|(name, value)| (name.span().start, name, value)).collect();
-    members.sort_by_key(|(start, ..)| *start);
-    let written = |value: Found<'_, '_>| {
-        text.text.get(value.span()).unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
-    };
-    let members =
-        members.into_iter().map(|(_, name, value)| format!("{} = {}", name.get_ref(), written(value)));
-    members.collect::<Vec<_>>().join(", ")
+/// Looks up function names, and expands patterns such as `C_Sign*`.
+fn resolve_functions(
+    source: &Source<'_>,
+    patterns: &[SpannedString],
+) -> Result<Vec<&'static str>, InvalidPlan> {
+    let mut functions = Vec::new();
+    for (pattern, span) in patterns {
+        functions.extend(names::find_functions(pattern).map_err(|error| source.error(span, error))?);
+    }
+    Ok(functions)
 }
 
-fn conditions(text: &Text<'_>, table: &DeTable<'_>) -> Result<Conditions, InvalidPlan> {
-    let word =
-        |name: &'static str, value: Found<'_, '_>| Ok((text.string(name, value)?.to_owned(), value.span()));
-    let words = |name: &'static str| -> Result<Vec<_>, InvalidPlan> {
-        table.get(name).map_or(Ok(Vec::new()), |value| text.each(value, |value| word(name, value)))
-    };
-    let integer =
-        |name: &str, least| table.get(name).map(|value| text.integer(name, value, least)).transpose();
-    let time = |name: &str| table.get(name).map(|value| text.duration(name, value)).transpose();
-    let functions = words("function")?.into_iter();
-    let functions =
-        functions.map(|(name, span)| names::functions(&name).map_err(|message| text.problem(&span, message)));
-    let mechanisms = words("mechanism")?.into_iter();
-    let mechanisms = mechanisms
-        .map(|(name, span)| names::mechanism(&name).map_err(|message| text.problem(&span, message)));
-    let user = table.get("user").map(|value| {
-        let name: Result<UserName, _> = text.string("user", value)?.trim().parse();
-        name.map(|name| name.to_string()).map_err(|error| text.problem(&value.span(), error.message))
-    });
-    let key = table.get("key").map(|value| text.string("key", value).map(str::to_owned));
-    let nth = table.get("nth").map(|value| text.each(value, |value| text.integer("nth", value, 1)));
-    let probability = table.get("probability").map(|value| text.number("probability", value, 1.0));
-    Ok(Conditions {
-        functions: functions.collect::<Result<Vec<_>, _>>()?.concat(),
-        mechanisms: mechanisms.collect::<Result<_, _>>()?,
-        user: user.transpose()?,
-        key: key.transpose()?,
-        node: table.get("node").map(|value| node(text, "node", value)).transpose()?,
-        process: integer("process", 1)?,
-        session: integer("session", 1)?,
-        idle: time("idle")?,
-        nth: nth.transpose()?.unwrap_or_default(),
-        every: integer("every", 1)?,
-        probability: probability.transpose()?,
-        times: integer("times", 1)?,
-        from: time("from")?,
-        until: time("until")?,
-    })
+fn resolve_mechanisms(
+    source: &Source<'_>,
+    mechanisms: &[SpannedString],
+) -> Result<Vec<MechanismType>, InvalidPlan> {
+    mechanisms
+        .iter()
+        .map(|(name, span)| names::find_mechanism(name).map_err(|error| source.error(span, error)))
+        .collect()
 }
 
-fn node(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<NodeId, InvalidPlan> {
-    let number = text.integer(name, value, 0)?;
+fn parse_user(source: &Source<'_>, value: Value<'_, '_>) -> Result<String, InvalidPlan> {
+    match source.string("user", value)?.trim().parse::<UserName>() {
+        Ok(name) => Ok(name.to_string()),
+        Err(error) => Err(source.error(&value.span(), error.message)),
+    }
+}
+
+fn parse_node(source: &Source<'_>, name: &str, value: Value<'_, '_>) -> Result<NodeId, InvalidPlan> {
+    let number = source.integer(name, value, 0)?;
     u16::try_from(number)
         .map(NodeId)
-        .map_err(|_| text.problem(&value.span(), format!("there is no node {number}")))
+        .map_err(|_| source.error(&value.span(), format!("there is no node {number}")))
 }
 
-/// Reads the nodes of an event: one, a list, or "all".
-fn nodes(text: &Text<'_>, name: &str, value: Found<'_, '_>) -> Result<Nodes, InvalidPlan> {
-    match value.get_ref() {
-        DeValue::String(word) if word.trim().eq_ignore_ascii_case("all") => Ok(Nodes::All),
-        DeValue::String(_) => {
-            let message = format!("`{name}` must be the number of a node, a list such as [0, 1], or \"all\"");
-            Err(text.problem(&value.span(), message))
+/// Parses the nodes that an event affects: one node number, a list of numbers, or `"all"`.
+fn parse_nodes(source: &Source<'_>, name: &str, value: Value<'_, '_>) -> Result<Nodes, InvalidPlan> {
+    if let DeValue::String(keyword) = value.get_ref() {
+        if keyword.trim().eq_ignore_ascii_case("all") {
+            return Ok(Nodes::All);
         }
-        _ => {
-            let mut nodes = text.each(value, |value| node(text, name, value))?;
-            nodes.sort_unstable();
-            nodes.dedup();
-            Ok(Nodes::Listed(nodes))
-        }
+        let message = format!("`{name}` must be the number of a node, a list such as [0, 1], or \"all\"");
+        return Err(source.error(&value.span(), message));
     }
+
+    let mut nodes = source.one_or_many(value, |item| parse_node(source, name, item))?;
+    nodes.sort_unstable();
+    nodes.dedup();
+    Ok(Nodes::Listed(nodes))
 }
 
-fn delay(text: &Text<'_>, value: Found<'_, '_>) -> Result<Delay, InvalidPlan> {
-    let wrong = |message: &str| Err(text.problem(&value.span(), message));
+/// Parses a delay: a fixed duration, a range such as `["10ms", "100ms"]`, or a table with `median` and `p99`.
+fn parse_delay(source: &Source<'_>, value: Value<'_, '_>) -> Result<Delay, InvalidPlan> {
+    let span = value.span();
     match value.get_ref() {
-        DeValue::Array(ends) => match ends.iter().collect::<Vec<_>>()[..] {
-            [from, to] => match (text.duration("delay", from)?, text.duration("delay", to)?) {
-                (from, to) if from <= to => Ok(Delay::Uniform(from, to)),
-                _ => wrong("the first time of `delay` must be the shorter one"),
-            },
-            _ => wrong("a list of delays has the shortest and the longest: [\"10ms\", \"100ms\"]"),
-        },
-        DeValue::Table(table) => {
-            text.check_members(table, &["median", "p99"])?;
-            let (Some(median), Some(p99)) = (table.get("median"), table.get("p99")) else {
-                return wrong("a distribution has both: { median = \"20ms\", p99 = \"500ms\" }");
+        DeValue::Array(bounds) => {
+            let [min, max] = &bounds[..] else {
+                let message = "a list of delays has the shortest and the longest: [\"10ms\", \"100ms\"]";
+                return Err(source.error(&span, message));
             };
-            match (text.duration("median", median)?, text.duration("p99", p99)?) {
-                (median, p99) if Duration::ZERO < median && median <= p99 => {
-                    Ok(Delay::LongTail { median, p99 })
-                }
-                _ => wrong("`median` must be above 0 and at most `p99`"),
+
+            let min = source.duration("delay", min)?;
+            let max = source.duration("delay", max)?;
+            if min > max {
+                return Err(source.error(&span, "the first time of `delay` must be the shorter one"));
             }
+            Ok(Delay::Uniform(min, max))
         }
-        _ => Ok(Delay::Fixed(text.duration("delay", value)?)),
+        DeValue::Table(table) => {
+            source.check_members(table, &["median", "p99"])?;
+            let Some((median, p99)) = table.get("median").zip(table.get("p99")) else {
+                let message = "a distribution has both: { median = \"20ms\", p99 = \"500ms\" }";
+                return Err(source.error(&span, message));
+            };
+
+            let median = source.duration("median", median)?;
+            let p99 = source.duration("p99", p99)?;
+            if median.is_zero() || median > p99 {
+                return Err(source.error(&span, "`median` must be above 0 and at most `p99`"));
+            }
+            Ok(Delay::LongTail { median, p99 })
+        }
+        _ => source.duration("delay", value).map(Delay::Fixed),
     }
 }
 
-fn action(
-    text: &Text<'_>,
-    table: &DeTable<'_>,
+/// Parses the value of the action member `name`. `lasts` is the fault's `for`, which only events use.
+fn parse_action(
+    source: &Source<'_>,
     name: &str,
+    value: Value<'_, '_>,
     when: &Conditions,
+    lasts: Option<Duration>,
 ) -> Result<Action, InvalidPlan> {
-    let Some(value) = table.get(name) else { return Err(text.problem(&(0..0), "there is no action")) };
-    let lasts = table.get(LASTS).map(|value| text.duration(LASTS, value)).transpose()?;
-    let event = |event| Ok(Action::Event { event, lasts });
     match name {
-        "return" => returned(text, value, when),
-        "hang" => text.duration(name, value).map(Action::Hang),
-        "drop" => {
-            text.choice(name, value, &[("before", Break::Before), ("after", Break::After)]).map(Action::Drop)
-        }
-        "rate" => text.number(name, value, 1e9).map(Action::Rate),
+        "return" => parse_return(source, value, when),
+        "hang" => source.duration(name, value).map(Action::Hang),
+        "drop" => source
+            .keyword(name, value, &[("before", Break::Before), ("after", Break::After)])
+            .map(Action::Drop),
+        "rate" => source.number(name, value, MAX_RATE).map(Action::Rate),
         "forget" => {
-            let choices = [
+            let keywords = [
                 ("key", Forgotten::Key),
                 ("handles", Forgotten::Handles),
                 ("user", Forgotten::User),
@@ -306,58 +348,79 @@ fn action(
                 ("sessions", if when.idle.is_some() { Forgotten::IdleSession } else { Forgotten::Sessions }),
                 ("clients", Forgotten::Clients),
             ];
-            text.choice(name, value, &choices).map(Action::Forget)
+            source.keyword(name, value, &keywords).map(Action::Forget)
         }
-        "full" => match text.choice(name, value, &RESOURCES.map(|name| (name, name)))? {
-            "sessions" => Ok(Action::Full(Resource::Sessions)),
-            "keys" => Ok(Action::Full(Resource::Keys)),
-            "disk" => event(Event::FullDisk),
-            _ => event(Event::FullAuditLog),
-        },
-        "answer" => text
-            .choice(name, value, &UnusualAnswer::ALL.map(|answer| (answer.name(), answer)))
-            .map(Action::Answer),
-        "stop" => event(Event::Stop(nodes(text, name, value)?)),
-        "disconnect" => event(Event::Disconnect(nodes(text, name, value)?)),
-        "clock" => event(Event::Clock(shift(text, value)?)),
+        "full" => {
+            let keywords = [
+                ("sessions", Action::Full(Resource::Sessions)),
+                ("keys", Action::Full(Resource::Keys)),
+                ("disk", Action::Event { event: Event::FullDisk, lasts }),
+                ("audit-log", Action::Event { event: Event::FullAuditLog, lasts }),
+            ];
+            source.keyword(name, value, &keywords)
+        }
+        "answer" => {
+            let keywords = UnusualAnswer::ALL.map(|answer| (answer.name(), answer));
+            source.keyword(name, value, &keywords).map(Action::Answer)
+        }
+        _ => parse_event(source, name, value).map(|event| Action::Event { event, lasts }),
+    }
+}
+
+/// Parses the value of an action member that always defines an event.
+fn parse_event(source: &Source<'_>, name: &str, value: Value<'_, '_>) -> Result<Event, InvalidPlan> {
+    match name {
+        "stop" => parse_nodes(source, name, value).map(Event::Stop),
+        "disconnect" => parse_nodes(source, name, value).map(Event::Disconnect),
+        "clock" => parse_clock_offset(source, value).map(Event::Clock),
         "remove_token" => match value.get_ref() {
-            DeValue::Boolean(true) => event(Event::RemoveToken),
-            _ => Err(text.problem(&value.span(), "`remove_token` must be true; leave it out otherwise")),
+            DeValue::Boolean(true) => Ok(Event::RemoveToken),
+            _ => Err(source.error(&value.span(), "`remove_token` must be true; leave it out otherwise")),
         },
-        _ => text.choice(name, value, &[("backup", ())]).and_then(|()| event(Event::DamageBackup)),
+        // The only remaining action is `damage`.
+        _ => source.keyword(name, value, &[("backup", Event::DamageBackup)]),
     }
 }
 
-/// Reads a return code or an exception. A misspelled one gets a suggestion that fits the functions.
-fn returned(text: &Text<'_>, value: Found<'_, '_>, when: &Conditions) -> Result<Action, InvalidPlan> {
-    // The codes of other manufacturers have no names here.
+/// Parses the value of `return`: a PKCS#11 return code, by name or number, or the name of an AWS exception.
+fn parse_return(source: &Source<'_>, value: Value<'_, '_>, when: &Conditions) -> Result<Action, InvalidPlan> {
+    // Vendor-defined return codes have no names in Strongroom, so a plan gives them as numbers.
     if matches!(value.get_ref(), DeValue::Integer(_)) {
-        return text.integer("return", value, 1).map(|code| Action::Return(ReturnCode(code)));
+        return source.integer("return", value, 1).map(|code| Action::Return(ReturnCode(code)));
     }
-    let name = text.string("return", value)?;
-    let code = || names::return_code(name).map(Action::Return);
-    let exception = || names::exception(name).map(Action::Throw);
-    let found = match when.aws_function() {
-        Some(_) => exception().or_else(|message| code().or(Err(message))),
-        None => code().or_else(|message| exception().or(Err(message))),
+
+    let name = source.string("return", value)?;
+
+    // If the name is unknown, the error suggests a name of the kind that fits the fault's functions.
+    let action = if when.aws_function().is_some() {
+        throw_action(name).or_else(|error| return_action(name).or(Err(error)))
+    } else {
+        return_action(name).or_else(|error| throw_action(name).or(Err(error)))
     };
-    found.map_err(|message| text.problem(&value.span(), message))
+    action.map_err(|error| source.error(&value.span(), error))
 }
 
-/// Reads by how many seconds to move a clock: "+10m" or "-1h".
-fn shift(text: &Text<'_>, value: Found<'_, '_>) -> Result<i64, InvalidPlan> {
-    let given = text.string("clock", value)?.trim();
-    let (sign, length) = match given.strip_prefix('-') {
-        Some(length) => (-1, length),
-        None => (1, given.strip_prefix('+').unwrap_or(given)),
+fn return_action(code: &str) -> Result<Action, NameError> {
+    names::find_return_code(code).map(Action::Return)
+}
+
+fn throw_action(exception: &str) -> Result<Action, NameError> {
+    names::find_exception(exception).map(Action::Throw)
+}
+
+/// Parses the offset of a `clock` event, such as `"+10m"` or `"-1h"`, into seconds.
+fn parse_clock_offset(source: &Source<'_>, value: Value<'_, '_>) -> Result<i64, InvalidPlan> {
+    let text = source.string("clock", value)?.trim();
+    let (sign, magnitude) = match text.strip_prefix('-') {
+        Some(magnitude) => (-1, magnitude),
+        None => (1, text.strip_prefix('+').unwrap_or(text)),
     };
-    let seconds = duration(length).and_then(|length| i64::try_from(length.as_secs()).ok());
-    // A century, so that no sum of times overflows.
-    match seconds.filter(|seconds| (1..=100 * 366 * 86_400).contains(seconds)) {
-        Some(seconds) => Ok(sign * seconds),
-        None => Err(text.problem(
-            &value.span(),
-            "`clock` must be an offset of at least 1 s: \"+10m\", \"-1h\" or \"+8d\"",
-        )),
+
+    if let Some(magnitude) = duration(magnitude)
+        && let Ok(seconds @ 1..=MAX_CLOCK_OFFSET_SECONDS) = i64::try_from(magnitude.as_secs())
+    {
+        return Ok(sign * seconds);
     }
+    Err(source
+        .error(&value.span(), "`clock` must be an offset of at least 1 s: \"+10m\", \"-1h\" or \"+8d\""))
 }

@@ -1,209 +1,216 @@
-//! The types of a plan. `docs/reference/fault-plans.md` describes each for users.
+//! The data model of a fault plan. `docs/reference/fault-plans.md` describes the TOML syntax for users.
 
 use std::time::Duration;
 
 use strongroom_model::{AwsService, MechanismType, NodeId, ReturnCode, UnusualAnswer};
 
-use crate::{AwsException, FailedCall};
+use crate::exceptions::{AwsException, FailedCall};
 
-/// The longest plan, in bytes.
+/// The maximum size of a plan's text, in bytes.
 pub const MAX_PLAN: usize = 512 * 1024;
-/// The most faults in a plan.
+/// The maximum number of faults in a plan.
 pub const MAX_FAULTS: usize = 1000;
-/// The longest delay, hang and time window.
+/// The maximum for any duration in a plan: delays, hangs and time windows.
 pub const MAX_DELAY: Duration = Duration::from_secs(24 * 3600);
 
-/// A fault plan. The default has no faults.
+/// A parsed fault plan. The default plan has no faults.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
-    /// The start of the random numbers for probabilities and delays.
+    /// The seed for the random numbers behind probabilities and delays.
     pub seed: u64,
-    /// The faults, in the order of the plan.
+    /// The faults, in the order in which the plan lists them.
     pub faults: Vec<Fault>,
 }
 
-/// A fault: when it happens, and what.
+/// One `[[fault]]` table of a plan: the conditions under which the fault fires, and its effect.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Fault {
-    /// Its position in the plan, from 1.
+    /// The fault's ordinal number in the plan, starting at 1.
     pub number: usize,
-    /// The line of the plan where it begins.
+    /// The line of the plan at which the fault starts.
     pub line: usize,
-    /// Its members, as the plan has them.
+    /// The fault's members as written in the plan, on one line.
     pub text: String,
-    /// Where the plan has the value of each member.
+    /// The name of each member with the position of its value, for error messages.
     pub places: Vec<(String, Place)>,
-    /// When it happens.
+    /// The conditions that a call must meet for the fault to fire.
     pub when: Conditions,
-    /// The delay before the action, or instead of one.
+    /// The delay before the action. A fault without an action only delays the call.
     pub delay: Option<Delay>,
-    /// What happens.
+    /// The effect of the fault, apart from the delay.
     pub action: Option<Action>,
-    /// Whether it happens to all later calls once it has happened, whatever the conditions say.
+    /// Whether the fault, once it has fired, also hits all later calls regardless of its conditions.
     pub onwards: bool,
-    /// To how many calls in a row it happens each time, whatever the conditions say about the later ones.
+    /// How many consecutive calls the fault hits each time that it fires. Only the first of those calls has
+    /// to meet the conditions.
     pub burst: Option<u64>,
-    /// How many attempts of an AWS call it hits; `None` for all.
+    /// How many attempts of one AWS call the fault hits. `None` means all attempts.
     pub attempts: Option<u64>,
-    /// The message of its AWS exception, if the plan sets one.
+    /// The message for the AWS exception, if the plan overrides the default message.
     pub exception_message: Option<String>,
 }
 
-/// A place in the text of a plan.
+/// A position in the text of a plan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Place {
-    /// The line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// The column, from 1, in characters.
+    /// The column in characters, starting at 1.
     pub column: usize,
 }
 
 /// The conditions of a fault. A call must meet all of them.
+///
+/// The fields `nth`, `every`, `probability` and `times` select among the *matching* calls, which are the
+/// calls that meet all other conditions.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Conditions {
-    /// The functions, such as `C_Sign` or `kms:Sign`; any of a slot or session if it's empty.
+    /// The functions to match, such as `C_Sign` or `kms:Sign`. An empty list matches every PKCS#11 function
+    /// that has a slot or a session.
     pub functions: Vec<&'static str>,
-    /// The mechanisms; any if it's empty.
+    /// The mechanisms to match. An empty list matches every call.
     pub mechanisms: Vec<MechanismType>,
-    /// The name of the user who is logged in.
+    /// The name of the user who must be logged in.
     pub user: Option<String>,
-    /// The label of the key that the call uses, or `id:` and the key's ID.
+    /// The key that the call must use, named by its label or by `id:` and its ID.
     pub key: Option<String>,
-    /// The node that gets the call.
+    /// The node that must receive the call.
     pub node: Option<NodeId>,
-    /// The number of the process, from 1, in the order of their first calls.
+    /// The number of the calling process. Processes are numbered from 1, in the order of their first calls.
     pub process: Option<u64>,
-    /// The number of the session in its process, from 1, in the order of their first calls.
+    /// The number of the call's session. The sessions of each process are numbered from 1, in the order of
+    /// their first calls.
     pub session: Option<u64>,
-    /// How long the session had no call, at least.
+    /// The minimum time for which the session must have had no call.
     pub idle: Option<Duration>,
-    /// Which of the calls that meet the conditions above, from 1; all if it's empty.
+    /// The ordinal numbers of the matching calls to hit, starting at 1. An empty list selects all of them.
     pub nth: Vec<u64>,
-    /// Every so many of them.
+    /// The interval N, if the fault hits only every Nth matching call.
     pub every: Option<u64>,
-    /// The share of them, from 0 to 1.
+    /// The probability that the fault hits a matching call, from 0 to 1.
     pub probability: Option<f64>,
-    /// How often the fault happens at most.
+    /// The maximum number of times that the fault fires.
     pub times: Option<u64>,
-    /// The earliest time, counted from the loading of the plan.
+    /// The time at which the fault becomes active, measured from the loading of the plan.
     pub from: Option<Duration>,
-    /// The latest time.
+    /// The time at which the fault stops being active, measured from the loading of the plan.
     pub until: Option<Duration>,
 }
 
-/// A distribution of delays.
+/// The probability distribution of a fault's delay.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Delay {
-    /// Always the same.
+    /// Every call gets the same delay.
     Fixed(Duration),
-    /// Each time between the two is equally likely.
+    /// The delay is uniformly distributed between a minimum and a maximum.
     Uniform(Duration, Duration),
-    /// Half of the delays are shorter than `median`, and one in a hundred is longer than `p99`.
+    /// The delay follows a log-logistic distribution, whose long tail resembles real latencies.
     LongTail {
-        /// The median.
+        /// The delay that half of the calls stay below.
         median: Duration,
-        /// The 99th percentile.
+        /// The delay that one call in a hundred exceeds.
         p99: Duration,
     },
 }
 
-/// What a fault does.
+/// The effect of a fault on a call or on the cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// The function returns this code and does nothing.
+    /// The PKCS#11 function returns this code without being executed.
     Return(ReturnCode),
-    /// The AWS call fails with this exception and does nothing.
+    /// The AWS call fails with this exception without being executed.
     Throw(AwsException),
-    /// The function doesn't return before the plan is cleared, or this time has passed.
+    /// The call blocks for this duration, or until the plan is cleared.
     Hang(Duration),
     /// The connection to the node breaks.
     Drop(Break),
-    /// More calls per second than this are answered with "busy".
+    /// Each node serves this many calls per second, and rejects further calls as busy.
     Rate(f64),
-    /// The node has lost something that the call needs.
+    /// The node has lost state that the call needs.
     Forget(Forgotten),
-    /// The HSMs have run out of something that the call needs.
+    /// The HSMs have run out of a resource that the call needs.
     Full(Resource),
-    /// The call succeeds with an answer that is correct, but rare.
+    /// The call succeeds with a result that is correct but rare.
     Answer(UnusualAnswer),
-    /// Something happens to the cluster.
+    /// An event changes the state of the cluster, such as by stopping a node.
     Event {
-        /// What happens.
+        /// The event to start.
         event: Event,
-        /// How long it lasts. Without a time it lasts until the plan is cleared.
+        /// How long the event lasts. `None` means that it lasts until the plan is cleared.
         lasts: Option<Duration>,
     },
 }
 
-/// When a connection breaks.
+/// The point in a request at which a `drop` fault breaks the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Break {
-    /// Before the node carries out the request.
+    /// The connection breaks before the node executes the request.
     Before,
-    /// After that, but before the answer.
+    /// The connection breaks after the node has executed the request, but before the reply is sent.
     After,
 }
 
-/// What a node has lost.
+/// The state that a `forget` fault makes a node lose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Forgotten {
-    /// The key: its handle is invalid on this node.
+    /// The call's key, so that its handle is invalid on this node.
     Key,
-    /// The handles that the process has for token objects. A new search finds the objects again.
+    /// All handles that the process has for token objects. A new search finds the objects again.
     Handles,
-    /// The user: the login fails on this node.
+    /// The user who logs in, so that the login fails on this node.
     User,
-    /// The login of the process.
+    /// The login of the calling process.
     Login,
-    /// All session keys and multi-part operations of the node.
+    /// All session keys and multi-part operations on the node.
     SessionKeys,
-    /// The sessions and logins of all processes, as in a restart.
+    /// The sessions and logins of all processes, as after a restart of the HSM.
     Sessions,
-    /// The session of the call. It's what `forget = "sessions"` means in a fault with `idle`.
+    /// Only the call's own session. A fault with an `idle` condition gets this for `forget = "sessions"`.
     IdleSession,
-    /// All processes: their calls fail until they finalize the module and initialize it again.
+    /// All client processes, whose calls then fail until they finalize the module and initialize it again.
     Clients,
 }
 
-/// What the HSMs have run out of.
+/// The resource that a `full` fault exhausts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
-    /// Sessions.
+    /// The HSMs can't open another session.
     Sessions,
-    /// Room for keys.
+    /// The HSMs can't store another key.
     Keys,
 }
 
-/// The nodes of an event.
+/// The nodes that an event affects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Nodes {
-    /// All that the cluster has at that time.
+    /// All nodes that the cluster has when the event starts.
     All,
-    /// These, each once.
+    /// The listed nodes, sorted and without duplicates.
     Listed(Vec<NodeId>),
 }
 
-/// Something that happens to a cluster.
+/// A fault that changes the state of the cluster or the daemon, instead of hitting a single call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Nodes stop, as in a crash.
+    /// The nodes stop abruptly, as in a crash.
     Stop(Nodes),
-    /// Nodes are disconnected from their cluster.
+    /// The nodes are disconnected from their cluster.
     Disconnect(Nodes),
-    /// The disk has no space for changes.
+    /// The daemon's disk has no space for changes.
     FullDisk,
-    /// The disk has no space for the audit log.
+    /// The daemon's disk has no space for the audit log.
     FullAuditLog,
-    /// The HSMs' clock moves by so many seconds.
+    /// The HSMs' clock is shifted by this number of seconds.
     Clock(i64),
     /// The token is removed from its slot.
     RemoveToken,
-    /// The newest backup of the cluster is damaged.
+    /// One byte in the cluster's newest backup is corrupted.
     DamageBackup,
 }
 
 impl Fault {
-    /// Returns the member of the plan that says what happens: one of [`FAULT_KINDS`](crate::FAULT_KINDS).
+    /// Returns the name of the member that defines the fault's effect. The name is one of
+    /// [`FAULT_KINDS`](crate::FAULT_KINDS).
     pub const fn kind(&self) -> &'static str {
         match &self.action {
             None => "delay",
@@ -224,44 +231,75 @@ impl Fault {
             },
         }
     }
-}
 
-impl Conditions {
-    /// Returns the first of the functions that belongs to an AWS API.
-    pub fn aws_function(&self) -> Option<&'static str> {
-        self.functions.iter().copied().find(|function| AwsService::of(function).is_some())
-    }
-
-    /// Reports whether the fault happens at a time, without a call.
-    pub fn is_timed(&self) -> bool {
-        let of_time = Self { from: self.from, until: self.until, ..Self::default() };
-        *self == of_time
-    }
-}
-
-impl Fault {
-    /// Returns the message of a call that it fails. It names no line, because a test that builds its plan
-    /// from dictionaries knows none.
+    /// Returns the error message for a call that this fault fails.
+    ///
+    /// The message names the fault by its number and not by its line, because a test that builds its plan
+    /// from dictionaries doesn't know any line numbers.
     pub fn message(&self) -> String {
         format!("injected fault {} makes the call fail (fault plan)", self.number)
     }
 
-    /// Returns the message of an AWS call that it fails.
+    /// Returns the exception message for an AWS call that this fault fails.
+    ///
+    /// Unless the plan sets a message, the result is AWS's own wording where that is known, followed by
+    /// [`Self::message`].
     pub fn aws_message(&self, call: &FailedCall<'_>) -> String {
         if let Some(message) = &self.exception_message {
             return message.clone();
         }
-        match call.usual_message() {
-            Some(usual) => format!("{usual} [{}]", self.message()),
+
+        match call.default_message() {
+            Some(default) => format!("{default} [{}]", self.message()),
             None => self.message(),
         }
     }
 
-    /// Returns the event and its length, if the fault causes one.
+    /// Returns the fault's event and the event's duration, or `None` if the fault isn't an event.
     pub fn event(&self) -> Option<(&Event, Option<Duration>)> {
         match &self.action {
             Some(Action::Event { event, lasts }) => Some((event, *lasts)),
             _ => None,
+        }
+    }
+
+    /// Returns whether the fault is an event that starts at a given time, without waiting for a call.
+    pub(crate) fn is_timed_event(&self) -> bool {
+        self.event().is_some() && self.when.is_timed()
+    }
+
+    pub(crate) const fn is_rate_limit(&self) -> bool {
+        matches!(self.action, Some(Action::Rate(_)))
+    }
+}
+
+impl Conditions {
+    /// Returns the first function in the conditions that is an AWS operation.
+    pub fn aws_function(&self) -> Option<&'static str> {
+        self.functions.iter().copied().find(|function| AwsService::of(function).is_some())
+    }
+
+    /// Returns whether there are no conditions other than `from` and `until`.
+    pub fn is_timed(&self) -> bool {
+        let only_times = Self { from: self.from, until: self.until, ..Self::default() };
+        *self == only_times
+    }
+}
+
+impl Delay {
+    /// Evaluates the distribution's quantile function at `probability`, a number from 0 to 1. Passing a
+    /// uniform random number samples the distribution.
+    pub(crate) fn quantile(self, probability: f64) -> Duration {
+        match self {
+            Self::Fixed(delay) => delay,
+            Self::Uniform(min, max) => min + (max - min).mul_f64(probability),
+            Self::LongTail { median, p99 } => {
+                // The exponent is chosen so that the odds of 99 to 1 map to `p99`.
+                let exponent = (p99.as_secs_f64() / median.as_secs_f64()).ln() / 99_f64.ln();
+                let odds = probability / (1.0 - probability);
+                let seconds = median.as_secs_f64() * odds.powf(exponent);
+                Duration::from_secs_f64(seconds.min(MAX_DELAY.as_secs_f64()))
+            }
         }
     }
 }

@@ -1,40 +1,46 @@
-//! Limits how much work starts in a time. Used for the capacity of an HSM and for rates in plans.
+//! A virtual queue that limits how much work can start in a given time. The queue simulates the capacity of
+//! an HSM, and implements the `rate` faults of plans.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// Added to all times, so that a new queue can begin with unused time before the clock's start.
-const BEFORE: Duration = Duration::from_secs(3600);
+/// An offset that the queue adds to all times. A `Duration` can't be negative, so without the offset a new
+/// queue couldn't grant a burst from the unused time before its clock started.
+const TIME_OFFSET: Duration = Duration::from_secs(3600);
 
-/// Work that is done one after the other.
+/// A queue whose jobs run one after another. The queue stores no jobs, only the time at which it becomes
+/// idle.
 #[derive(Debug, Default)]
 pub struct Queue {
-    /// When all work that was accepted is done, plus [`BEFORE`].
-    free_at: Mutex<Duration>,
+    /// The time at which all accepted jobs will have finished, plus [`TIME_OFFSET`].
+    idle_at: Mutex<Duration>,
 }
 
-/// When work may start.
+/// The queue's decision about a new job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
-    /// After this time, which is 0 if nothing else waits.
+    /// The job is accepted and may start after this wait, which is zero if the queue is idle.
     After(Duration),
-    /// Not at all: too much waits already.
+    /// The job is rejected, because it would have to wait too long.
     Never,
 }
 
 impl Queue {
-    /// Accepts work that takes `cost`, unless it would have to wait longer than `patience`. Time that wasn't used counts for up to
-    /// `burst`, at most an hour.
-    pub fn enter(&self, now: Duration, cost: Duration, patience: Duration, burst: Duration) -> Turn {
-        let now = now + BEFORE;
-        let mut free_at = self.free_at.lock();
-        let start = (*free_at).max(now.saturating_sub(burst));
+    /// Adds a job that takes the time `cost`, unless the job would have to wait longer than `max_wait`.
+    ///
+    /// Up to `burst` of past idle time is credited to the job. `burst` must not exceed one hour.
+    pub fn enter(&self, now: Duration, cost: Duration, max_wait: Duration, burst: Duration) -> Turn {
+        let now = now + TIME_OFFSET;
+        let mut idle_at = self.idle_at.lock();
+
+        let start = (*idle_at).max(now.saturating_sub(burst));
         let wait = start.saturating_sub(now);
-        if wait > patience {
+        if wait > max_wait {
             return Turn::Never;
         }
-        *free_at = start + cost;
+
+        *idle_at = start + cost;
         Turn::After(wait)
     }
 }

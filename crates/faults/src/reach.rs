@@ -1,64 +1,96 @@
-//! Finds the faults whose effects leave their cluster. A remote client's permission is for one cluster.
+//! Finds the faults whose effects reach beyond their own cluster.
+//!
+//! A remote client is allowed to inject faults into one cluster only, so the daemon rejects such faults in
+//! that client's plans.
 
 use crate::names::is_of_module;
 use crate::plan::{Action, Event, Fault, Forgotten};
 
-/// What shares a daemon with a cluster, and must not be affected by its plan. The default is nothing.
+/// The reason why a fault that can hit functions without a slot affects other clusters.
+const HITS_MODULE_FUNCTIONS: &str =
+    "it hits calls such as C_Initialize, which the applications of all clusters make";
+
+/// The other services of a daemon, which a cluster's confined plan must not affect. The default value
+/// describes a daemon that serves nothing else.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Neighbors {
-    /// Whether there are other clusters for applications.
+    /// Whether the daemon has other clusters that applications use.
     pub clusters: bool,
     /// Whether the daemon serves the AWS APIs.
     pub apis: bool,
-    /// Whether those follow this cluster's clock.
+    /// Whether the AWS APIs follow this cluster's clock.
     pub apis_share_clock: bool,
 }
 
+/// An effect that a fault has outside its cluster.
+pub(crate) struct SideEffect {
+    /// The member of the fault that causes the effect.
+    pub(crate) member: &'static str,
+    /// A clause for the error message that explains the effect.
+    pub(crate) reason: &'static str,
+}
+
 impl Fault {
-    /// Returns the member of the fault that affects a neighbor, and a clause that says how.
-    pub(crate) fn spreads_to(&self, neighbors: Neighbors) -> Option<(&'static str, &'static str)> {
-        const OF_MODULE: &str =
-            "it hits calls such as C_Initialize, which the applications of all clusters make";
-        let Neighbors { clusters, apis, .. } = neighbors;
-        let of_module = self.when.functions.iter().any(|function| is_of_module(function));
-        let is_of_aws = self.when.aws_function().is_some();
-        let ways = [
-            ("function", apis && is_of_aws, "AWS calls belong to no cluster"),
-            ("function", clusters && of_module, OF_MODULE),
-            ("onwards", clusters && self.onwards && !is_of_aws, OF_MODULE),
-            ("burst", clusters && self.burst.is_some() && !is_of_aws, OF_MODULE),
-        ];
-        let by_calls =
-            ways.into_iter().find(|(_, spreads, _)| *spreads).map(|(member, _, how)| (member, how));
-        let how = match self.action.as_ref() {
-            Some(Action::Forget(Forgotten::Clients)) => clusters.then_some(OF_MODULE),
-            Some(Action::Event { event, .. }) => event.spreads_to(neighbors),
-            None
-            | Some(
-                Action::Return(_)
-                | Action::Throw(_)
-                | Action::Hang(_)
-                | Action::Drop(_)
-                | Action::Rate(_)
-                | Action::Forget(_)
-                | Action::Full(_)
-                | Action::Answer(_),
-            ) => None,
+    /// Returns the first effect that the fault has on one of the `neighbors`, if it has any.
+    pub(crate) fn spreads_to(&self, neighbors: Neighbors) -> Option<SideEffect> {
+        if let Some(effect) = self.spreads_through_calls(neighbors) {
+            return Some(effect);
+        }
+
+        let reason = self.action.as_ref()?.spreads_to(neighbors)?;
+        Some(SideEffect { member: self.kind(), reason })
+    }
+
+    /// Returns the effect on neighbors that results from which calls the fault hits.
+    fn spreads_through_calls(&self, neighbors: Neighbors) -> Option<SideEffect> {
+        let hits_aws = self.when.aws_function().is_some();
+        if neighbors.apis && hits_aws {
+            return Some(SideEffect { member: "function", reason: "AWS calls belong to no cluster" });
+        }
+        if !neighbors.clusters {
+            return None;
+        }
+
+        // An outage that starts at a PKCS#11 call hits all PKCS#11 functions, including those without a slot.
+        let member = if self.when.functions.iter().any(|function| is_of_module(function)) {
+            "function"
+        } else if self.onwards && !hits_aws {
+            "onwards"
+        } else if self.burst.is_some() && !hits_aws {
+            "burst"
+        } else {
+            return None;
         };
-        by_calls.or(how.map(|how| (self.kind(), how)))
+        Some(SideEffect { member, reason: HITS_MODULE_FUNCTIONS })
     }
 }
 
-impl Event {
-    fn spreads_to(&self, Neighbors { clusters, apis, apis_share_clock }: Neighbors) -> Option<&'static str> {
-        match self {
-            Self::FullDisk | Self::FullAuditLog => {
-                (clusters || apis).then_some("the whole daemon has one disk")
-            }
-            Self::DamageBackup => (clusters || apis).then_some("a backup can have the whole installation"),
-            Self::Clock(_) => apis_share_clock.then_some("KMS and Private CA follow this cluster's clock"),
-            Self::Stop(_) | Self::Disconnect(_) | Self::RemoveToken => None,
-        }
+impl Action {
+    /// Returns the reason why the action affects one of the `neighbors`, if it does.
+    ///
+    /// The matches list every variant, so that a new kind of fault can't be added without a decision here.
+    fn spreads_to(&self, neighbors: Neighbors) -> Option<&'static str> {
+        let has_neighbor = neighbors.clusters || neighbors.apis;
+        let (spreads, reason) = match self {
+            Self::Forget(Forgotten::Clients) => (neighbors.clusters, HITS_MODULE_FUNCTIONS),
+            Self::Event { event, .. } => match event {
+                Event::FullDisk | Event::FullAuditLog => (has_neighbor, "the whole daemon has one disk"),
+                Event::DamageBackup => (has_neighbor, "a backup can have the whole installation"),
+                Event::Clock(_) => {
+                    (neighbors.apis_share_clock, "KMS and Private CA follow this cluster's clock")
+                }
+                Event::Stop(_) | Event::Disconnect(_) | Event::RemoveToken => return None,
+            },
+            Self::Return(_)
+            | Self::Throw(_)
+            | Self::Hang(_)
+            | Self::Drop(_)
+            | Self::Rate(_)
+            | Self::Forget(_)
+            | Self::Full(_)
+            | Self::Answer(_) => return None,
+        };
+        spreads.then_some(reason)
     }
 }
 

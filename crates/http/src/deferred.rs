@@ -1,5 +1,7 @@
-//! Requests that wait before they're answered. They have no thread meanwhile, and don't count as connections,
-//! so that they hold up no other request.
+//! Requests that wait before they get a response, such as AWS calls that a fault plan delays.
+//!
+//! A waiting request occupies no thread and doesn't count against the connection limit, so it holds up no
+//! other request. Deferred requests have a separate limit instead.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,33 +10,22 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 
-use crate::{HttpRequest, HttpResponse};
-
-/// The greatest number of deferred requests.
+/// The maximum number of requests that can be deferred at the same time.
 const MAX_DEFERRED: u32 = 4096;
-/// A request counts once more for each so many bytes of its body, which bounds the memory of all.
+/// A deferred request takes one additional permit for each this many bytes of its body. That rule bounds the
+/// total memory of all deferred requests.
 const BYTES_PER_PERMIT: usize = 16 * 1024;
 
-/// What a [`Handler`](crate::Handler) does with a request.
-pub enum Reply {
-    /// It has the response.
-    Now(HttpResponse),
-    /// It continues after a delay, also if the client has gone by then.
-    Deferred(Delay, Continuation),
-}
-
-/// The rest of a handler's work. It gets the same request again, and may block.
-pub type Continuation = Box<dyn FnOnce(&HttpRequest<'_>) -> HttpResponse + Send>;
-
-/// How long a request waits. The server's stop ends each delay.
+/// The wait before a deferred request continues. Stopping the server cuts every wait short.
 pub struct Delay {
-    /// The longest time.
+    /// The maximum duration of the wait.
     pub duration: Duration,
-    /// Ends the delay early.
+    /// A future that ends the wait early when it completes.
     pub canceled: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
 impl Delay {
+    /// Completes when the duration has passed, the delay is canceled, or the server stops.
     pub(crate) async fn elapse(self, mut stopped: watch::Receiver<bool>) {
         tokio::select! {
             _ = timeout(self.duration, self.canceled) => {}
@@ -43,7 +34,7 @@ impl Delay {
     }
 }
 
-/// Limits the deferred requests of a server.
+/// The limit on the number and the total size of a server's deferred requests.
 #[derive(Clone)]
 pub(crate) struct DeferredRequests(Arc<Semaphore>);
 
@@ -52,13 +43,14 @@ impl DeferredRequests {
         Self(Arc::new(Semaphore::new(MAX_DEFERRED as usize)))
     }
 
-    /// Counts a request until the permit is dropped. Returns `None` if there are too many.
-    pub(crate) fn admit(&self, body_len: usize) -> Option<OwnedSemaphorePermit> {
+    /// Counts a request against the limit until the returned permit is dropped. Returns `None` if the request
+    /// would exceed the limit.
+    pub(crate) fn try_acquire(&self, body_len: usize) -> Option<OwnedSemaphorePermit> {
         let permits = u32::try_from(1 + body_len / BYTES_PER_PERMIT).ok()?;
         Arc::clone(&self.0).try_acquire_many_owned(permits).ok()
     }
 
-    /// Waits until all are answered.
+    /// Waits until all deferred requests have finished.
     pub(crate) async fn drain(&self) {
         let _ = self.0.acquire_many(MAX_DEFERRED).await;
     }
@@ -72,7 +64,7 @@ mod tests {
     #[test]
     fn deferred_requests_are_limited_by_count_and_size() {
         let deferred = DeferredRequests::new();
-        let room_for = |len| std::iter::from_fn(|| deferred.admit(len)).collect::<Vec<_>>().len();
+        let room_for = |len| std::iter::from_fn(|| deferred.try_acquire(len)).collect::<Vec<_>>().len();
 
         assert_eq!(room_for(100), 4096);
         assert_eq!(room_for(MAX_BODY), 63);

@@ -1,5 +1,6 @@
-//! The spelling of header names. HTTP ignores their case, but some clients don't: they look for
-//! `Content-Length` as AWS writes it.
+//! Makes hyper capitalize response headers exactly as AWS does.
+//!
+//! Header names are case-insensitive in HTTP, but some clients look for a header only in AWS's spelling.
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -13,23 +14,26 @@ use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 
-/// The names that AWS doesn't write like `Content-Length`.
-const NAMES: [&str; 3] = ["x-amzn-RequestId", "x-amzn-ErrorType", "smithy-protocol"];
+/// The header names that AWS doesn't write in title case, as it does `Content-Length`.
+const IRREGULAR_NAMES: [&str; 3] = ["x-amzn-RequestId", "x-amzn-ErrorType", "smithy-protocol"];
 
-/// Returns what makes hyper write these names as they are here, if a response has it.
+/// Returns response extensions that make hyper write the [`IRREGULAR_NAMES`] with their exact capitalization.
 ///
-/// hyper keeps that private, and creates it only for requests, so that a proxy can pass it on. So this lets
-/// it read one.
-pub(crate) async fn of_aws() -> Extensions {
-    let lines: String = NAMES.iter().map(|name| format!("{name}: 1\r\n")).collect();
-    let request = format!("GET / HTTP/1.0\r\n{lines}\r\n");
-    let spelling = RefCell::default();
-    let read = service_fn(|request: Request<Incoming>| {
-        spelling.replace(request.extensions().clone());
+/// hyper keeps that extension's type private. It creates the extension only while parsing a request, so that
+/// a proxy can forward the original case. This function therefore has hyper parse a synthetic request that
+/// contains the names, and takes the extensions from that request.
+pub(crate) async fn aws_extensions() -> Extensions {
+    let header_lines: String = IRREGULAR_NAMES.iter().map(|name| format!("{name}: 1\r\n")).collect();
+    let request = format!("GET / HTTP/1.0\r\n{header_lines}\r\n");
+    let connection = TokioIo::new(tokio::io::join(request.as_bytes(), tokio::io::sink()));
+
+    let extensions = RefCell::default();
+    let capture = service_fn(|request: Request<Incoming>| {
+        extensions.replace(request.extensions().clone());
         ready(Ok::<_, Infallible>(Response::new(Empty::<Bytes>::new())))
     });
-    let connection = TokioIo::new(tokio::io::join(request.as_bytes(), tokio::io::sink()));
-    // Without it, hyper writes `X-Amzn-Requestid`, which most clients understand as well.
-    let _ = Builder::new().preserve_header_case(true).serve_connection(connection, read).await;
-    spelling.take()
+
+    // A failure is harmless. hyper then writes `X-Amzn-Requestid`, which most clients also understand.
+    let _ = Builder::new().preserve_header_case(true).serve_connection(connection, capture).await;
+    extensions.take()
 }

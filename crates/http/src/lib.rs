@@ -1,12 +1,15 @@
-//! A small HTTP server. One thread reads and writes, and others answer the calls.
+//! A small HTTP/1 server for the daemon's console, metrics and AWS APIs.
 //!
-//! It limits sizes, times and numbers, so that no client can take the daemon's memory or threads. [`Handler`]
-//! has the rest.
+//! One thread does all network I/O, and a bounded pool of threads runs the [`Handler`], which may block. The
+//! server limits the size, duration and number of requests, so that no client can exhaust the daemon's memory
+//! or threads.
 
 #![forbid(unsafe_code)]
 
 mod deferred;
+mod handler;
 mod header_case;
+mod limits;
 mod tls;
 
 use std::io;
@@ -15,122 +18,39 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
-use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderName, HeaderValue};
 use hyper::http::Extensions;
 use hyper::http::request::Parts;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, Response, StatusCode};
+use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, watch};
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::deferred::DeferredRequests;
+use crate::handler::{ReceivedRequest, read_body};
+use crate::limits::{
+    MAX_CONNECTION_AGE, MAX_CONNECTIONS, MAX_HANDLER_THREADS, MAX_HEAD, MAX_HEADERS, SHUTDOWN_TIMEOUT,
+};
 use crate::tls::Accepted;
 
-pub use deferred::{Continuation, Delay, Reply};
+pub use deferred::Delay;
+pub use handler::{Continuation, Handler, HttpError, HttpRequest, HttpResponse, Reply};
 pub use hyper::HeaderMap;
+pub use limits::{Limits, MAX_BODY};
 pub use rustls::ServerConfig;
 pub use tls::{CertificateSource, Tls};
 
-/// The greatest length of a request's body, in bytes.
-pub const MAX_BODY: usize = 1024 * 1024;
-/// The greatest length of a request's head, in bytes.
-const MAX_HEAD: usize = 32 * 1024;
-/// The greatest number of a request's headers.
-const MAX_HEADERS: usize = 64;
-/// The time limit for a TLS handshake, for a head, and for an idle connection.
-const HEAD_TIME: Duration = Duration::from_secs(20);
-/// The time limit for a body.
-const BODY_TIME: Duration = Duration::from_secs(10);
-/// The greatest duration of a connection. Clients open another.
-const CONNECTION_TIME: Duration = Duration::from_secs(10 * 60);
-/// How long calls may take when the server stops.
-const STOP_TIME: Duration = Duration::from_secs(10);
-/// The greatest number of connections.
-const MAX_CONNECTIONS: usize = 256;
-/// The greatest number of calls at the same time. Others wait.
-const MAX_CALLS: usize = 32;
+/// How long the server waits before it accepts the next connection after `accept` has failed.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Limits that tests change.
-#[derive(Debug, Clone, Copy)]
-pub struct Limits {
-    /// The time limit for a TLS handshake, for a head, and for an idle connection.
-    pub head_time: Duration,
-    /// The time limit for a body.
-    pub body_time: Duration,
-    /// The greatest number of connections.
-    pub connections: usize,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self { head_time: HEAD_TIME, body_time: BODY_TIME, connections: MAX_CONNECTIONS }
-    }
-}
-
-/// A complete request.
-#[derive(Clone, Copy, Debug)]
-pub struct HttpRequest<'a> {
-    /// The client's address.
-    pub peer: IpAddr,
-    /// Its method.
-    pub method: &'a str,
-    /// Its path.
-    pub path: &'a str,
-    /// What follows the path's question mark.
-    pub query: Option<&'a str>,
-    /// Its headers.
-    pub headers: &'a HeaderMap,
-    /// Its body, at most [`MAX_BODY`] bytes.
-    pub body: &'a [u8],
-}
-
-/// A response.
-#[derive(Clone, Debug)]
-pub struct HttpResponse {
-    /// Its status.
-    pub status: u16,
-    /// Its headers.
-    pub headers: Vec<(&'static str, String)>,
-    /// Its body.
-    pub body: Vec<u8>,
-}
-
-impl HttpResponse {
-    /// Closes the connection instead of answering.
-    pub const NONE: Self = Self { status: 0, headers: Vec::new(), body: Vec::new() };
-}
-
-/// Why a request has no answer of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HttpError {
-    /// The body is longer than [`MAX_BODY`].
-    TooLarge,
-    /// The body ends too early.
-    Incomplete,
-    /// The body took too long to arrive.
-    Slow,
-    /// The handler panicked.
-    Panicked,
-}
-
-/// Answers calls.
-pub trait Handler: Send + Sync + 'static {
-    /// Answers a call. This may block.
-    fn handle(&self, request: &HttpRequest<'_>) -> Reply;
-
-    /// Returns the response for a request that failed, of which the head is known.
-    fn handle_error(&self, path: &str, headers: &HeaderMap, error: HttpError) -> HttpResponse;
-}
-
-/// A server. Dropping this stops it.
+/// An HTTP server that runs on a background thread. Dropping the value stops the server.
 #[derive(Debug)]
 pub struct Server {
     address: SocketAddr,
@@ -138,12 +58,36 @@ pub struct Server {
     thread: Option<JoinHandle<()>>,
 }
 
+/// The configuration and the shared limits of a running server. Each connection has a clone.
+#[derive(Clone)]
+struct ServerState {
+    name: &'static str,
+    limits: Limits,
+    tls: Tls,
+    handler: Arc<dyn Handler>,
+    /// The response extensions that make hyper capitalize header names as AWS does.
+    header_case: Extensions,
+    /// One permit for each connection that the server can still accept.
+    connection_permits: Arc<Semaphore>,
+    deferred: DeferredRequests,
+}
+
+/// The state of one client's connection.
+struct Connection {
+    peer: IpAddr,
+    server: ServerState,
+    stopped: watch::Receiver<bool>,
+    /// The connection's share of the connection limit. A connection gives up its permit while its request is
+    /// deferred.
+    permit: Mutex<Option<OwnedSemaphorePermit>>,
+}
+
 impl Server {
-    /// Starts a server in the background. `name` is for the log, such as "the console".
+    /// Starts a plain HTTP server. `name` identifies the server in log messages, such as "the console".
     ///
     /// # Errors
     ///
-    /// The system's error if it can't listen at the address, or can't start a thread.
+    /// Returns the operating system's error if the address can't be bound or the thread can't be started.
     pub fn start(
         name: &'static str,
         listen: SocketAddr,
@@ -153,11 +97,11 @@ impl Server {
         Self::start_with_tls(name, listen, limits, Tls::Off, handler)
     }
 
-    /// Starts a server as [`Self::start`] does, which can speak HTTPS.
+    /// Starts a server like [`Self::start`], which speaks HTTP, HTTPS or both, depending on `tls`.
     ///
     /// # Errors
     ///
-    /// See [`Self::start`].
+    /// Returns the operating system's error if the address can't be bound or the thread can't be started.
     pub fn start_with_tls(
         name: &'static str,
         listen: SocketAddr,
@@ -168,31 +112,34 @@ impl Server {
         let listener = std::net::TcpListener::bind(listen)?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(MAX_CALLS).build()?;
-        let (stop, stopped) = watch::channel(false);
-        let site = Site {
+
+        let state = ServerState {
             name,
             limits,
             tls,
             handler,
-            spelling: Extensions::new(),
-            connections: Arc::new(Semaphore::new(limits.connections)),
+            header_case: Extensions::new(),
+            connection_permits: Arc::new(Semaphore::new(limits.connections)),
             deferred: DeferredRequests::new(),
         };
+
+        let runtime =
+            Builder::new_current_thread().enable_all().max_blocking_threads(MAX_HANDLER_THREADS).build()?;
+        let (stop, stopped) = watch::channel(false);
         let thread = std::thread::Builder::new()
             .name("http".to_owned())
-            .spawn(move || run(runtime, listener, site, stopped))?;
+            .spawn(move || run(runtime, listener, state, stopped))?;
         Ok(Self { address, stop, thread: Some(thread) })
     }
 
-    /// Returns its address.
+    /// Returns the address at which the server listens, with the actual port if port 0 was requested.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
 }
 
 impl Drop for Server {
-    /// Stops accepting calls, and waits some seconds for those that it has.
+    /// Stops accepting connections, and waits a limited time for the requests that are in progress.
     fn drop(&mut self) {
         let _ = self.stop.send(true);
         if let Some(thread) = self.thread.take() {
@@ -201,222 +148,202 @@ impl Drop for Server {
     }
 }
 
-/// What a server serves.
-#[derive(Clone)]
-struct Site {
-    name: &'static str,
-    limits: Limits,
-    tls: Tls,
-    handler: Arc<dyn Handler>,
-    /// See [`header_case::of_aws`].
-    spelling: Extensions,
-    connections: Arc<Semaphore>,
-    deferred: DeferredRequests,
-}
+impl ServerState {
+    fn try_acquire_permit(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.connection_permits).try_acquire_owned().ok()
+    }
 
-/// A client's connection.
-struct Connection {
-    peer: IpAddr,
-    site: Site,
-    stopped: watch::Receiver<bool>,
-    /// `None` while its request is deferred.
-    permit: Mutex<Option<OwnedSemaphorePermit>>,
-}
-
-/// The owner of what an [`HttpRequest`] borrows.
-struct ReceivedRequest {
-    peer: IpAddr,
-    head: Parts,
-    body: Bytes,
-}
-
-impl ReceivedRequest {
-    /// Passes the request to a handler, in a thread that may block.
-    async fn pass_to<T: Send + 'static>(
-        self: Arc<Self>,
-        handler: impl FnOnce(&HttpRequest<'_>) -> T + Send + 'static,
-    ) -> Result<T, HttpError> {
-        let handled = spawn_blocking(move || {
-            handler(&HttpRequest {
-                peer: self.peer,
-                method: self.head.method.as_str(),
-                path: self.head.uri.path(),
-                query: self.head.uri.query(),
-                headers: &self.head.headers,
-                body: &self.body,
-            })
-        });
-        handled.await.map_err(|_| HttpError::Panicked)
+    fn error_response(&self, head: &Parts, error: HttpError) -> HttpResponse {
+        self.handler.handle_error(head.uri.path(), &head.headers, error)
     }
 }
 
-fn run(runtime: Runtime, listener: std::net::TcpListener, mut site: Site, stopped: watch::Receiver<bool>) {
+impl Connection {
+    /// Returns whether the connection may stay open for another request. A connection that gave up its permit
+    /// for a deferred request first tries to get a new permit.
+    async fn keep_alive(&self) -> bool {
+        let server = &self.server;
+        let mut permit = self.permit.lock().await;
+
+        // When many deferred requests finish together, their idle connections may take only half of the
+        // permits, so that new clients can still connect.
+        if permit.is_none() && server.connection_permits.available_permits() > server.limits.connections / 2 {
+            *permit = server.try_acquire_permit();
+        }
+        permit.is_some()
+    }
+}
+
+/// Runs the server on the current thread until `stopped` changes.
+fn run(
+    runtime: Runtime,
+    listener: std::net::TcpListener,
+    mut server: ServerState,
+    stopped: watch::Receiver<bool>,
+) {
     runtime.block_on(async {
-        site.spelling = header_case::of_aws().await;
+        server.header_case = header_case::aws_extensions().await;
         match TcpListener::from_std(listener) {
-            Ok(listener) => accept(&listener, &site, stopped).await,
-            Err(error) => tracing::error!(%error, "{} can't listen", site.name),
+            Ok(listener) => accept_connections(&listener, &server, stopped).await,
+            Err(error) => tracing::error!(%error, "{} can't listen", server.name),
         }
     });
-    runtime.shutdown_timeout(STOP_TIME);
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
 }
 
-async fn accept(listener: &TcpListener, site: &Site, mut stopped: watch::Receiver<bool>) {
-    let mut connections = JoinSet::new();
+/// Spawns a task for each new connection. When the server stops, waits for the open connections to finish.
+async fn accept_connections(
+    listener: &TcpListener,
+    server: &ServerState,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let mut tasks = JoinSet::new();
     loop {
-        let stream = tokio::select! {
+        let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             _ = stopped.changed() => break,
-            Some(_) = connections.join_next() => continue,
+            Some(_) = tasks.join_next() => continue,
         };
-        match (stream, Arc::clone(&site.connections).try_acquire_owned()) {
-            (Ok((stream, peer)), Ok(permit)) => {
-                let client = Connection {
-                    peer: peer.ip(),
-                    site: site.clone(),
-                    stopped: stopped.clone(),
-                    permit: Mutex::new(Some(permit)),
-                };
-                connections.spawn(connect(stream, client));
+        let (stream, peer) = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                // Errors such as "too many open files" persist for a while, and must not make this loop spin.
+                tracing::warn!(%error, "{} can't accept a connection", server.name);
+                sleep(ACCEPT_RETRY_DELAY).await;
+                continue;
             }
-            (Ok((stream, _)), Err(_)) => reject(&stream, site.name),
-            (Err(error), _) => {
-                // Errors such as too many open files last for a while, and must not make this loop spin.
-                tracing::warn!(%error, "{} can't accept a connection", site.name);
-                sleep(Duration::from_millis(100)).await;
-            }
-        }
+        };
+
+        let Some(permit) = server.try_acquire_permit() else {
+            reject_connection(&stream, server.name);
+            continue;
+        };
+
+        let connection = Connection {
+            peer: peer.ip(),
+            server: server.clone(),
+            stopped: stopped.clone(),
+            permit: Mutex::new(Some(permit)),
+        };
+        tasks.spawn(handle_connection(stream, connection));
     }
 
-    let answered = async {
-        while connections.join_next().await.is_some() {}
-        site.deferred.drain().await;
+    let drained = async {
+        while tasks.join_next().await.is_some() {}
+        server.deferred.drain().await;
     };
-    let _ = timeout(STOP_TIME, answered).await;
+    let _ = timeout(SHUTDOWN_TIMEOUT, drained).await;
 }
 
-fn reject(stream: &TcpStream, name: &str) {
-    tracing::warn!("{name} has the maximum of {MAX_CONNECTIONS} connections, so it rejected one");
+/// Responds with status 503 to a connection beyond the limit, without waiting for its request.
+fn reject_connection(stream: &TcpStream, server_name: &str) {
+    tracing::warn!("{server_name} has the maximum of {MAX_CONNECTIONS} connections, so it rejected one");
     let _ = stream
         .try_write(b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
 }
 
-async fn connect(stream: TcpStream, client: Connection) {
-    let site = &client.site;
-    let mut stopped = client.stopped.clone();
+/// Performs the TLS handshake if the connection needs one, and then serves its requests.
+async fn handle_connection(stream: TcpStream, connection: Connection) {
+    let server = &connection.server;
+    let mut stopped = connection.stopped.clone();
     let _ = stream.set_nodelay(true);
+
     let accepted = tokio::select! {
         biased;
-        accepted = timeout(site.limits.head_time, site.tls.accept(stream)) => accepted,
+        accepted = timeout(server.limits.head_time, server.tls.accept(stream)) => accepted,
         _ = stopped.wait_for(|stopped| *stopped) => return,
     };
+
     match accepted.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-        Ok(Accepted::Plain(stream)) => converse(stream, Arc::new(client)).await,
-        Ok(Accepted::Encrypted(stream)) => converse(stream, Arc::new(client)).await,
-        Err(error) => tracing::debug!(%error, "a TLS handshake with {} failed", site.name),
+        Ok(Accepted::Plain(stream)) => serve_http(stream, Arc::new(connection)).await,
+        Ok(Accepted::Encrypted(stream)) => serve_http(stream, Arc::new(connection)).await,
+        Err(error) => tracing::debug!(%error, "a TLS handshake with {} failed", server.name),
     }
 }
 
-async fn converse<S: AsyncRead + AsyncWrite + Unpin>(stream: S, client: Arc<Connection>) {
-    let Site { name, limits, .. } = client.site;
-    let mut stopped = client.stopped.clone();
+/// Serves requests until the client closes the connection, the connection gets too old, or the server stops.
+async fn serve_http<S: AsyncRead + AsyncWrite + Unpin>(stream: S, connection: Arc<Connection>) {
+    let ServerState { name, limits, .. } = connection.server;
+    let mut stopped = connection.stopped.clone();
+
     let service = service_fn(move |request| {
-        let client = Arc::clone(&client);
+        let connection = Arc::clone(&connection);
         async move {
-            let spelling = client.site.spelling.clone();
-            let mut response = serve(request, client).await.ok_or(io::ErrorKind::ConnectionAborted)?;
-            *response.extensions_mut() = spelling;
+            let header_case = connection.server.header_case.clone();
+            let mut response = respond(request, connection).await?;
+            *response.extensions_mut() = header_case;
             Ok::<_, io::Error>(response)
         }
     });
-    let connection = http1::Builder::new()
+    let http = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.head_time)
         .max_header_size(MAX_HEAD)
         .max_headers(MAX_HEADERS)
         .title_case_headers(true)
         .serve_connection(TokioIo::new(stream), service);
-    tokio::pin!(connection);
+    tokio::pin!(http);
+
     tokio::select! {
-        result = connection.as_mut() => {
+        result = http.as_mut() => {
             if let Err(error) = result {
                 tracing::debug!(%error, "a connection to {name} broke");
             }
             return;
         }
         _ = stopped.wait_for(|stopped| *stopped) => {}
-        () = sleep(CONNECTION_TIME) => {}
+        () = sleep(MAX_CONNECTION_AGE) => {}
     }
-    connection.as_mut().graceful_shutdown();
-    let _ = timeout(STOP_TIME, connection).await;
+
+    http.as_mut().graceful_shutdown();
+    let _ = timeout(SHUTDOWN_TIMEOUT, http).await;
 }
 
-async fn serve(request: Request<Incoming>, client: Arc<Connection>) -> Option<Response<Full<Bytes>>> {
-    let site = &client.site;
+/// Reads the body of a request, and returns the handler's response. An error makes hyper close the connection
+/// without a response.
+async fn respond(
+    request: Request<Incoming>,
+    connection: Arc<Connection>,
+) -> io::Result<Response<Full<Bytes>>> {
+    let server = &connection.server;
     let (head, body) = request.into_parts();
-    let fail = |head: &Parts, error| site.handler.handle_error(head.uri.path(), &head.headers, error);
-    let request = match read(&head, body, site.limits).await {
-        Ok(body) => Arc::new(ReceivedRequest { peer: client.peer, head, body }),
-        Err(error) => return Some(response(fail(&head, error), true)),
+    let request = match read_body(&head, body, server.limits.body_time).await {
+        Ok(body) => Arc::new(ReceivedRequest { peer: connection.peer, head, body }),
+        Err(error) => return Ok(server.error_response(&head, error).into_hyper(false)),
     };
 
-    // In a task of its own, a call takes effect although its client has timed out.
-    let answered = tokio::spawn(handle(Arc::clone(&request), Arc::clone(&client))).await;
-    let answer =
-        answered.unwrap_or(Err(HttpError::Panicked)).unwrap_or_else(|error| fail(&request.head, error));
+    // The handler runs in its own task, so that the request takes effect even if the client times out and
+    // hyper drops this future.
+    let task = tokio::spawn(run_handler(Arc::clone(&request), Arc::clone(&connection)));
+    let result = task.await.unwrap_or(Err(HttpError::Panicked));
+    let response = result.unwrap_or_else(|error| server.error_response(&request.head, error));
 
-    // When many deferred requests end together, their idle connections must leave room for new clients.
-    let mut permit = client.permit.lock().await;
-    if permit.is_none() && site.connections.available_permits() > site.limits.connections / 2 {
-        *permit = Arc::clone(&site.connections).try_acquire_owned().ok();
+    let keep_alive = connection.keep_alive().await;
+    if response.status == HttpResponse::NONE.status {
+        return Err(io::ErrorKind::ConnectionAborted.into());
     }
-    (answer.status != HttpResponse::NONE.status).then(|| response(answer, permit.is_none()))
+    Ok(response.into_hyper(keep_alive))
 }
 
-async fn handle(request: Arc<ReceivedRequest>, client: Arc<Connection>) -> Result<HttpResponse, HttpError> {
-    let site = &client.site;
-    let handler = Arc::clone(&site.handler);
-    let (delay, continuation) =
-        match Arc::clone(&request).pass_to(move |request| handler.handle(request)).await? {
-            Reply::Now(response) => return Ok(response),
-            Reply::Deferred(delay, continuation) => (delay, continuation),
-        };
+/// Passes a request to the handler. If the handler defers the request, waits and then runs the continuation.
+async fn run_handler(
+    request: Arc<ReceivedRequest>,
+    connection: Arc<Connection>,
+) -> Result<HttpResponse, HttpError> {
+    let server = &connection.server;
+    let handler = Arc::clone(&server.handler);
+    let reply = Arc::clone(&request).run_blocking(move |request| handler.handle(request)).await?;
+    let (delay, continuation) = match reply {
+        Reply::Now(response) => return Ok(response),
+        Reply::Deferred(delay, continuation) => (delay, continuation),
+    };
 
-    let Some(_deferred) = site.deferred.admit(request.body.len()) else {
-        tracing::warn!("{} has too many delayed calls, so it rejected one", site.name);
+    let Some(_deferred_permit) = server.deferred.try_acquire(request.body.len()) else {
+        tracing::warn!("{} has too many delayed calls, so it rejected one", server.name);
         return Ok(HttpResponse { status: 503, headers: Vec::new(), body: Vec::new() });
     };
-    *client.permit.lock().await = None;
-    delay.elapse(client.stopped.clone()).await;
-    request.pass_to(continuation).await
-}
 
-/// Reads a body, if it isn't too large.
-async fn read(head: &Parts, body: Incoming, limits: Limits) -> Result<Bytes, HttpError> {
-    let announced =
-        head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
-    if announced.is_some_and(|length| length > MAX_BODY as u64) {
-        return Err(HttpError::TooLarge);
-    }
-    match timeout(limits.body_time, Limited::new(body, MAX_BODY).collect()).await {
-        Ok(Ok(collected)) => Ok(collected.to_bytes()),
-        Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => Err(HttpError::TooLarge),
-        Ok(Err(_)) => Err(HttpError::Incomplete),
-        Err(_) => Err(HttpError::Slow),
-    }
-}
-
-fn response(answer: HttpResponse, close: bool) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(Bytes::from(answer.body)));
-    *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let headers = response.headers_mut();
-    for (name, value) in answer.headers {
-        if let Ok(value) = HeaderValue::try_from(value) {
-            headers.insert(HeaderName::from_static(name), value);
-        }
-    }
-    if close {
-        headers.insert(CONNECTION, HeaderValue::from_static("close"));
-    }
-    response
+    *connection.permit.lock().await = None;
+    delay.elapse(connection.stopped.clone()).await;
+    request.run_blocking(continuation).await
 }

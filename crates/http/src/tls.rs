@@ -1,4 +1,4 @@
-//! Decides whether a connection has TLS, and does its handshake.
+//! Detects whether a new connection uses TLS, and performs the handshake if it does.
 
 use std::io;
 use std::net::IpAddr;
@@ -9,24 +9,24 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// The first byte of a TLS handshake (RFC 8446 section 5.1). No HTTP request begins with it.
-const HANDSHAKE: u8 = 22;
+/// The first byte of a TLS handshake record (RFC 8446 section 5.1). No HTTP request starts with this byte.
+const HANDSHAKE_RECORD_TYPE: u8 = 22;
 
 /// Whether a server speaks HTTP, HTTPS or both.
 #[derive(Clone)]
 pub enum Tls {
-    /// Only HTTP.
+    /// The server speaks only plain HTTP.
     Off,
-    /// Only HTTPS.
+    /// The server speaks only HTTPS, with this configuration.
     Required(Arc<ServerConfig>),
-    /// Both at one port. The client chooses.
+    /// The server speaks both on the same port, and detects the protocol from the client's first byte.
     Optional(Arc<dyn CertificateSource>),
 }
 
-/// A source of certificates that change while the server runs.
+/// A provider of TLS configurations whose certificates can change while the server runs.
 pub trait CertificateSource: Send + Sync {
-    /// Returns the settings for a connection to the address `local`, or `None` to close it. All connections
-    /// wait meanwhile.
+    /// Returns the TLS configuration for a connection to the server's address `local`, or `None` to close
+    /// that connection. The method runs on the server's I/O thread, so all connections wait until it returns.
     fn config(&self, local: IpAddr) -> Option<Arc<ServerConfig>>;
 }
 
@@ -37,21 +37,25 @@ pub(crate) enum Accepted {
 }
 
 impl Tls {
-    /// Does the handshake, if there is one. The caller limits its time, and rustls the size of its messages.
+    /// Performs the TLS handshake if the connection uses TLS. The caller must apply a timeout, whereas rustls
+    /// limits the size of the handshake's messages.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<Accepted> {
         let config = match self {
             Self::Off => return Ok(Accepted::Plain(stream)),
             Self::Required(config) => Arc::clone(config),
             Self::Optional(source) => {
-                let mut first = [0];
-                stream.peek(&mut first).await?;
-                if first != [HANDSHAKE] {
+                let mut first_byte = [0];
+                stream.peek(&mut first_byte).await?;
+                if first_byte != [HANDSHAKE_RECORD_TYPE] {
                     return Ok(Accepted::Plain(stream));
                 }
+
                 let local = stream.local_addr()?.ip().to_canonical();
                 source.config(local).ok_or_else(|| io::Error::other("the server has no certificate"))?
             }
         };
-        Ok(Accepted::Encrypted(Box::new(TlsAcceptor::from(config).accept(stream).await?)))
+
+        let stream = TlsAcceptor::from(config).accept(stream).await?;
+        Ok(Accepted::Encrypted(Box::new(stream)))
     }
 }

@@ -1,71 +1,82 @@
-//! The time of calls and marks. It never jumps: only answers convert it to the system's time.
+//! Monotonic timestamps for the timeline's calls and marks.
+//!
+//! The timeline stores [`Moment`]s, which never jump when the system clock is set. They are converted to
+//! system time only when the console responds to a request.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 
-/// The system's clock has jumped if it differs by more than this, in microseconds.
-const JUMP: u64 = 2_000_000;
+/// The maximum drift between the system clock and the monotonic clock, in microseconds. A larger difference
+/// counts as a jump of the system clock.
+const MAX_DRIFT_MICROS: u64 = 2_000_000;
 
-static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+/// The instant from which all moments are measured. It's fixed when the process creates its first moment.
+static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// A moment, as the time since the process first asked for one.
+/// A point in monotonic time, stored as the duration since the process created its first moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment(pub(crate) Duration);
 
 impl Moment {
-    /// Returns the present moment.
+    /// Returns the current moment.
     pub fn now() -> Self {
-        Self(START.elapsed())
+        Self(ORIGIN.elapsed())
     }
 
-    /// Returns the moment of an instant.
+    /// Converts an instant to a moment. An instant before the process's first moment maps to that first
+    /// moment.
     pub fn of(instant: Instant) -> Self {
-        Self(instant.saturating_duration_since(*START))
+        Self(instant.saturating_duration_since(*ORIGIN))
     }
 
-    /// Returns the time since an earlier moment.
+    /// Returns the time that has passed from `earlier` to this moment, or zero if `earlier` is later.
     pub const fn since(self, earlier: Self) -> Duration {
         self.0.saturating_sub(earlier.0)
     }
 
+    /// Returns the number of the second that contains this moment.
     pub(crate) const fn second(self) -> u64 {
         self.0.as_secs()
     }
 
-    pub(crate) const fn of_second(second: u64) -> Self {
+    /// Returns the moment at which the second with the given number starts.
+    pub(crate) const fn from_second(second: u64) -> Self {
         Self(Duration::from_secs(second))
     }
 }
 
-/// Converts between moments and the system's time.
+/// The offset that converts between moments and system time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Epoch {
-    /// The system's time at the first moment, in microseconds since 1970.
+    /// The system time of the process's first moment, in microseconds since 1970.
     pub(crate) micros: i64,
 }
 
 impl Epoch {
+    /// Computes the offset from the current reading of the system clock.
     fn now() -> Self {
         let now = Moment::now();
         let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Self { micros: micros(since_1970) - micros(now.0) }
+        Self { micros: to_micros(since_1970) - to_micros(now.0) }
     }
 
-    /// Returns a moment in milliseconds since 1970.
+    /// Converts a moment to milliseconds since 1970, the unit of JavaScript's timestamps.
     pub fn time(self, moment: Moment) -> f64 {
-        self.micros.saturating_add(micros(moment.0)) as f64 / 1e3
+        self.micros.saturating_add(to_micros(moment.0)) as f64 / 1e3
     }
 
-    /// Returns the moment of a time in milliseconds since 1970; the first moment for an earlier one.
+    /// Converts milliseconds since 1970 to a moment. A time before the process's first moment maps to that
+    /// first moment.
     pub fn moment(self, time: f64) -> Moment {
         let micros = ((time * 1e3).round() as i64).saturating_sub(self.micros);
         Moment(Duration::from_micros(u64::try_from(micros).unwrap_or(0)))
     }
 }
 
-/// Keeps one epoch as long as the system's clock doesn't jump, so that a call has the same time in each answer.
+/// The daemon's current [`Epoch`]. The epoch changes only when the system clock jumps, so that a call keeps
+/// the same timestamp in all of the console's responses.
 #[derive(Debug)]
 pub struct Clock(Mutex<Epoch>);
 
@@ -76,35 +87,43 @@ impl Default for Clock {
 }
 
 impl Clock {
-    /// Returns the epoch.
+    /// Returns the offset with which moments are currently converted to system time.
     pub fn epoch(&self) -> Epoch {
         *self.0.lock()
     }
 
-    /// Follows the system's clock. If that has jumped, returns how far and which way, such as `3 days back`.
+    /// Checks whether the system clock has jumped. If so, updates the epoch and returns a description of the
+    /// jump, such as `3 days back`.
     pub fn follow(&self) -> Option<String> {
-        self.follow_to(Epoch::now()).map(distance)
+        self.follow_to(Epoch::now()).map(describe_jump)
     }
 
-    fn follow_to(&self, now: Epoch) -> Option<i64> {
+    /// Adopts `current` as the epoch if the difference amounts to a jump, and returns that jump in seconds.
+    fn follow_to(&self, current: Epoch) -> Option<i64> {
         let mut epoch = self.0.lock();
-        let jump = now.micros - epoch.micros;
-        (jump.unsigned_abs() > JUMP).then(|| {
-            *epoch = now;
-            (jump as f64 / 1e6).round() as i64
-        })
+        let jump_micros = current.micros - epoch.micros;
+        if jump_micros.unsigned_abs() <= MAX_DRIFT_MICROS {
+            return None;
+        }
+
+        *epoch = current;
+        Some((jump_micros as f64 / 1e6).round() as i64)
     }
 }
 
-/// Describes a jump in the largest unit of which it has two, as the page does with ages.
-fn distance(seconds: i64) -> String {
-    let (length, direction) = (seconds.unsigned_abs(), if seconds < 0 { "back" } else { "ahead" });
+/// Describes a jump in the largest unit that fits into it at least twice. The console's page formats ages by
+/// the same rule.
+fn describe_jump(seconds: i64) -> String {
+    let direction = if seconds < 0 { "back" } else { "ahead" };
+    let length = seconds.unsigned_abs();
+
     let units = [("days", 86_400), ("h", 3600), ("min", 60)];
-    let (unit, size) = units.into_iter().find(|(_, size)| length >= 2 * size).unwrap_or(("s", 1));
-    format!("{} {unit} {direction}", (length + size / 2) / size)
+    let (unit, unit_seconds) = units.into_iter().find(|(_, size)| length >= 2 * size).unwrap_or(("s", 1));
+    let rounded = (length + unit_seconds / 2) / unit_seconds;
+    format!("{rounded} {unit} {direction}")
 }
 
-fn micros(duration: Duration) -> i64 {
+fn to_micros(duration: Duration) -> i64 {
     i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)
 }
 
@@ -129,7 +148,7 @@ mod tests {
     #[test]
     fn a_jump_has_a_unit_that_people_can_read() {
         assert_eq!(
-            [3, -119, 3599, -7200, 259_199, -315_360_000].map(distance),
+            [3, -119, 3599, -7200, 259_199, -315_360_000].map(describe_jump),
             ["3 s ahead", "119 s back", "60 min ahead", "2 h back", "3 days ahead", "3650 days back"]
         );
     }

@@ -1,6 +1,7 @@
-//! Shows what a daemon does: a console in the browser, and metrics for Prometheus.
+//! The daemon's monitoring: a console for the browser, and metrics for Prometheus.
 //!
-//! The daemon implements [`Source`], and keeps a [`Timeline`] of each cluster. The console's page is in `page/`; it needs no build step and loads nothing from elsewhere.
+//! The daemon implements [`Source`], and keeps a [`Timeline`] for each cluster. The console's web page is in
+//! the directory `page/`. The page needs no build step and loads nothing from other sites.
 
 #![forbid(unsafe_code)]
 
@@ -20,29 +21,30 @@ pub use metrics::snapshot::*;
 pub use request::{Action, Part, Search, SourceError, short, short_reason};
 pub use timeline::{CallFilter, Errors, ListedCall, Mark, MarkKind, Recent, Timeline, Totals};
 
-/// What the console and the metrics show.
+/// The interface through which the console and the metrics server read the daemon's state and act on it.
 pub trait Source: Send + Sync + 'static {
-    /// Returns the clusters with their troubles, nodes and rates.
+    /// Returns the JSON for the console's overview: all clusters with their problems, nodes and call rates.
     ///
     /// # Errors
     ///
-    /// A message for the user.
+    /// Returns an error whose message the console shows to the user.
     fn overview(&self) -> Result<Value, SourceError>;
 
-    /// Returns a part of a cluster.
+    /// Returns the JSON for one detailed view of a cluster.
     ///
     /// # Errors
     ///
-    /// A message for the user.
+    /// Returns [`SourceError::Missing`] if the cluster or the requested object doesn't exist. The console
+    /// shows the message of any error to the user.
     fn part(&self, cluster: &str, part: &Part) -> Result<Value, SourceError>;
 
-    /// Carries out what the user has asked for.
+    /// Performs an action that the user has requested in the console.
     ///
     /// # Errors
     ///
-    /// A message for the user.
+    /// Returns an error whose message the console shows to the user.
     fn act(&self, cluster: &str, action: Action) -> Result<(), SourceError>;
 
-    /// Returns the present figures.
+    /// Returns the current values of all metrics.
     fn figures(&self) -> Figures;
 }

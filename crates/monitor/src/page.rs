@@ -1,10 +1,11 @@
-//! The files of the console's page, which are part of the binary. `page/main.js` is where the page begins.
+//! The static files of the console's web page, which are embedded in the binary. The page's entry point is
+//! `page/main.js`.
 
 const STYLE: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-const PICTURE: &str = "image/svg+xml";
+pub(crate) const SVG: &str = "image/svg+xml";
 
-/// The path, the content type and the content of each file.
+/// The URL path, the content type and the content of each file.
 pub(crate) const FILES: &[(&str, &str, &str)] = &[
     ("/", "text/html; charset=utf-8", include_str!("page/index.html")),
     ("/base.css", STYLE, include_str!("page/base.css")),
@@ -40,8 +41,8 @@ pub(crate) const FILES: &[(&str, &str, &str)] = &[
     ("/timeline.js", SCRIPT, include_str!("page/timeline.js")),
     ("/troubles.js", SCRIPT, include_str!("page/troubles.js")),
     ("/users.js", SCRIPT, include_str!("page/users.js")),
-    ("/bad.svg", PICTURE, include_str!("page/bad.svg")),
-    ("/good.svg", PICTURE, include_str!("page/good.svg")),
-    ("/unknown.svg", PICTURE, include_str!("page/unknown.svg")),
-    ("/warning.svg", PICTURE, include_str!("page/warning.svg")),
+    ("/bad.svg", SVG, include_str!("page/bad.svg")),
+    ("/good.svg", SVG, include_str!("page/good.svg")),
+    ("/unknown.svg", SVG, include_str!("page/unknown.svg")),
+    ("/warning.svg", SVG, include_str!("page/warning.svg")),
 ];

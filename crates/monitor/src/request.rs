@@ -1,163 +1,157 @@
-//! What the console's page asks for.
+//! The requests that the console's page sends to the daemon, and how they are parsed from a URL.
 
 use std::collections::HashMap;
+use std::str::FromStr;
 
 use serde::Deserialize;
-use serde_json::{Value, json};
 use strongroom_model::{Handle, NodeId};
 
-use crate::CallFilter;
-use crate::timeline::KEPT;
+use crate::timeline::{CallFilter, RETENTION_SECONDS};
 
-/// The most characters of a user's text in a list. Labels can have thousands.
-const MAX_TEXT: usize = 200;
-/// The most characters of the reason for a failed call. Its end says what to do.
-const MAX_REASON: usize = 400;
-/// The number of lines in a list, unless the page asks for another, and the most that it can ask for.
-const LINES: usize = 100;
-const MAX_LINES: usize = 500;
+/// The maximum length of a user-supplied string in a list, in characters. A label can have thousands.
+const MAX_TEXT_CHARS: usize = 200;
+/// The maximum length of the reason for a failed call, in characters. Reasons get more space than other
+/// strings, because their last part tells the user what to do.
+const MAX_REASON_CHARS: usize = 400;
+/// The number of rows in a list if the request has no `limit` parameter.
+const DEFAULT_LIMIT: usize = 100;
+/// The maximum value of the `limit` parameter.
+const MAX_LIMIT: usize = 500;
+/// The time span of the plots if the request has no `seconds` parameter.
+const DEFAULT_PLOT_SECONDS: u64 = 300;
+/// The minimum value of the `seconds` parameter.
+const MIN_PLOT_SECONDS: u64 = 60;
 
-/// A part of a cluster that is too long for the overview.
+/// A detailed view of one cluster, which the page requests separately from the overview.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Part {
-    /// The plots and the marks of its last seconds.
+    /// The plots and marks of the cluster's recent past.
     Timeline {
-        /// How many.
+        /// The length of the time span, which ends now.
         seconds: u64,
     },
-    /// Its latest calls.
+    /// The latest calls that match a filter.
     Calls(CallFilter),
-    /// A page of its token objects.
+    /// One page of the list of token objects.
     Objects {
-        /// Their label or handle.
+        /// The label or handle to search for.
         search: Search,
-        /// Their owner, or a user with whom they are shared.
+        /// If set, only objects that this user owns, or that are shared with this user, are listed.
         user: Option<String>,
-        /// The last object of the page before.
+        /// The handle of the last object on the previous page.
         after: Option<Handle>,
-        /// The most objects.
+        /// The maximum number of objects on the page.
         limit: usize,
     },
-    /// One token object.
+    /// The details of one token object.
     Object(Handle),
-    /// Its users.
+    /// The cluster's users.
     Users,
-    /// Its fault plan.
+    /// The cluster's fault plan.
     Plan,
 }
 
-impl Part {
-    /// Returns the part at a path. A parameter that is empty or can't be read counts as missing.
-    pub(crate) fn at(path: &str, query: &Query) -> Option<Self> {
-        let search = |name| Search::new(query.text(name).as_deref().unwrap_or_default());
-        let handle = |name| query.text(name).as_deref().and_then(handle);
-        let limit = query.number("limit").unwrap_or(LINES).min(MAX_LINES);
-        Some(match path {
-            "/timeline" => Self::Timeline { seconds: query.number("seconds").unwrap_or(300).clamp(60, KEPT) },
-            "/calls" => Self::Calls(CallFilter {
-                result: query.text("result"),
-                function: query.text("function"),
-                key: search("key"),
-                handle: handle("handle"),
-                user: query.text("user"),
-                node: query.number("node").map(NodeId),
-                until: query.number("until"),
-                limit,
-            }),
-            "/objects" => Self::Objects {
-                search: search("search"),
-                user: query.text("user"),
-                after: handle("after"),
-                limit,
-            },
-            "/object" => Self::Object(handle("handle")?),
-            "/users" => Self::Users,
-            "/plan" => Self::Plan,
-            _ => return None,
-        })
-    }
-}
-
-/// Something that a button does. Those for nodes have the names of `strongroom fault node`.
+/// An action that the user triggers with a button. The actions on nodes have the same names as the
+/// subcommands of `strongroom fault node`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "action", deny_unknown_fields)]
 #[allow(missing_docs)]
 pub enum Action {
-    Stop {
-        node: u16,
-    },
-    Start {
-        node: u16,
-    },
-    Disconnect {
-        node: u16,
-    },
-    Reconnect {
-        node: u16,
-    },
-    Delay {
-        node: u16,
-        ms: u32,
-    },
+    /// Stops a node abruptly, as a crash does.
+    Stop { node: u16 },
+    /// Starts a stopped node again.
+    Start { node: u16 },
+    /// Disconnects a node from its cluster.
+    Disconnect { node: u16 },
+    /// Connects a disconnected node to its cluster again.
+    Reconnect { node: u16 },
+    /// Delays each of a node's replies by `ms` milliseconds.
+    Delay { node: u16, ms: u32 },
+    /// Ends all faults of a node.
     #[serde(alias = "restore")]
-    Clear {
-        node: u16,
-    },
-    LoadPlan {
-        plan: String,
-    },
-    CheckPlan {
-        plan: String,
-    },
+    Clear { node: u16 },
+    /// Loads a fault plan from its TOML text.
+    LoadPlan { plan: String },
+    /// Validates the TOML text of a fault plan without loading the plan.
+    CheckPlan { plan: String },
+    /// Clears the cluster's fault plan.
     ClearPlan {},
 }
 
-/// Why the daemon can't answer. Each text is for the user.
+/// The reason why the daemon can't fulfill a request from the console. Each message is shown to the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SourceError {
-    /// There is no such cluster or object.
+    /// The requested cluster or object doesn't exist.
     Missing(String),
-    /// It can't do that.
+    /// The request is invalid, or the daemon failed to execute it.
     Failed(String),
-    /// A plan has a mistake.
+    /// A fault plan has an error, which the page's editor highlights.
     Mistake {
-        /// What is wrong.
+        /// The description of the error.
         message: String,
-        /// The line, from 1.
+        /// The line of the error, starting at 1.
         line: usize,
-        /// The column, from 1.
+        /// The column of the error, starting at 1.
         column: usize,
     },
 }
 
-impl SourceError {
-    /// Returns the status and the content of the answer.
-    pub(crate) fn answer(self) -> (u16, Value) {
-        match self {
-            Self::Missing(message) => (404, json!({ "message": message })),
-            Self::Failed(message) => (400, json!({ "message": message })),
-            Self::Mistake { message, line, column } => {
-                (400, json!({ "message": message, "line": line, "column": column }))
-            }
-        }
-    }
-}
-
-/// What a user types to find keys: a part of a label in any case, or a handle. An empty text finds all.
+/// A search for keys, as typed by a user: either part of a label, ignoring case, or a handle. An empty search
+/// matches all keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Search {
     lowercase: String,
     handle: Option<Handle>,
 }
 
+/// The parameters in the query string of a URL. A parameter that is empty or malformed counts as missing.
+#[derive(Debug)]
+pub(crate) struct Query(HashMap<String, String>);
+
+impl Part {
+    /// Returns the view that a URL requests, or `None` if the path is unknown or a required parameter is
+    /// missing.
+    pub(crate) fn from_request(path: &str, query: &Query) -> Option<Self> {
+        let limit = query.number("limit").unwrap_or(DEFAULT_LIMIT).min(MAX_LIMIT);
+
+        let part = match path {
+            "/timeline" => {
+                let seconds = query.number("seconds").unwrap_or(DEFAULT_PLOT_SECONDS);
+                Self::Timeline { seconds: seconds.clamp(MIN_PLOT_SECONDS, RETENTION_SECONDS) }
+            }
+            "/calls" => Self::Calls(CallFilter {
+                result: query.string("result"),
+                function: query.string("function"),
+                key: query.search("key"),
+                handle: query.handle("handle"),
+                user: query.string("user"),
+                node: query.number("node").map(NodeId),
+                until: query.number("until"),
+                limit,
+            }),
+            "/objects" => Self::Objects {
+                search: query.search("search"),
+                user: query.string("user"),
+                after: query.handle("after"),
+                limit,
+            },
+            "/object" => Self::Object(query.handle("handle")?),
+            "/users" => Self::Users,
+            "/plan" => Self::Plan,
+            _ => return None,
+        };
+        Some(part)
+    }
+}
+
 impl Search {
-    /// Reads the text.
-    pub fn new(text: &str) -> Self {
-        let lowercase = text.trim().to_lowercase();
-        Self { handle: handle(&lowercase), lowercase }
+    /// Creates a search from the user's input, ignoring surrounding whitespace.
+    pub fn new(input: &str) -> Self {
+        let lowercase = input.trim().to_lowercase();
+        Self { handle: parse_handle(&lowercase), lowercase }
     }
 
-    /// Reports whether it finds a key.
+    /// Returns whether the search matches a key with this handle and label.
     pub fn finds(&self, handle: Option<Handle>, label: &str) -> bool {
         self.lowercase.is_empty()
             || (handle.is_some() && handle == self.handle)
@@ -165,44 +159,50 @@ impl Search {
     }
 }
 
-/// The parameters of a request.
-#[derive(Debug)]
-pub(crate) struct Query(HashMap<String, String>);
-
 impl Query {
-    pub(crate) fn read(text: &str) -> Self {
-        Self(form_urlencoded::parse(text.as_bytes()).into_owned().collect())
+    pub(crate) fn parse(query_string: &str) -> Self {
+        Self(form_urlencoded::parse(query_string.as_bytes()).into_owned().collect())
     }
 
-    pub(crate) fn text(&self, name: &str) -> Option<String> {
+    pub(crate) fn string(&self, name: &str) -> Option<String> {
         self.0.get(name).filter(|value| !value.is_empty()).cloned()
     }
 
-    fn number<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+    fn number<T: FromStr>(&self, name: &str) -> Option<T> {
         self.0.get(name)?.parse().ok()
+    }
+
+    fn handle(&self, name: &str) -> Option<Handle> {
+        parse_handle(self.0.get(name)?)
+    }
+
+    fn search(&self, name: &str) -> Search {
+        self.0.get(name).map(|input| Search::new(input)).unwrap_or_default()
     }
 }
 
-/// Reads a handle as the command prints it, or as the decimal number that applications print.
-fn handle(text: &str) -> Option<Handle> {
-    text.strip_prefix("0x")
-        .map_or_else(|| text.parse(), |digits| u64::from_str_radix(digits, 16))
-        .ok()
-        .map(Handle)
+/// Parses a handle in hexadecimal with `0x`, as the `strongroom` command prints it, or in decimal, as
+/// applications print it.
+fn parse_handle(text: &str) -> Option<Handle> {
+    let number = match text.strip_prefix("0x") {
+        Some(digits) => u64::from_str_radix(digits, 16),
+        None => text.parse(),
+    };
+    number.ok().map(Handle)
 }
 
-/// Returns the beginning of a user's text, for a list.
+/// Shortens a user-supplied string, such as a label, to a length that fits into a list or a message.
 pub fn short(text: &str) -> String {
-    beginning(text, MAX_TEXT)
+    truncate_with_ellipsis(text, MAX_TEXT_CHARS)
 }
 
-/// Returns the beginning of the reason for a failed call, which can quote a user's text.
+/// Shortens the reason for a failed call, which can be long because it may quote a user-supplied string.
 pub fn short_reason(reason: &str) -> String {
-    beginning(reason, MAX_REASON)
+    truncate_with_ellipsis(reason, MAX_REASON_CHARS)
 }
 
-fn beginning(text: &str, characters: usize) -> String {
-    match text.char_indices().nth(characters) {
+fn truncate_with_ellipsis(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),
     }

@@ -1,4 +1,5 @@
-//! The names, labels and helps of all metrics. `docs/reference/metrics.md` lists them for users.
+//! Renders a snapshot as OpenMetrics text. This file defines the name, labels and help text of every metric
+//! family, and `docs/reference/metrics.md` lists them for users.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,12 +10,11 @@ use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType::{self, Counter, Gauge, Histogram};
 use prometheus_client::registry::{Registry, Unit};
 
-use crate::{
-    CertificateFigures, ClientFigures, ClusterFigures, Figures, NodeFigures, OTHER_CODE, OperationFigures,
-};
+use super::snapshot::{ClientFigures, ClusterFigures, Figures, NodeFigures, OTHER_CODE, OperationFigures};
 
-/// The codes whose counters exist from the start. Prometheus computes no rate for the errors with which a counter appears.
-const USUAL_CODES: [&str; 10] = [
+/// The return codes whose error counters are exported as 0 before the first error. Prometheus computes a rate
+/// from two samples, so it would miss the errors that make a counter first appear.
+const PREDECLARED_CODES: [&str; 10] = [
     "CKR_DEVICE_ERROR",
     "CKR_DEVICE_MEMORY",
     "CKR_DEVICE_REMOVED",
@@ -27,8 +27,8 @@ const USUAL_CODES: [&str; 10] = [
     OTHER_CODE,
 ];
 
-/// The metrics with one value for each cluster.
-const OF_CLUSTERS: [(MetricType, &str, &str, Value<ClusterFigures>); 10] = [
+/// The metric families that have one series for each cluster, as `(type, name, help, getter)`.
+const CLUSTER_FAMILIES: [(MetricType, &str, &str, Getter<ClusterFigures>); 10] = [
     (Counter, "failed_logins", "Failed logins", |cluster| Some(cluster.failed_logins)),
     (Counter, "refused_clients", "Connections that nodes refused", |cluster| Some(cluster.refused_clients)),
     (Counter, "commits", "Changes that were committed", |cluster| Some(cluster.commits)),
@@ -47,8 +47,8 @@ const OF_CLUSTERS: [(MetricType, &str, &str, Value<ClusterFigures>); 10] = [
     (Gauge, "active_faults", "Injected faults that are active", |cluster| Some(cluster.active_faults)),
 ];
 
-/// The gauges of the clients of each node on this machine.
-const OF_CLIENTS: [(&str, &str, Value<ClientFigures>); 5] = [
+/// The gauges about clients, as `(name, help, getter)`. Each has one series for each node on this machine.
+const CLIENT_GAUGES: [(&str, &str, Getter<ClientFigures>); 5] = [
     ("clients", "Connected processes", |clients| Some(clients.processes)),
     ("logins", "Valid logins of connected processes", |clients| Some(clients.logins)),
     ("sessions_with_state", "Sessions with session objects or multi-part operations", |clients| {
@@ -58,140 +58,147 @@ const OF_CLIENTS: [(&str, &str, Value<ClientFigures>); 5] = [
     ("multipart_operations", "Active multi-part operations", |clients| Some(clients.operations)),
 ];
 
-/// Returns the value of a series, or `None` if the series doesn't exist.
-type Value<T> = fn(&T) -> Option<u64>;
+/// A function that extracts the value of a series from a snapshot, or returns `None` to omit the series.
+type Getter<T> = fn(&T) -> Option<u64>;
 
-/// The labels of a series, with escaped values.
+/// The label names and values of one series.
 #[derive(Clone, Default)]
 struct Labels(Vec<(&'static str, String)>);
 
-/// Writes the metrics in OpenMetrics' format.
-pub(super) fn text(figures: Figures) -> Result<String, fmt::Error> {
+/// Renders all metrics in the OpenMetrics text format.
+pub(super) fn render(snapshot: Figures) -> Result<String, fmt::Error> {
     let mut registry = Registry::with_prefix("strongroom");
-    registry.register_collector(Box::new(figures));
+    registry.register_collector(Box::new(snapshot));
+
     let mut text = String::new();
     encode(&mut text, &registry)?;
     Ok(text)
 }
 
 impl Collector for Figures {
-    fn encode(&self, mut to: DescriptorEncoder<'_>) -> fmt::Result {
-        let version = Labels::default().and("version", env!("CARGO_PKG_VERSION"));
-        family(&mut to, Gauge, "build_info", "The version of the daemon", [(version, 1)])?;
-        self.write_daemon(&mut to)?;
-        self.write_clusters(&mut to)?;
-        self.write_certificates(&mut to)?;
-        self.write_nodes(&mut to)?;
-        self.write_errors(&mut to)?;
-        self.write_durations(&mut to)
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let version = Labels::new("version", env!("CARGO_PKG_VERSION"));
+        write_family(&mut encoder, Gauge, "build_info", "The version of the daemon", [(version, 1)])?;
+
+        self.write_daemon(&mut encoder)?;
+        self.write_clusters(&mut encoder)?;
+        self.write_certificates(&mut encoder)?;
+        self.write_nodes(&mut encoder)?;
+        self.write_errors(&mut encoder)?;
+        self.write_durations(&mut encoder)
     }
 }
 
 impl Figures {
-    fn write_daemon(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let none = Labels::default;
-        let troubles = self.troubles.iter().flat_map(|(cluster, counts)| {
-            let labels = none().and("cluster", cluster.as_deref().unwrap_or_default());
+    fn write_daemon(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let problems = self.troubles.iter().flat_map(|(cluster, counts)| {
+            let labels = Labels::new("cluster", cluster.as_deref().unwrap_or_default());
             [
-                (labels.and("severity", "bad"), counts.bad),
-                (labels.and("severity", "warning"), counts.warnings),
+                (labels.with("severity", "bad"), counts.bad),
+                (labels.with("severity", "warning"), counts.warnings),
             ]
         });
-        family(to, Gauge, "troubles", "Troubles of a cluster, or of the daemon itself", troubles)?;
-        let free = self.free_bytes.map(|free| (none(), free));
-        family(to, Gauge, "disk_free_bytes", "The free space for the home directory", free)?;
+        write_family(encoder, Gauge, "troubles", "Troubles of a cluster, or of the daemon itself", problems)?;
+
+        let free_bytes = self.free_bytes.map(|bytes| (Labels::default(), bytes));
+        write_family(encoder, Gauge, "disk_free_bytes", "The free space for the home directory", free_bytes)?;
+
         let calls = self.aws_calls.iter().map(|calls| {
-            let labels = none().and("service", calls.service).and("operation", calls.operation);
-            (labels.and("error", calls.error.unwrap_or_default()), calls.count)
+            let labels = Labels::new("service", calls.service).with("operation", calls.operation);
+            (labels.with("error", calls.error.unwrap_or_default()), calls.count)
         });
-        family(to, Counter, "aws_calls", "Calls of the AWS APIs", calls)?;
-        let lost = [(none(), self.lost_trail_records)];
-        family(to, Counter, "trail_lost_records", "Records of AWS calls that are lost", lost)
+        write_family(encoder, Counter, "aws_calls", "Calls of the AWS APIs", calls)?;
+
+        let lost = [(Labels::default(), self.lost_trail_records)];
+        write_family(encoder, Counter, "trail_lost_records", "Records of AWS calls that are lost", lost)
     }
 
-    fn write_clusters(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let served = self.clusters().map(|(labels, _)| (labels, 1));
-        let unserved = self.unserved.iter().map(|name| (Labels::default().and("cluster", name), 0));
-        family(
-            to,
-            Gauge,
-            "cluster_served",
-            "Whether the daemon could open the cluster",
-            served.chain(unserved),
-        )?;
-        for (kind, name, help, value) in OF_CLUSTERS {
-            let series = self.clusters().filter_map(|(labels, cluster)| Some((labels, value(cluster)?)));
-            family(to, kind, name, help, series)?;
+    fn write_clusters(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let served = self.labeled_clusters().map(|(labels, _)| (labels, 1));
+        let unavailable = self.unserved.iter().map(|name| (Labels::new("cluster", name), 0));
+        let help = "Whether the daemon could open the cluster";
+        write_family(encoder, Gauge, "cluster_served", help, served.chain(unavailable))?;
+
+        for (kind, name, help, get) in CLUSTER_FAMILIES {
+            let series =
+                self.labeled_clusters().filter_map(|(labels, cluster)| Some((labels, get(cluster)?)));
+            write_family(encoder, kind, name, help, series)?;
         }
-        let protocols = self.clusters().flat_map(|(labels, cluster)| {
-            cluster
-                .protocols
-                .iter()
-                .map(move |(protocol, count)| (labels.and("protocol", &protocol.to_string()), *count))
+
+        let protocols = self.labeled_clusters().flat_map(|(labels, cluster)| {
+            let counts = cluster.protocols.iter();
+            counts.map(move |(protocol, count)| (labels.with("protocol", &protocol.to_string()), *count))
         });
-        family(to, Gauge, "clients_by_protocol", "Connected processes, by their protocol", protocols)?;
-        let faults = self.clusters().flat_map(|(labels, cluster)| {
-            cluster.faults_happened.iter().map(move |(kind, count)| (labels.and("kind", kind), *count))
+        let help = "Connected processes, by their protocol";
+        write_family(encoder, Gauge, "clients_by_protocol", help, protocols)?;
+
+        let faults = self.labeled_clusters().flat_map(|(labels, cluster)| {
+            cluster.faults_happened.iter().map(move |(kind, count)| (labels.with("kind", kind), *count))
         });
-        family(to, Counter, "faults", "Injected faults that have happened", faults)
+        write_family(encoder, Counter, "faults", "Injected faults that have happened", faults)
     }
 
-    fn write_certificates(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let of_clusters = self.clusters().map(|(labels, cluster)| (labels, &cluster.certificates));
-        let all = of_clusters.chain([(Labels::default(), &self.certificates)]);
-        let ends = all.flat_map(|(labels, certificates)| {
-            let end = move |CertificateFigures { kind, id, end }: &_| {
-                (labels.and("kind", kind).and("id", id), *end)
-            };
-            certificates.iter().map(end)
-        });
-        family(to, Gauge, "certificate_expiry_timestamp_seconds", "When the certificate expires", ends)
+    fn write_certificates(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let of_clusters = self.labeled_clusters().map(|(labels, cluster)| (labels, &cluster.certificates));
+        let of_daemon = (Labels::default(), &self.certificates);
+
+        let mut expiries = Vec::new();
+        for (labels, certificates) in of_clusters.chain([of_daemon]) {
+            for certificate in certificates {
+                expiries.push((
+                    labels.with("kind", certificate.kind).with("id", &certificate.id),
+                    certificate.end,
+                ));
+            }
+        }
+
+        let help = "When the certificate expires";
+        write_family(encoder, Gauge, "certificate_expiry_timestamp_seconds", help, expiries)
     }
 
-    fn write_nodes(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    fn write_nodes(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let is_up = self.labeled_nodes().map(|(labels, node)| (labels, node.is_up.into()));
         let help = "Whether the node serves and is connected to its cluster";
-        family(to, Gauge, "node_up", help, self.nodes().map(|(labels, node)| (labels, node.is_up.into())))?;
+        write_family(encoder, Gauge, "node_up", help, is_up)?;
+
+        let connections = self.labeled_nodes().map(|(labels, node)| (labels, node.connections));
         let help = "Open connections: one for each thread that calls at the same time";
-        family(
-            to,
-            Gauge,
-            "connections",
-            help,
-            self.nodes().map(|(labels, node)| (labels, node.connections)),
-        )?;
-        for (name, help, value) in OF_CLIENTS {
-            let series = self.nodes().filter_map(|(labels, node)| Some((labels, value(&node.clients?)?)));
-            family(to, Gauge, name, help, series)?;
+        write_family(encoder, Gauge, "connections", help, connections)?;
+
+        for (name, help, get) in CLIENT_GAUGES {
+            let series =
+                self.labeled_nodes().filter_map(|(labels, node)| Some((labels, get(&node.clients?)?)));
+            write_family(encoder, Gauge, name, help, series)?;
         }
         Ok(())
     }
 
-    fn write_errors(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let by_operation = self.operations().map(|(labels, figures)| (labels, figures.errors));
-        family(to, Counter, "request_errors", "Requests that failed", by_operation)?;
-        // With the operation as well, 28 nodes could have 30,000 series.
-        let by_code = self.nodes().filter(|(_, node)| node.clients.is_some()).flat_map(|(labels, node)| {
-            let mut codes = BTreeMap::from(USUAL_CODES.map(|code| (code, 0)));
-            for (code, count) in node.operations.values().flat_map(|figures| &figures.codes) {
-                *codes.entry(code).or_default() += count;
-            }
-            codes.into_iter().map(move |(code, count)| (labels.and("code", code), count))
+    fn write_errors(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let by_operation = self.labeled_operations().map(|(labels, operation)| (labels, operation.errors));
+        write_family(encoder, Counter, "request_errors", "Requests that failed", by_operation)?;
+
+        // The errors by code have no label for the operation. With that label, a cluster of 28 nodes could
+        // have 30,000 series.
+        let local_nodes = self.labeled_nodes().filter(|(_, node)| node.clients.is_some());
+        let by_code = local_nodes.flat_map(|(labels, node)| {
+            errors_by_code(node).into_iter().map(move |(code, count)| (labels.with("code", code), count))
         });
-        family(to, Counter, "request_errors_by_code", "Requests that failed, by their return code", by_code)
+        let help = "Requests that failed, by their return code";
+        write_family(encoder, Counter, "request_errors_by_code", help, by_code)
     }
 
-    fn write_durations(&self, to: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        let mut family = to.encode_descriptor(
-            "request_duration",
-            "How long requests took",
-            Some(&Unit::Seconds),
-            Histogram,
-        )?;
-        for (labels, OperationFigures { requests, seconds, buckets, .. }) in self.operations() {
-            let counted: u64 = buckets.iter().map(|(_, count)| count).sum();
-            // A request may have been counted in its bucket after the total was read.
-            let requests = counted.max(*requests);
-            let buckets = [buckets.as_slice(), &[(f64::INFINITY, requests - counted)]].concat();
+    fn write_durations(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let help = "How long requests took";
+        let mut family =
+            encoder.encode_descriptor("request_duration", help, Some(&Unit::Seconds), Histogram)?;
+
+        for (labels, OperationFigures { requests, seconds, buckets, .. }) in self.labeled_operations() {
+            // The snapshot isn't atomic, so a bucket may include a request that the total doesn't include
+            // yet.
+            let in_buckets: u64 = buckets.iter().map(|(_, count)| count).sum();
+            let requests = in_buckets.max(*requests);
+
+            let buckets = [buckets.as_slice(), &[(f64::INFINITY, requests - in_buckets)]].concat();
             family
                 .encode_family(&labels.0)?
                 .encode_histogram::<NoLabelSet>(*seconds, requests, &buckets, None)?;
@@ -199,26 +206,30 @@ impl Figures {
         Ok(())
     }
 
-    fn clusters(&self) -> impl Iterator<Item = (Labels, &ClusterFigures)> {
-        self.clusters.iter().map(|cluster| (Labels::default().and("cluster", &cluster.name), cluster))
+    fn labeled_clusters(&self) -> impl Iterator<Item = (Labels, &ClusterFigures)> {
+        self.clusters.iter().map(|cluster| (Labels::new("cluster", &cluster.name), cluster))
     }
 
-    fn nodes(&self) -> impl Iterator<Item = (Labels, &NodeFigures)> {
-        self.clusters().flat_map(|(labels, cluster)| {
-            cluster.nodes.iter().map(move |node| (labels.and("node", &node.node.to_string()), node))
+    fn labeled_nodes(&self) -> impl Iterator<Item = (Labels, &NodeFigures)> {
+        self.labeled_clusters().flat_map(|(labels, cluster)| {
+            cluster.nodes.iter().map(move |node| (labels.with("node", &node.node.to_string()), node))
         })
     }
 
-    fn operations(&self) -> impl Iterator<Item = (Labels, &OperationFigures)> {
-        self.nodes().flat_map(|(labels, node)| {
-            node.operations.iter().map(move |(name, figures)| (labels.and("operation", name), figures))
+    fn labeled_operations(&self) -> impl Iterator<Item = (Labels, &OperationFigures)> {
+        self.labeled_nodes().flat_map(|(labels, node)| {
+            node.operations.iter().map(move |(name, operation)| (labels.with("operation", name), operation))
         })
     }
 }
 
 impl Labels {
-    /// Returns these labels and one more, unless its value is empty.
-    fn and(&self, name: &'static str, value: &str) -> Self {
+    fn new(name: &'static str, value: &str) -> Self {
+        Self::default().with(name, value)
+    }
+
+    /// Returns a copy of the labels with one more label. A label with an empty value is omitted.
+    fn with(&self, name: &'static str, value: &str) -> Self {
         let mut labels = self.clone();
         if !value.is_empty() {
             labels.0.push((name, value.to_owned()));
@@ -227,20 +238,32 @@ impl Labels {
     }
 }
 
-/// Writes a family of counters or gauges. The end of its name says its unit.
-fn family(
-    to: &mut DescriptorEncoder<'_>,
+/// Sums the errors of all operations on a node by return code. The result includes the [`PREDECLARED_CODES`].
+fn errors_by_code(node: &NodeFigures) -> BTreeMap<&'static str, u64> {
+    let mut counts = BTreeMap::from(PREDECLARED_CODES.map(|code| (code, 0)));
+    for (code, count) in node.operations.values().flat_map(|operation| &operation.codes) {
+        *counts.entry(code).or_default() += count;
+    }
+    counts
+}
+
+/// Writes one family of counters or gauges. A name that ends in `_seconds` or `_bytes` also declares that
+/// unit.
+fn write_family(
+    encoder: &mut DescriptorEncoder<'_>,
     kind: MetricType,
     name: &str,
     help: &str,
     series: impl IntoIterator<Item = (Labels, u64)>,
 ) -> fmt::Result {
+    // The encoder appends the unit to the name itself.
     let (name, unit) = match name.rsplit_once('_') {
         Some((name, "seconds")) => (name, Some(Unit::Seconds)),
         Some((name, "bytes")) => (name, Some(Unit::Bytes)),
         _ => (name, None),
     };
-    let mut family = to.encode_descriptor(name, help, unit.as_ref(), kind)?;
+
+    let mut family = encoder.encode_descriptor(name, help, unit.as_ref(), kind)?;
     for (labels, value) in series {
         let mut metric = family.encode_family(&labels.0)?;
         match kind {
@@ -254,6 +277,7 @@ fn family(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::CertificateFigures;
 
     #[test]
     fn figures_follow_the_conventions() {
@@ -271,8 +295,8 @@ mod tests {
         let cluster = ClusterFigures { name: "test".to_owned(), commits: 7, nodes, ..Default::default() };
         let certificates = vec![CertificateFigures { kind: "xks_proxy", id: String::new(), end: 9 }];
         let unserved = vec!["a\"b\\c\nd".to_owned()];
-        let text =
-            text(Figures { clusters: vec![cluster], unserved, certificates, ..Default::default() }).unwrap();
+        let text = render(Figures { clusters: vec![cluster], unserved, certificates, ..Default::default() })
+            .unwrap();
         for line in [
             r#"strongroom_commits_total{cluster="test"} 7"#,
             r#"strongroom_cluster_served{cluster="a\"b\\c\nd"} 0"#,
@@ -289,7 +313,7 @@ mod tests {
         ] {
             assert!(text.lines().any(|other| other == line), "{line} isn't in\n{text}");
         }
-        // Only its own machine knows the clients and the errors of a node.
+        // Only the machine that runs a node knows that node's clients and errors.
         let of_other: Vec<_> = text.lines().filter(|line| line.contains(r#"node="2""#)).collect();
         assert_eq!(of_other.len(), 2, "{of_other:?}");
     }

@@ -1,4 +1,7 @@
-//! Serves metrics for Prometheus, in OpenMetrics' format or in the older one ([`mod@format`]).
+//! The HTTP server from which Prometheus scrapes the daemon's metrics.
+//!
+//! `snapshot` has the values that the daemon supplies, `families` renders them as OpenMetrics text, and
+//! `format` converts that text for clients that read only Prometheus' older format.
 
 mod families;
 mod format;
@@ -13,42 +16,45 @@ use strongroom_http::{Handler, HeaderMap, HttpError, HttpRequest, HttpResponse, 
 use self::format::Format;
 use crate::Source;
 
-/// The server of the metrics, at the path `/metrics`.
+/// The running server that exposes the metrics at the path `/metrics`. Dropping the value stops the server.
 #[derive(Debug)]
 pub struct Metrics(Server);
 
 impl Metrics {
-    /// Starts the server.
+    /// Starts the server, which reads the metrics from `source` for each scrape.
     ///
     /// # Errors
     ///
-    /// The system's error if it can't listen at the address.
+    /// Returns the operating system's error if the address can't be bound.
     pub fn start(listen: SocketAddr, source: Arc<dyn Source>) -> io::Result<Self> {
-        Server::start("the server for metrics", listen, Limits::default(), Arc::new(Exporter(source)))
-            .map(Self)
+        let exporter = Arc::new(Exporter { source });
+        Server::start("the server for metrics", listen, Limits::default(), exporter).map(Self)
     }
 
-    /// Returns its address.
+    /// Returns the address at which the server listens, with the actual port if port 0 was requested.
     pub fn local_addr(&self) -> SocketAddr {
         self.0.local_addr()
     }
 }
 
-struct Exporter(Arc<dyn Source>);
+struct Exporter {
+    source: Arc<dyn Source>,
+}
 
 impl Exporter {
     fn respond(&self, request: &HttpRequest<'_>) -> HttpResponse {
-        match (request.method, request.path) {
-            ("GET", "/metrics") => match families::text(self.0.figures()) {
-                Ok(text) => {
-                    let format = Format::wanted(request.headers);
-                    answer(200, format.content_type(), format.write(text))
-                }
-                Err(_) => refuse(500, "the metrics can't be written\n".to_owned()),
-            },
-            ("GET", _) => refuse(404, "the metrics are at /metrics\n".to_owned()),
-            _ => refuse(405, "metrics are read with GET\n".to_owned()),
+        if request.method != "GET" {
+            return error_response(405, "metrics are read with GET\n");
         }
+        if request.path != "/metrics" {
+            return error_response(404, "the metrics are at /metrics\n");
+        }
+
+        let Ok(open_metrics) = families::render(self.source.figures()) else {
+            return error_response(500, "the metrics can't be written\n");
+        };
+        let format = Format::negotiate(request.headers);
+        response(200, format.content_type(), format.convert(open_metrics))
     }
 }
 
@@ -58,14 +64,14 @@ impl Handler for Exporter {
     }
 
     fn handle_error(&self, _: &str, _: &HeaderMap, error: HttpError) -> HttpResponse {
-        refuse(400, format!("the request can't be answered: {error:?}\n"))
+        error_response(400, &format!("the request can't be answered: {error:?}\n"))
     }
 }
 
-fn refuse(status: u16, text: String) -> HttpResponse {
-    answer(status, "text/plain; charset=utf-8", text)
+fn response(status: u16, content_type: &str, body: String) -> HttpResponse {
+    HttpResponse { status, headers: vec![("content-type", content_type.to_owned())], body: body.into_bytes() }
 }
 
-fn answer(status: u16, kind: &str, text: String) -> HttpResponse {
-    HttpResponse { status, headers: vec![("content-type", kind.to_owned())], body: text.into_bytes() }
+fn error_response(status: u16, message: &str) -> HttpResponse {
+    response(status, "text/plain; charset=utf-8", message.to_owned())
 }

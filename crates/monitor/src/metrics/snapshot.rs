@@ -1,206 +1,214 @@
-//! The figures of which metrics are made.
+//! A snapshot of the daemon's state, from which the Prometheus metrics are rendered.
+//!
+//! Under `strongroom run`, each daemon in SoftHSM mode also saves its [`ClusterFigures`] to a file as JSON.
+//! The run's own daemon reads those files, and adds up the counters of daemons that served the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// The most names of operations, return codes and faults that are read from files.
-const MAX_NAMES: usize = 1024;
-/// The longest of them, in bytes.
-const MAX_NAME: usize = 64;
+/// The maximum number of distinct names of operations, return codes and faults that are read from saved
+/// snapshots. Each name is leaked, so this limit bounds the memory that a corrupt file can take.
+const MAX_INTERNED_NAMES: usize = 1024;
+/// The maximum length of a name that is read from a saved snapshot, in bytes.
+const MAX_NAME_BYTES: usize = 64;
 
-/// The name of all return codes that have none.
+/// The label value under which all return codes without a name are counted.
 pub const OTHER_CODE: &str = "other";
 
-/// The figures of a daemon.
+/// The values of all metrics of a daemon.
 #[derive(Clone, Debug, Default)]
 pub struct Figures {
-    /// The clusters that it serves.
+    /// The clusters that the daemon serves.
     pub clusters: Vec<ClusterFigures>,
-    /// The names of the clusters that it can't serve.
+    /// The names of the clusters that the daemon can't serve.
     pub unserved: Vec<String>,
-    /// The certificates that belong to no cluster.
+    /// The certificates that belong to the daemon and not to a cluster.
     pub certificates: Vec<CertificateFigures>,
-    /// The troubles of each cluster by its name, and those of the daemon itself.
+    /// The number of current problems, keyed by the cluster's name. The key `None` stands for the daemon
+    /// itself.
     pub troubles: BTreeMap<Option<String>, TroubleFigures>,
-    /// The free space on the disk of the home directory.
+    /// The free space on the disk that holds the home directory, if it can be determined.
     pub free_bytes: Option<u64>,
-    /// The calls of the AWS APIs.
+    /// The number of calls to the AWS APIs, by operation and outcome.
     pub aws_calls: Vec<AwsCallFigures>,
-    /// The number of records that the trail of those calls has lost.
+    /// The number of records that the trail (the log of AWS calls) has lost.
     pub lost_trail_records: u64,
 }
 
-/// The numbers of troubles, by severity.
+/// The number of current problems of a cluster or the daemon, by severity.
 #[derive(Clone, Copy, Debug)]
 pub struct TroubleFigures {
-    /// The bad ones.
+    /// The number of problems that keep something from working.
     pub bad: u64,
-    /// The warnings.
+    /// The number of problems that only need attention.
     pub warnings: u64,
 }
 
-/// The calls of an AWS operation that had one outcome.
+/// The number of calls to one AWS operation that had the same outcome.
 #[derive(Clone, Copy, Debug)]
 pub struct AwsCallFigures {
     /// The name of the API.
     pub service: &'static str,
     /// The name of the operation.
     pub operation: &'static str,
-    /// The name of the exception, if they failed.
+    /// The name of the exception with which the calls failed, or `None` for successful calls.
     pub error: Option<&'static str>,
-    /// Their number.
+    /// The number of calls.
     pub count: u64,
 }
 
-/// The figures of a cluster.
+/// The metrics of one cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ClusterFigures {
-    /// Its name.
+    /// The cluster's name.
     pub name: String,
     /// The number of committed changes.
     pub commits: u64,
     /// The number of token objects.
     pub objects: u64,
-    /// The number of locked users.
+    /// The number of users who are locked after failed logins.
     pub locked_users: u64,
     /// The number of failed logins on this machine.
     pub failed_logins: u64,
-    /// The number of connections that the nodes on this machine have refused.
+    /// The number of connections that the nodes on this machine have rejected.
     pub refused_clients: u64,
-    /// The numbers of connected processes, by their protocols.
+    /// The number of connected processes for each protocol version.
     pub protocols: BTreeMap<u16, u64>,
-    /// The number of backups.
+    /// The number of backups of the cluster.
     pub backups: u64,
-    /// When the newest backup was made, in seconds since 1970.
+    /// When the newest backup was created, in seconds since 1970.
     pub last_backup: Option<u64>,
-    /// The seconds between its scheduled backups, if it gets some.
+    /// The interval between scheduled backups in seconds, or `None` if the cluster gets no scheduled backups.
     pub backup_interval: Option<u64>,
-    /// The size of its audit logs, in bytes.
+    /// The size of the cluster's audit logs on this machine, in bytes.
     pub audit_bytes: u64,
-    /// The number of faults that are active.
+    /// The number of injected faults that are currently active.
     pub active_faults: u64,
-    /// How often faults have happened, by their kinds.
-    #[serde(deserialize_with = "by_name")]
+    /// How often each kind of fault has fired.
+    #[serde(deserialize_with = "deserialize_interned_keys")]
     pub faults_happened: BTreeMap<&'static str, u64>,
-    /// Its certificates.
+    /// The cluster's certificates. They aren't saved with a snapshot.
     #[serde(skip)]
     pub certificates: Vec<CertificateFigures>,
-    /// Its nodes.
+    /// The cluster's nodes, including nodes on other machines.
     pub nodes: Vec<NodeFigures>,
 }
 
-/// The figures of a node.
+/// The metrics of one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct NodeFigures {
-    /// Its number.
+    /// The node's number.
     pub node: u16,
-    /// Whether it serves and is connected to its cluster.
+    /// Whether the node is running and connected to its cluster.
     pub is_up: bool,
     /// The number of open connections.
     pub connections: u64,
-    /// What its clients occupy; `None` if it's on another machine.
+    /// The resources that the node's clients hold, or `None` if the node is on another machine.
     pub clients: Option<ClientFigures>,
-    /// The kinds of requests that it has had, by their names.
-    #[serde(deserialize_with = "by_name")]
+    /// The request statistics for each operation that the node has served, keyed by the operation's name.
+    #[serde(deserialize_with = "deserialize_interned_keys")]
     pub operations: BTreeMap<&'static str, OperationFigures>,
 }
 
-/// What the clients of a node occupy.
+/// The resources that clients hold on one node.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct ClientFigures {
     /// The number of connected processes.
     pub processes: u64,
-    /// The number of valid logins.
+    /// The number of valid logins of those processes.
     pub logins: u64,
-    /// The number of sessions with session objects or multi-part operations.
+    /// The number of sessions that have session objects or multi-part operations.
     pub sessions_with_state: u64,
     /// The number of session objects.
     pub session_objects: u64,
-    /// The number of multi-part operations.
+    /// The number of active multi-part operations.
     pub operations: u64,
 }
 
-/// The figures of one kind of request.
+/// The statistics of one kind of request on one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct OperationFigures {
     /// The number of requests.
     pub requests: u64,
-    /// The number of those that failed.
+    /// The number of requests that failed.
     pub errors: u64,
-    /// The same by the names of their return codes, or as [`OTHER_CODE`].
-    #[serde(deserialize_with = "by_name")]
+    /// The number of failed requests for each return code. Codes without a name count as [`OTHER_CODE`].
+    #[serde(deserialize_with = "deserialize_interned_keys")]
     pub codes: BTreeMap<&'static str, u64>,
-    /// The time that they took together, in seconds.
+    /// The total duration of all requests, in seconds.
     pub seconds: f64,
-    /// How many took at most so many seconds, and longer than the limit before.
+    /// The latency histogram: each bucket's upper bound in seconds, and the number of requests between the
+    /// previous bound and this bound. Unlike in Prometheus, the counts aren't cumulative.
     pub buckets: Vec<(f64, u64)>,
 }
 
-/// The figures of a certificate.
+/// The expiry date of one certificate.
 #[derive(Clone, Debug, Default)]
 pub struct CertificateFigures {
-    /// What it's for.
+    /// The purpose of the certificate, such as `xks_proxy`.
     pub kind: &'static str,
-    /// Tells certificates of one kind apart. Empty if there is only one.
+    /// The identifier that distinguishes certificates of the same kind. It's empty if the kind has only one.
     pub id: String,
-    /// The last second in which it's valid, since 1970.
+    /// The last second in which the certificate is valid, in seconds since 1970.
     pub end: u64,
 }
 
 impl ClusterFigures {
-    /// Adds what an earlier daemon of the same token has counted.
+    /// Adds the counters that an earlier daemon of the same token has saved. Gauges keep their current
+    /// values.
     pub fn add_counters(&mut self, earlier: Self) {
         self.commits = self.commits.max(earlier.commits);
-        add(&mut self.failed_logins, earlier.failed_logins);
-        add(&mut self.refused_clients, earlier.refused_clients);
-        add_all(&mut self.faults_happened, earlier.faults_happened);
+        self.failed_logins = self.failed_logins.saturating_add(earlier.failed_logins);
+        self.refused_clients = self.refused_clients.saturating_add(earlier.refused_clients);
+        merge_counts(&mut self.faults_happened, &earlier.faults_happened);
 
         for (node, earlier) in self.nodes.iter_mut().zip(earlier.nodes) {
             for (name, earlier) in earlier.operations {
-                node.operations.entry(name).and_modify(|later| later.add(&earlier)).or_insert(earlier);
+                node.operations.entry(name).and_modify(|current| current.merge(&earlier)).or_insert(earlier);
             }
         }
     }
 }
 
 impl OperationFigures {
-    fn add(&mut self, other: &Self) {
-        add(&mut self.requests, other.requests);
-        add(&mut self.errors, other.errors);
-        add_all(&mut self.codes, other.codes.clone());
+    fn merge(&mut self, other: &Self) {
+        self.requests = self.requests.saturating_add(other.requests);
+        self.errors = self.errors.saturating_add(other.errors);
+        merge_counts(&mut self.codes, &other.codes);
         self.seconds += other.seconds;
-        for ((_, count), (_, more)) in self.buckets.iter_mut().zip(&other.buckets) {
-            add(count, *more);
+
+        for ((_, count), (_, other_count)) in self.buckets.iter_mut().zip(&other.buckets) {
+            *count = count.saturating_add(*other_count);
         }
     }
 }
 
-const fn add(count: &mut u64, more: u64) {
-    *count = count.saturating_add(more);
-}
-
-fn add_all(counts: &mut BTreeMap<&'static str, u64>, more: BTreeMap<&'static str, u64>) {
-    for (name, more) in more {
-        add(counts.entry(name).or_default(), more);
+fn merge_counts(counts: &mut BTreeMap<&'static str, u64>, other: &BTreeMap<&'static str, u64>) {
+    for (name, other_count) in other {
+        let count = counts.entry(name).or_default();
+        *count = count.saturating_add(*other_count);
     }
 }
 
-/// Reads a map, and interns its keys. Those that can't be labels are left out.
-fn by_name<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
-    input: D,
+/// Deserializes a map whose keys must be `'static`. Entries whose keys can't be interned are dropped.
+fn deserialize_interned_keys<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
 ) -> Result<BTreeMap<&'static str, T>, D::Error> {
-    static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-    let intern = |name: String| {
-        let mut names = NAMES.lock();
-        let is_label = name.len() <= MAX_NAME && !name.contains(['"', '\\', '\n']);
-        if is_label && names.len() < MAX_NAMES && !names.contains(name.as_str()) {
-            names.insert(name.clone().leak());
-        }
-        names.get(name.as_str()).copied()
-    };
+    let map = BTreeMap::<String, T>::deserialize(deserializer)?;
+    Ok(map.into_iter().filter_map(|(name, value)| Some((intern(&name)?, value))).collect())
+}
 
-    let read = BTreeMap::<String, T>::deserialize(input)?;
-    Ok(read.into_iter().filter_map(|(name, value)| Some((intern(name)?, value))).collect())
+/// Returns a `'static` copy of a name. Returns `None` if the name isn't safe as the value of a Prometheus
+/// label, or if too many names have been interned.
+fn intern(name: &str) -> Option<&'static str> {
+    static NAMES: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+
+    let mut names = NAMES.lock();
+    let is_valid_label = name.len() <= MAX_NAME_BYTES && !name.contains(['"', '\\', '\n']);
+    if is_valid_label && names.len() < MAX_INTERNED_NAMES && !names.contains(name) {
+        names.insert(name.to_owned().leak());
+    }
+    names.get(name).copied()
 }

@@ -1,6 +1,7 @@
-//! The list of calls. Equal calls of one second are one line.
+//! The timeline's lists of individual calls. Identical calls within one second are merged into one row.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,47 +9,51 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use strongroom_model::{AWS_OK, Handle, MechanismType, NodeId, ReturnCode};
 
-use crate::{Epoch, Moment, Search};
+use crate::clock::{Epoch, Moment};
+use crate::request::Search;
 
-/// The most lines of a second that have all details, for errors and for other calls each.
-const MAX_DETAILED: usize = 100;
-/// The most lines of a second. Clients choose some names of functions, and codes.
-const MAX_LINES: usize = 500;
-/// The most values that a filter offers.
-const MAX_CHOICES: usize = 200;
+/// The maximum number of rows per second and list that keep all details of their calls. Further calls are
+/// distinguished only by function, node, result and fault.
+const MAX_DETAILED_ROWS_PER_SECOND: usize = 100;
+/// The maximum number of rows per second and list. Dropping the details isn't enough to bound the rows,
+/// because clients can report arbitrary function names and return codes.
+const MAX_ROWS_PER_SECOND: usize = 500;
+/// The maximum number of values that the console offers in the menu of one filter.
+const MAX_FILTER_CHOICES: usize = 200;
 
-/// A call that has ended. It has no secrets.
+/// A completed call, as the console lists it. It contains no secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedCall {
-    // Calls are compared in this order, so the cheap fields come first.
-    /// The node that got it; `None` if the module refused it.
+    // The derived `PartialEq` compares the fields in this order, so the fields that are cheap to compare come
+    // first.
+    /// The node that received the call, or `None` if the module rejected the call itself.
     pub node: Option<NodeId>,
-    /// The key or object that it used or created.
+    /// The handle of the key or object that the call used or created.
     pub handle: Option<Handle>,
-    /// What it returned.
+    /// The return code of a PKCS#11 call.
     pub result: ReturnCode,
-    /// The exception of an AWS call, or [`AWS_OK`]. It takes the place of `result`.
+    /// For an AWS call, the name of its exception or [`AWS_OK`]. If this field is set, `result` is unused.
     pub aws_result: Option<&'static str>,
-    /// Its mechanism.
+    /// The mechanism that the call used.
     pub mechanism: Option<MechanismType>,
-    /// The process that made it, if the call has failed and that is known.
+    /// The ID of the calling process. It's recorded only for failed calls, and only if it's known.
     pub process: Option<u32>,
-    /// The line of the plan whose fault happened to it.
+    /// The line in the plan of the fault that fired on the call.
     pub fault: Option<usize>,
-    /// Its PKCS#11 function, or its command.
+    /// The name of the PKCS#11 function, AWS operation or command.
     pub function: Cow<'static, str>,
-    /// The user who was logged in, or tried to log in.
+    /// The user who was logged in, or who tried to log in.
     pub user: Option<String>,
-    /// The program that made it, if the call has failed and that is known.
+    /// The name of the calling program. It's recorded only for failed calls, and only if it's known.
     pub program: Option<String>,
-    /// The label of the key, or else `id:` and the key's ID.
+    /// The label of the call's key. A key without a label is named by `id:` and its ID.
     pub key: Option<String>,
-    /// Why it failed.
+    /// The reason why the call failed, or a warning about a successful call.
     pub message: Option<String>,
 }
 
 impl ListedCall {
-    /// Returns a call that succeeded, without any details.
+    /// Creates a successful call without any details, for use with struct update syntax.
     pub fn of(function: impl Into<Cow<'static, str>>, node: Option<NodeId>) -> Self {
         Self {
             node,
@@ -66,52 +71,65 @@ impl ListedCall {
         }
     }
 
-    /// Reports whether it failed in a way that its application doesn't expect.
+    /// Returns whether the call failed unexpectedly. Codes that correct applications expect, such as
+    /// `CKR_BUFFER_TOO_SMALL`, count as errors only if a fault has injected them.
     pub fn is_error(&self) -> bool {
-        match self.aws_result {
-            Some(result) => result != AWS_OK,
-            None => {
-                self.result != ReturnCode::OK
-                    && (self.fault.is_some() || !self.result.is_expected(self.message.is_some()))
-            }
+        if let Some(result) = self.aws_result {
+            return result != AWS_OK;
+        }
+
+        let is_expected = self.fault.is_none() && self.result.is_expected(self.message.is_some());
+        self.result != ReturnCode::OK && !is_expected
+    }
+
+    /// Returns whether the call belongs in the list of errors: it either failed, or succeeded with a warning.
+    pub fn needs_attention(&self) -> bool {
+        let has_warning =
+            self.result == ReturnCode::OK && self.aws_result.is_none() && self.message.is_some();
+        self.is_error() || has_warning
+    }
+
+    /// Returns the name of the call's return code or AWS exception. A code without a name is shown as a
+    /// number.
+    pub fn result_name(&self) -> Cow<'static, str> {
+        match self.aws_result.or(self.result.name()) {
+            Some(name) => Cow::Borrowed(name),
+            None => Cow::Owned(self.result.to_string()),
         }
     }
 
-    /// Returns whether the call is listed with the errors. A call that has succeeded is, if it has a warning.
-    pub fn needs_attention(&self) -> bool {
-        self.is_error()
-            || (self.result == ReturnCode::OK && self.aws_result.is_none() && self.message.is_some())
-    }
-
-    /// Returns the name of its return code or exception.
-    pub fn result_name(&self) -> Cow<'static, str> {
-        self.aws_result.or(self.result.name()).map_or_else(|| self.result.to_string().into(), Cow::Borrowed)
+    /// Reduces the call to its function, node, result and fault, so that it can share a row with similar
+    /// calls.
+    fn without_details(self) -> Self {
+        let Self { function, node, result, aws_result, fault, .. } = self;
+        Self { result, aws_result, fault, ..Self::of(function, node) }
     }
 }
 
-/// Which calls to list.
+/// The criteria for listing calls. A field that is `None` matches every call.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CallFilter {
-    /// The name of a code, or `errors` for all errors.
+    /// The name of a return code or exception, or `errors` to match all failed calls.
     pub result: Option<String>,
-    /// The function.
+    /// The exact name of the function.
     pub function: Option<String>,
-    /// The key's label or handle.
+    /// A search for the label or the handle of the call's key.
     pub key: Search,
-    /// The key's handle.
+    /// The exact handle of the call's key.
     pub handle: Option<Handle>,
-    /// The user.
+    /// The exact name of the user.
     pub user: Option<String>,
-    /// The node.
+    /// The node that received the call.
     pub node: Option<NodeId>,
-    /// Only calls before this time, in milliseconds since 1970.
+    /// The time before which the call must have completed, in milliseconds since 1970.
     pub until: Option<f64>,
-    /// The most lines.
+    /// The maximum number of rows to return.
     pub limit: usize,
 }
 
 impl CallFilter {
-    fn admits(&self, call: &ListedCall) -> bool {
+    /// Returns whether a call meets all criteria other than `until`.
+    fn matches(&self, call: &ListedCall) -> bool {
         self.node.is_none_or(|node| call.node == Some(node))
             && self.handle.is_none_or(|handle| call.handle == Some(handle))
             && self.function.as_ref().is_none_or(|function| *function == call.function)
@@ -124,120 +142,140 @@ impl CallFilter {
     }
 }
 
-/// Equal calls of one second.
+/// One or more identical calls that completed within the same second.
 #[derive(Clone, Debug)]
-pub(super) struct Line {
+pub(super) struct Row {
     pub(super) call: ListedCall,
-    /// When the first of them ended.
+    /// When the first of the calls completed.
     pub(super) moment: Moment,
     pub(super) count: u64,
-    longest: Option<Duration>,
+    /// The duration of the slowest call, if any of the calls was timed.
+    max_duration: Option<Duration>,
 }
 
-/// The lines of each second, the oldest first. Readers share those of past seconds, so that they don't make calls wait.
+/// A list of calls, oldest first.
+///
+/// The rows of completed seconds are reference-counted. A reader can therefore clone the list cheaply, and
+/// doesn't make new calls wait while it filters the clone.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Lines {
-    past: VecDeque<Arc<[Line]>>,
-    /// The number of lines in `past`.
-    len: usize,
-    present: Vec<Line>,
+pub(super) struct CallList {
+    /// The rows of each completed second that had calls.
+    past: VecDeque<Arc<[Row]>>,
+    /// The total number of rows in `past`.
+    past_len: usize,
+    /// The rows of the second that is in progress.
+    current: Vec<Row>,
 }
 
-impl Lines {
-    pub(super) fn add(&mut self, mut call: ListedCall, moment: Moment, took: Option<Duration>) {
-        let mut place = self.present.iter().position(|line| line.call == call);
-        if place.is_none() && self.present.len() >= MAX_DETAILED {
-            call = ListedCall {
-                result: call.result,
-                aws_result: call.aws_result,
-                fault: call.fault,
-                ..ListedCall::of(call.function, call.node)
-            };
-            place = self.present.iter().position(|line| line.call == call);
+impl CallList {
+    /// Adds a call to the current second. The call is dropped if it needs a new row and the second is full.
+    pub(super) fn add(&mut self, mut call: ListedCall, moment: Moment, duration: Option<Duration>) {
+        let mut index = self.find_current_row(&call);
+        if index.is_none() && self.current.len() >= MAX_DETAILED_ROWS_PER_SECOND {
+            call = call.without_details();
+            index = self.find_current_row(&call);
         }
-        match place {
-            Some(place) => {
-                let line = &mut self.present[place];
-                line.count += 1;
-                line.longest = line.longest.max(took);
-            }
-            None if self.present.len() < MAX_LINES => {
-                self.present.push(Line { call, moment, count: 1, longest: took });
-            }
-            None => {}
+
+        if let Some(index) = index {
+            let row = &mut self.current[index];
+            row.count += 1;
+            row.max_duration = row.max_duration.max(duration);
+        } else if self.current.len() < MAX_ROWS_PER_SECOND {
+            self.current.push(Row { call, moment, count: 1, max_duration: duration });
         }
     }
 
-    /// Ends a second. Forgets the lines before a moment, and the oldest ones if there are more than `most`.
-    pub(super) fn end_second(&mut self, first: Moment, most: usize) {
-        if !self.present.is_empty() {
-            // Threads read the clock before they get the lock.
-            self.present.sort_by_key(|line| line.moment);
-            self.len += self.present.len();
-            self.past.push_back(self.present.drain(..).collect());
+    fn find_current_row(&self, call: &ListedCall) -> Option<usize> {
+        self.current.iter().position(|row| row.call == *call)
+    }
+
+    /// Completes the current second. Then evicts the seconds before `oldest`, and as many further seconds as
+    /// necessary to keep at most `max_rows` rows.
+    pub(super) fn complete_second(&mut self, oldest: Moment, max_rows: usize) {
+        if !self.current.is_empty() {
+            // Threads read the clock before they acquire the timeline's lock, so rows can arrive out of
+            // order.
+            self.current.sort_by_key(|row| row.moment);
+            self.past_len += self.current.len();
+            self.past.push_back(self.current.drain(..).collect());
         }
-        while let Some(oldest) =
-            self.past.front().filter(|oldest| self.len > most || oldest[0].moment < first)
+
+        while let Some(rows) = self.past.front()
+            && (self.past_len > max_rows || rows[0].moment < oldest)
         {
-            self.len -= oldest.len();
+            self.past_len -= rows.len();
             self.past.pop_front();
         }
     }
 
-    pub(super) fn newest_first(&self) -> impl Iterator<Item = &Line> {
-        self.past.iter().flat_map(|lines| lines.iter()).chain(&self.present).rev()
+    pub(super) fn newest_first(&self) -> impl Iterator<Item = &Row> {
+        self.past.iter().flat_map(|rows| rows.iter()).chain(&self.current).rev()
     }
 }
 
-/// Lists the newest lines that a filter admits, and the values by which all lines can be filtered.
-pub(super) fn list(all: &[Lines], filter: &CallFilter, epoch: Epoch, now: Moment) -> Value {
-    let until = filter.until.map(|until| epoch.moment(until));
-    let admits = |line: &&Line| until.is_none_or(|until| line.moment < until) && filter.admits(&line.call);
-    let mut found: Vec<_> =
-        all.iter().flat_map(|lines| lines.newest_first().filter(admits).take(filter.limit + 1)).collect();
-    found.sort_by_key(|line| std::cmp::Reverse(line.moment));
-    let calls: Vec<_> = found.iter().take(filter.limit).map(|line| describe(line, epoch)).collect();
+impl Row {
+    fn to_json(&self, epoch: Epoch) -> Value {
+        let Self { call, moment, count, max_duration } = self;
+        json!({
+            "time": epoch.time(*moment),
+            "count": count,
+            "function": call.function,
+            "mechanism": call.mechanism.map(|mechanism| mechanism.to_string()),
+            "result": call.result_name(),
+            "is_error": call.is_error(),
+            "message": call.message,
+            "fault": call.fault,
+            "node": call.node.map(|node| node.0),
+            "program": call.program,
+            "process": call.process,
+            "user": call.user,
+            "key": call.key,
+            "handle": call.handle.map(Handle::reference),
+            "duration": max_duration.map(|duration| duration.as_secs_f64() * 1e3),
+        })
+    }
+}
 
-    let every = || all.iter().flat_map(Lines::newest_first).map(|line| &line.call);
+/// Returns the JSON for the console's list of calls: the newest rows that match `filter`, and the values that
+/// the page offers in its filter menus.
+pub(super) fn to_json(lists: &[CallList], filter: &CallFilter, epoch: Epoch, now: Moment) -> Value {
+    let until = filter.until.map(|until| epoch.moment(until));
+
+    // One row beyond the limit is enough to show that there are more.
+    let mut rows = Vec::new();
+    for list in lists {
+        let matching = list
+            .newest_first()
+            .filter(|row| until.is_none_or(|until| row.moment < until) && filter.matches(&row.call));
+        rows.extend(matching.take(filter.limit + 1));
+    }
+    rows.sort_by_key(|row| Reverse(row.moment));
+    let calls: Vec<_> = rows.iter().take(filter.limit).map(|row| row.to_json(epoch)).collect();
+
     json!({
         "now": epoch.time(now),
-        "more": found.len() > calls.len(),
+        "more": rows.len() > calls.len(),
         "calls": calls,
         "choices": {
-            "results": choices(every().map(ListedCall::result_name)),
-            "functions": choices(every().map(|call| &*call.function)),
-            "users": choices(every().filter_map(|call| call.user.as_deref())),
+            "results": filter_choices(all_calls(lists).map(ListedCall::result_name)),
+            "functions": filter_choices(all_calls(lists).map(|call| &*call.function)),
+            "users": filter_choices(all_calls(lists).filter_map(|call| call.user.as_deref())),
         },
     })
 }
 
-fn choices<T: Ord>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
+fn all_calls(lists: &[CallList]) -> impl Iterator<Item = &ListedCall> {
+    lists.iter().flat_map(CallList::newest_first).map(|row| &row.call)
+}
+
+/// Collects the first [`MAX_FILTER_CHOICES`] distinct values.
+fn filter_choices<T: Ord>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
     let mut choices = BTreeSet::new();
     for value in values {
         choices.insert(value);
-        if choices.len() == MAX_CHOICES {
+        if choices.len() == MAX_FILTER_CHOICES {
             break;
         }
     }
     choices
-}
-
-fn describe(Line { call, moment, count, longest }: &Line, epoch: Epoch) -> Value {
-    json!({
-        "time": epoch.time(*moment),
-        "count": count,
-        "function": call.function,
-        "mechanism": call.mechanism.map(|mechanism| mechanism.to_string()),
-        "result": call.result_name(),
-        "is_error": call.is_error(),
-        "message": call.message,
-        "fault": call.fault,
-        "node": call.node.map(|node| node.0),
-        "program": call.program,
-        "process": call.process,
-        "user": call.user,
-        "key": call.key,
-        "handle": call.handle.map(Handle::reference),
-        "duration": longest.map(|longest| longest.as_secs_f64() * 1e3),
-    })
 }

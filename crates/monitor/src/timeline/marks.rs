@@ -1,4 +1,4 @@
-//! What happened to a cluster besides its calls.
+//! The marks in a cluster's timeline, which record events other than calls, such as a node stopping.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,65 +7,68 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use strongroom_model::NodeId;
 
-use crate::{Epoch, Moment};
+use crate::clock::{Epoch, Moment};
 
-/// The most marks that are kept. Nothing else limits how often a plan stops and starts nodes.
+/// The maximum number of marks that a timeline keeps. The limit is needed because a fault plan can stop and
+/// start nodes arbitrarily often.
 const MAX_MARKS: usize = 2000;
-/// The most marks in an answer.
-const MAX_SHOWN: usize = 200;
-/// Something that happens again within this time gets no mark of its own.
-const REPEATED_WITHIN: Duration = Duration::from_secs(10);
+/// The maximum number of marks in one response to the console's page.
+const MAX_MARKS_PER_RESPONSE: usize = 200;
+/// A repeated event is merged into an identical mark if it follows that mark's last occurrence within this
+/// time.
+const MERGE_WINDOW: Duration = Duration::from_secs(10);
 
-/// Something that happened to a cluster.
+/// An event in the life of a cluster, which the console shows beside the plots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// Its kind.
+    /// The category of the event.
     pub kind: MarkKind,
-    /// A sentence that says what happened.
+    /// A message that says what happened.
     pub text: String,
-    /// A sentence that says why.
+    /// A message that says why the event happened, if that is known.
     pub cause: Option<String>,
-    /// The node to which it happened.
+    /// The node that the event affected, if it affected a single node.
     pub node: Option<NodeId>,
 }
 
-/// The kinds of marks.
+/// The category of a [`Mark`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MarkKind {
-    /// The cluster started, or got a node.
+    /// The cluster started, or a node was added.
     Start,
     /// A node stopped, was disconnected, or was removed.
     Stop,
-    /// Another fault began or happened.
+    /// A fault started or fired, other than one that stops or disconnects a node.
     Fault,
     /// A fault ended.
     Recovery,
     /// A fault plan was loaded or cleared.
     Plan,
-    /// A commit waited.
+    /// A commit was slow.
     Commit,
-    /// A client went to another node.
+    /// A client failed over to another node.
     Failover,
-    /// A backup was made.
+    /// A backup was created.
     Backup,
-    /// The system's clock jumped.
+    /// The system clock jumped.
     Clock,
 }
 
 impl Mark {
-    /// Returns a mark without a cause and a node.
+    /// Creates a mark that has no cause and concerns no particular node.
     pub fn new(kind: MarkKind, text: impl Into<String>) -> Self {
         Self { kind, text: text.into(), cause: None, node: None }
     }
 
-    /// Adds the cause.
+    /// Returns the mark with `cause` as the explanation of why the event happened.
     #[must_use]
     pub fn because(self, cause: impl Into<String>) -> Self {
         Self { cause: Some(cause.into()), ..self }
     }
 }
 
+/// A mark with the number and the time span of its occurrences.
 #[derive(Debug)]
 struct Entry {
     mark: Mark,
@@ -74,23 +77,25 @@ struct Entry {
     count: u64,
 }
 
-/// The marks of a cluster.
+/// The marks of one cluster, in the order in which they were added.
 #[derive(Debug, Default)]
 pub(super) struct Marks(VecDeque<Entry>);
 
 impl Marks {
+    /// Adds a mark. If the list is full, evicts the mark whose last occurrence is the oldest.
     pub(super) fn add(&mut self, mark: Mark, moment: Moment) {
         if self.0.len() == MAX_MARKS {
-            // One that is still being repeated may have begun long ago.
-            let oldest = (0..MAX_MARKS).min_by_key(|place| self.0[*place].last).unwrap_or(0);
-            self.0.remove(oldest);
+            // The first entry isn't necessarily the stalest, because its event may still be repeating.
+            let stalest = (0..MAX_MARKS).min_by_key(|index| self.0[*index].last).unwrap_or(0);
+            self.0.remove(stalest);
         }
         self.0.push_back(Entry { mark, first: moment, last: moment, count: 1 });
     }
 
-    pub(super) fn repeat(&mut self, mark: Mark, moment: Moment) {
-        let is_same = |entry: &&mut Entry| moment.since(entry.last) <= REPEATED_WITHIN && entry.mark == mark;
-        match self.0.iter_mut().rev().find(is_same) {
+    /// Counts another occurrence of a recent identical mark, or adds the mark if there is none.
+    pub(super) fn add_or_merge(&mut self, mark: Mark, moment: Moment) {
+        let mut newest_first = self.0.iter_mut().rev();
+        match newest_first.find(|entry| moment.since(entry.last) <= MERGE_WINDOW && entry.mark == mark) {
             Some(entry) => {
                 entry.last = entry.last.max(moment);
                 entry.count += 1;
@@ -99,23 +104,28 @@ impl Marks {
         }
     }
 
-    /// Describes the newest marks from a moment on, the oldest first.
-    pub(super) fn since(&self, start: Moment, epoch: Epoch) -> Value {
+    /// Returns a JSON array of the newest marks that have occurred since `start`, oldest first.
+    pub(super) fn to_json(&self, start: Moment, epoch: Epoch) -> Value {
         let mut entries: Vec<_> = self.0.iter().filter(|entry| entry.last >= start).collect();
         entries.sort_by_key(|entry| entry.last);
-        entries.drain(..entries.len().saturating_sub(MAX_SHOWN));
+        entries.drain(..entries.len().saturating_sub(MAX_MARKS_PER_RESPONSE));
+
         entries.sort_by_key(|entry| entry.first);
-        let describe = |Entry { mark, first, last, count }: &Entry| {
-            json!({
-                "time": epoch.time(*first),
-                "until": epoch.time(*last),
-                "count": count,
-                "kind": mark.kind,
-                "text": mark.text,
-                "cause": mark.cause,
-                "node": mark.node.map(|node| node.0),
-            })
-        };
-        entries.into_iter().map(describe).collect()
+        entries.into_iter().map(|entry| entry.to_json(epoch)).collect()
+    }
+}
+
+impl Entry {
+    fn to_json(&self, epoch: Epoch) -> Value {
+        let Self { mark, first, last, count } = self;
+        json!({
+            "time": epoch.time(*first),
+            "until": epoch.time(*last),
+            "count": count,
+            "kind": mark.kind,
+            "text": mark.text,
+            "cause": mark.cause,
+            "node": mark.node.map(|node| node.0),
+        })
     }
 }

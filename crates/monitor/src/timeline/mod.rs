@@ -1,6 +1,7 @@
-//! The last hour of a cluster: its calls, their totals for each second, and marks.
+//! The history of a cluster's last hour: its calls, their totals for each second, and marks for other events.
 //!
-//! Each call takes one lock for a moment. Readers copy pointers to the past seconds under it, and do their work without it.
+//! Recording a call holds one lock briefly. A reader holds that lock only while it copies shared pointers to
+//! the data of completed seconds, and does the rest of its work without the lock.
 
 mod calls;
 mod marks;
@@ -10,6 +11,7 @@ mod series;
 mod tests;
 mod totals;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,232 +20,264 @@ use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 use strongroom_model::{NodeId, ReturnCode};
 
-use self::calls::Lines;
+use self::calls::CallList;
 pub use self::calls::{CallFilter, ListedCall};
 use self::marks::Marks;
 pub use self::marks::{Mark, MarkKind};
 use self::outages::Outages;
-use self::series::Range;
+use self::series::PlotRange;
+use self::totals::SecondTotals;
 pub use self::totals::Totals;
-use crate::{Epoch, Moment};
+use crate::clock::{Epoch, Moment};
 
-/// How long calls are kept, in seconds.
-pub(crate) const KEPT: u64 = 3600;
-/// The most lines of calls that are kept, and of errors. They are apart, so that other calls never push an error out.
-const MAX_OTHERS: usize = 50_000;
-const MAX_ERRORS: usize = 20_000;
-/// The most codes that the totals of a second tell apart. A client can report any number as a code.
-const MAX_CODES: usize = 16;
-/// The seconds over which present rates are measured.
-const RECENT: u64 = 10;
-/// Errors are a trouble for so long.
-const TROUBLES_FOR: Duration = Duration::from_secs(300);
+/// How long the timeline keeps calls and their totals, in seconds.
+pub(crate) const RETENTION_SECONDS: u64 = 3600;
+/// The maximum number of rows in the list of errors, and in the list of failed calls.
+const MAX_ERROR_ROWS: usize = 20_000;
+/// The maximum number of rows in the list of all other calls.
+const MAX_OTHER_ROWS: usize = 50_000;
+/// The number of seconds over which the current call rates are averaged.
+const RATE_WINDOW_SECONDS: u64 = 10;
+/// How long a failed call counts as a current problem.
+const PROBLEM_WINDOW: Duration = Duration::from_secs(300);
 
-/// The last hour of a cluster.
+/// The calls and events of one cluster during the last hour.
 #[derive(Debug, Default)]
 pub struct Timeline {
-    calls: Mutex<Calls>,
+    calls: Mutex<CallHistory>,
     marks: Mutex<Marks>,
     outages: Mutex<Outages>,
 }
 
+/// The totals of one second for each node. The key `None` has the calls that reached no node.
+type TotalsByNode = BTreeMap<Option<NodeId>, Totals>;
+
 #[derive(Debug, Default)]
-struct Calls {
-    /// The seconds that had calls, the oldest first.
-    past: VecDeque<Arc<Second>>,
-    /// The totals of each node in the latest of those seconds.
-    recent: VecDeque<(u64, BTreeMap<Option<NodeId>, Totals>)>,
-    /// The present second.
-    second: u64,
-    present: BTreeMap<Option<NodeId>, Totals>,
-    errors: Lines,
-    others: Lines,
-    /// The calls that have failed for applications. `errors` has the requests that have failed at nodes,
-    /// which differ: clients retry some requests, and send others for no call.
-    failed: Lines,
+struct CallHistory {
+    /// The cluster-wide totals of each completed second that had calls, oldest first.
+    past_totals: VecDeque<Arc<SecondTotals>>,
+    /// The per-node totals of the completed seconds within [`RATE_WINDOW_SECONDS`], with each second's
+    /// number.
+    recent_totals: VecDeque<(u64, TotalsByNode)>,
+    /// The number of the second that is in progress.
+    current_second: u64,
+    current_totals: TotalsByNode,
+    /// The requests that failed at a node or had a warning. They have their own list, so that a flood of
+    /// successful calls never evicts an error.
+    errors: CallList,
+    /// The calls that aren't in `errors`.
+    others: CallList,
+    /// The calls that failed from the application's point of view. This list differs from `errors`, because a
+    /// client retries some failed requests, and sends some requests that belong to no call.
+    failed: CallList,
 }
 
-#[derive(Debug)]
-struct Second {
-    number: u64,
-    all: Totals,
-}
-
-/// The totals of the last seconds.
+/// The totals of the last few seconds, from which the console computes current rates.
 #[derive(Debug, Default)]
 pub struct Recent {
-    /// How many seconds they have; at least 1.
+    /// The number of seconds that the totals cover, which is at least 1.
     pub seconds: u64,
-    /// Those of the cluster.
+    /// The totals of the whole cluster.
     pub all: Totals,
-    /// Those of each node that had calls.
+    /// The totals of each node that had calls.
     pub nodes: BTreeMap<NodeId, Totals>,
 }
 
-/// The errors with one code and one cause.
+/// A group of failed calls that have the same return code and the same cause.
 #[derive(Debug)]
 pub struct Errors {
-    /// The last of them.
+    /// The most recent call in the group.
     pub latest: ListedCall,
-    /// When that was.
+    /// The time of the most recent call.
     pub last: Moment,
-    /// When they began, after five minutes without one.
+    /// When the failures started. A gap of more than five minutes separates them from earlier failures.
     pub since: Moment,
-    /// How many there were in the last five minutes.
+    /// The number of calls in the last five minutes.
     pub count: u64,
 }
 
 impl Timeline {
-    /// Adds a call that has ended now. `took` is `None` if nobody measured it.
-    pub fn add(&self, call: ListedCall, now: Moment, took: Option<Duration>) {
+    /// Records a call that has just completed. `duration` is `None` if the call wasn't timed.
+    pub fn add(&self, call: ListedCall, now: Moment, duration: Option<Duration>) {
         let error = call.is_error().then_some(call.result);
-        let mut calls = self.calls_at(now);
-        // The totals are those of the cluster's nodes. The AWS APIs count their own calls.
+        let mut calls = self.lock_calls(now);
+
+        // The totals cover only the cluster's nodes. The AWS APIs count their calls separately.
         if call.aws_result.is_none() {
-            let totals = calls.present.entry(call.node).or_default();
-            let has_room = |code: &ReturnCode| code.name().is_some() || totals.errors.len() < MAX_CODES;
-            let counted = error.map(|code| if has_room(&code) { code } else { ReturnCode::GENERAL_ERROR });
-            totals.count(counted, took);
+            calls.current_totals.entry(call.node).or_default().record_call(error, duration);
         }
-        if call.needs_attention() { &mut calls.errors } else { &mut calls.others }.add(call, now, took);
+
+        let list = if call.needs_attention() { &mut calls.errors } else { &mut calls.others };
+        list.add(call, now, duration);
     }
 
-    /// Adds a call to the list of failed calls. It counts for no totals.
+    /// Records a call that returned an error to its application, for `strongroom trace errors` and the list
+    /// of problems. The call doesn't count toward any totals.
     pub fn add_failed(&self, call: ListedCall, moment: Moment) {
-        self.calls_at(moment).failed.add(call, moment, None);
+        self.lock_calls(moment).failed.add(call, moment, None);
     }
 
-    /// Adds a mark.
+    /// Adds a mark for an event that happened at `moment`.
     pub fn mark(&self, mark: Mark, moment: Moment) {
         self.marks.lock().add(mark, moment);
     }
 
-    /// Adds a mark for something that can happen many times a second. Repetitions extend the mark.
+    /// Adds a mark for an event that can happen many times per second. If an identical mark is recent, that
+    /// mark is extended instead.
     pub fn mark_again(&self, mark: Mark, moment: Moment) {
-        self.marks.lock().repeat(mark, moment);
+        self.marks.lock().add_or_merge(mark, moment);
     }
 
-    /// Notes whether a node of this machine answers. While none does, the number of errors is unknown.
-    pub fn note_answering(&self, is_answering: bool, now: Moment) {
+    /// Records whether any of the cluster's nodes on this machine responds to requests. While no node
+    /// responds, the number of failed calls is unknown.
+    pub fn note_answering(&self, is_available: bool, now: Moment) {
         let mut outages = self.outages.lock();
-        if is_answering {
+        if is_available {
             outages.end(now);
         } else {
-            outages.begin(now);
+            outages.start(now);
         }
     }
 
-    /// Lists calls.
+    /// Returns the JSON for the console's list of calls, with the newest calls that match `filter`.
     pub fn list(&self, filter: &CallFilter, epoch: Epoch, now: Moment) -> Value {
-        let calls = self.calls_at(now);
-        let all = [calls.errors.clone(), calls.others.clone()];
+        let calls = self.lock_calls(now);
+        let lists = [calls.errors.clone(), calls.others.clone()];
         drop(calls);
-        calls::list(&all, filter, epoch, now)
+
+        calls::to_json(&lists, filter, epoch, now)
     }
 
-    /// Describes the plots and the marks of the last seconds.
+    /// Returns the JSON for the console's plots and marks, covering the given number of seconds up to `now`.
     pub fn plots(&self, seconds: u64, measured_since: Option<Moment>, epoch: Epoch, now: Moment) -> Value {
-        let range = Range::last(seconds, now);
-        let past: Vec<_> = self.calls_at(now).past.iter().cloned().collect();
-        let mut described = series::describe(&past, range, measured_since, epoch);
-        described["uncounted"] = series::uncounted(&self.outages.lock(), range).into();
-        described["now"] = epoch.time(now).into();
-        described["marks"] = self.marks.lock().since(Moment::of_second(range.start), epoch);
-        described
+        let range = PlotRange::ending_at(now, seconds);
+        let past_totals: Vec<_> = self.lock_calls(now).past_totals.iter().cloned().collect();
+
+        let mut plots = series::to_json(&past_totals, range, measured_since, epoch);
+        plots["uncounted"] = series::points_with_outage(&self.outages.lock(), range).into();
+        plots["now"] = epoch.time(now).into();
+        plots["marks"] = self.marks.lock().to_json(range.start(), epoch);
+        plots
     }
 
-    /// Returns the totals of the last ten seconds, or of those since calls are measured or a node answers
-    /// again. Returns `None` while no node answers.
+    /// Returns the totals of the last ten seconds, or `None` while no node responds.
+    ///
+    /// The period is shorter if measuring started, or an outage ended, less than ten seconds ago.
     pub fn recent(&self, measured_since: Moment, now: Moment) -> Option<Recent> {
-        let counted_since = self.outages.lock().counted_since()?.max(measured_since);
-        let first = now.second().saturating_sub(RECENT).max(counted_since.second());
+        let counted_since = self.outages.lock().available_since()?.max(measured_since);
+        let first_second = now.second().saturating_sub(RATE_WINDOW_SECONDS).max(counted_since.second());
+        let seconds = now.second().saturating_sub(first_second).max(1);
 
-        let seconds = self.calls_at(now).recent.clone();
-        let mut recent = Recent { seconds: now.second().saturating_sub(first).max(1), ..Recent::default() };
-        for (node, totals) in seconds.iter().filter(|(number, _)| *number >= first).flat_map(|(_, of)| of) {
-            recent.all.add(totals);
-            if let Some(node) = node {
-                recent.nodes.entry(*node).or_default().add(totals);
+        let recent_totals = self.lock_calls(now).recent_totals.clone();
+        let mut recent = Recent { seconds, ..Recent::default() };
+        for (_, by_node) in recent_totals.iter().filter(|(second, _)| *second >= first_second) {
+            for (node, totals) in by_node {
+                recent.all.merge(totals);
+                if let Some(node) = node {
+                    recent.nodes.entry(*node).or_default().merge(totals);
+                }
             }
         }
         Some(recent)
     }
 
-    /// Returns the failed PKCS#11 calls of the last five minutes by their codes and causes, the most frequent
-    /// first. `cause_of` gets each call with its time.
+    /// Groups the failed PKCS#11 calls of the last five minutes by return code and cause, largest group
+    /// first.
+    ///
+    /// `cause_of` determines the cause of a call from the call and its time.
     pub fn errors<C: Copy + Ord>(
         &self,
         now: Moment,
         cause_of: impl Fn(&ListedCall, Moment) -> C,
     ) -> Vec<(C, Errors)> {
-        let lines = self.calls_at(now).failed.clone();
+        let failed = self.lock_calls(now).failed.clone();
+        let pkcs11_errors =
+            failed.newest_first().filter(|row| row.call.aws_result.is_none() && row.call.is_error());
+
         let mut groups: BTreeMap<(u64, C), Errors> = BTreeMap::new();
-        for line in lines.newest_first().filter(|line| line.call.aws_result.is_none() && line.call.is_error())
-        {
-            let moment = line.moment;
-            let key = (line.call.result.0, cause_of(&line.call, moment));
-            if now.since(moment) <= TROUBLES_FOR {
-                let first = || Errors { latest: line.call.clone(), last: moment, since: moment, count: 0 };
-                groups.entry(key).or_insert_with(first).count += line.count;
+        for row in pkcs11_errors {
+            let moment = row.moment;
+            let key = (row.call.result.0, cause_of(&row.call, moment));
+            if now.since(moment) <= PROBLEM_WINDOW {
+                let group = groups.entry(key).or_insert_with(|| Errors {
+                    latest: row.call.clone(),
+                    last: moment,
+                    since: moment,
+                    count: 0,
+                });
+                group.count += row.count;
             }
-            if let Some(errors) = groups.get_mut(&key)
-                && errors.since.since(moment) <= TROUBLES_FOR
+
+            // Older calls aren't counted, but they move a group's start back as long as there is no long gap.
+            if let Some(group) = groups.get_mut(&key)
+                && group.since.since(moment) <= PROBLEM_WINDOW
             {
-                errors.since = moment;
+                group.since = moment;
             }
         }
 
-        let mut errors: Vec<_> = groups.into_iter().map(|((_, cause), errors)| (cause, errors)).collect();
-        errors.sort_by_key(|(_, errors)| std::cmp::Reverse(errors.count));
-        errors
+        let mut groups: Vec<_> = groups.into_iter().map(|((_, cause), group)| (cause, group)).collect();
+        groups.sort_by_key(|(_, group)| Reverse(group.count));
+        groups
     }
 
-    /// Returns the last failed calls, the newest first, each with its age and the number of equal calls in
-    /// its second.
+    /// Returns up to `limit` of the latest failed calls, newest first. Each call comes with its age, and with
+    /// the number of identical calls in the same second.
     pub fn last_errors(&self, limit: usize, now: Moment) -> Vec<(ListedCall, Duration, u64)> {
-        let lines = self.calls_at(now).failed.clone();
-        lines
+        let failed = self.lock_calls(now).failed.clone();
+        failed
             .newest_first()
             .take(limit)
-            .map(|line| (line.call.clone(), now.since(line.moment), line.count))
+            .map(|row| (row.call.clone(), now.since(row.moment), row.count))
             .collect()
     }
 
-    /// Returns when a user last gave a wrong password, if that was in the last hour.
+    /// Returns when a login of `user` last failed because of a wrong password, if that was within the last
+    /// hour.
     pub fn last_wrong_password(&self, user: &str, now: Moment) -> Option<Moment> {
-        let lines = self.calls_at(now).errors.clone();
-        let is_wrong = |call: &ListedCall| {
-            call.result == ReturnCode::PIN_INCORRECT && call.user.as_deref() == Some(user)
-        };
-        lines.newest_first().find(|line| is_wrong(&line.call)).map(|line| line.moment)
+        let errors = self.lock_calls(now).errors.clone();
+        errors
+            .newest_first()
+            .find(|row| {
+                row.call.result == ReturnCode::PIN_INCORRECT && row.call.user.as_deref() == Some(user)
+            })
+            .map(|row| row.moment)
     }
 
-    /// Locks the calls, and ends their present second if it's over.
-    fn calls_at(&self, now: Moment) -> MutexGuard<'_, Calls> {
+    /// Locks the call history. If `now` is in a later second than the history's current second, first
+    /// advances the history to that second.
+    fn lock_calls(&self, now: Moment) -> MutexGuard<'_, CallHistory> {
         let mut calls = self.calls.lock();
-        if now.second() > calls.second {
-            calls.begin(now.second());
+        if now.second() > calls.current_second {
+            calls.advance_to(now.second());
         }
         calls
     }
 }
 
-impl Calls {
+impl CallHistory {
+    /// Completes the current second, makes `second` the current second, and evicts the data that has expired.
     #[cold]
-    fn begin(&mut self, second: u64) {
-        let (number, nodes) =
-            (std::mem::replace(&mut self.second, second), std::mem::take(&mut self.present));
-        if !nodes.is_empty() {
-            let mut all = Totals::default();
-            nodes.values().for_each(|totals| all.add(totals));
-            self.past.push_back(Arc::new(Second { number, all }));
-            self.recent.push_back((number, nodes));
+    fn advance_to(&mut self, second: u64) {
+        let completed_second = std::mem::replace(&mut self.current_second, second);
+        let by_node = std::mem::take(&mut self.current_totals);
+        if !by_node.is_empty() {
+            let mut totals = Totals::default();
+            for node_totals in by_node.values() {
+                totals.merge(node_totals);
+            }
+            self.past_totals.push_back(Arc::new(SecondTotals { second: completed_second, totals }));
+            self.recent_totals.push_back((completed_second, by_node));
         }
-        let first = second.saturating_sub(KEPT);
-        self.past.drain(..self.past.partition_point(|second| second.number < first));
-        self.recent.retain(|(number, _)| number + RECENT >= second);
-        self.errors.end_second(Moment::of_second(first), MAX_ERRORS);
-        self.failed.end_second(Moment::of_second(first), MAX_ERRORS);
-        self.others.end_second(Moment::of_second(first), MAX_OTHERS);
+
+        let oldest_second = second.saturating_sub(RETENTION_SECONDS);
+        let expired = self.past_totals.partition_point(|past| past.second < oldest_second);
+        self.past_totals.drain(..expired);
+        self.recent_totals.retain(|(past_second, _)| past_second + RATE_WINDOW_SECONDS >= second);
+
+        let oldest = Moment::from_second(oldest_second);
+        self.errors.complete_second(oldest, MAX_ERROR_ROWS);
+        self.failed.complete_second(oldest, MAX_ERROR_ROWS);
+        self.others.complete_second(oldest, MAX_OTHER_ROWS);
     }
 }

@@ -1,47 +1,57 @@
-//! The times in which no node answered. Calls fail in their applications then, where nobody counts them.
+//! The periods in which none of a cluster's nodes on this machine responded.
+//!
+//! During an outage, calls fail inside the applications, where the daemon can't count them. The console
+//! therefore shows the number of errors for those periods as unknown, and not as zero.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use crate::Moment;
+use crate::clock::Moment;
 
-/// The most outages that are kept. Nothing else limits how often a plan stops and starts nodes.
+/// The maximum number of past outages that are kept. The limit is needed because a fault plan can stop and
+/// start nodes arbitrarily often.
 const MAX_OUTAGES: usize = 2000;
 
-/// The outages of a cluster.
+/// The past and current outages of one cluster.
 #[derive(Debug, Default)]
 pub(super) struct Outages {
-    /// Those that have ended, the oldest first.
+    /// The outages that have ended, oldest first.
     past: VecDeque<Range<Moment>>,
-    /// The beginning of the one that lasts.
-    present: Option<Moment>,
+    /// The start of the current outage, if there is one.
+    current_start: Option<Moment>,
 }
 
 impl Outages {
-    pub(super) fn begin(&mut self, now: Moment) {
-        self.present.get_or_insert(now);
+    /// Starts an outage, unless one is already in progress.
+    pub(super) fn start(&mut self, now: Moment) {
+        self.current_start.get_or_insert(now);
     }
 
+    /// Ends the current outage, if there is one.
     pub(super) fn end(&mut self, now: Moment) {
-        let Some(begun) = self.present.take() else { return };
+        let Some(start) = self.current_start.take() else { return };
+
         if self.past.len() == MAX_OUTAGES {
             self.past.pop_front();
         }
-        self.past.push_back(begun..now);
+        self.past.push_back(start..now);
     }
 
-    /// Returns since when calls are counted without a gap; `None` during an outage.
-    pub(super) fn counted_since(&self) -> Option<Moment> {
-        if self.present.is_some() {
+    /// Returns the moment since which the cluster has been available without interruption, or `None` during
+    /// an outage.
+    pub(super) fn available_since(&self) -> Option<Moment> {
+        if self.current_start.is_some() {
             return None;
         }
         Some(self.past.back().map(|outage| outage.end).unwrap_or_default())
     }
 
-    /// Reports whether there was an outage at any time in a range.
+    /// Returns whether any outage overlaps `range`.
     pub(super) fn overlap(&self, range: &Range<Moment>) -> bool {
-        let next = self.past.partition_point(|outage| outage.end <= range.start);
-        let begun = self.past.get(next).map(|outage| outage.start).or(self.present);
-        begun.is_some_and(|begun| begun < range.end)
+        // Outages are sorted and disjoint, so only the first outage that ends after the range's start
+        // matters.
+        let index = self.past.partition_point(|outage| outage.end <= range.start);
+        let outage_start = self.past.get(index).map(|outage| outage.start).or(self.current_start);
+        outage_start.is_some_and(|start| start < range.end)
     }
 }

@@ -1,82 +1,158 @@
-//! The points of the timeline's plots.
+//! Aggregates the timeline's per-second totals into the data points of the console's plots.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
+use strongroom_model::ReturnCode;
 
-use super::Second;
 use super::outages::Outages;
-use super::totals::{Totals, add};
-use crate::{Epoch, Moment};
+use super::totals::{SecondTotals, Totals};
+use crate::clock::{Epoch, Moment};
 
-/// The most points of a plot.
+/// The maximum number of data points in a plot.
 const MAX_POINTS: u64 = 300;
-/// The most codes that have a plot of their own.
-const MAX_CODES: usize = 5;
+/// The maximum number of return codes that get their own series in the plot of errors. Less frequent codes
+/// are combined into the series `others`.
+const MAX_ERROR_SERIES: usize = 5;
 
-/// The seconds that plots show.
+/// The time span that the plots show, divided into data points. All fields are in seconds.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Range {
-    pub(super) start: u64,
-    /// The present second, which isn't complete.
+pub(super) struct PlotRange {
+    start: u64,
+    /// The current second, which is excluded because it isn't complete.
     end: u64,
-    /// The seconds of a point.
+    /// The length of one data point.
     step: u64,
 }
 
-impl Range {
-    /// Returns the range that ends now. Its points begin at multiples of their length, so that they keep their values.
-    pub(super) fn last(seconds: u64, now: Moment) -> Self {
-        let (step, end) = (seconds.div_ceil(MAX_POINTS).max(1), now.second());
-        Self { start: end.saturating_sub(seconds).div_ceil(step) * step, end, step }
+/// The calls that one data point covers.
+struct Point {
+    /// The seconds that the point covers. The last point of a plot may cover fewer than the others.
+    seconds: Range<u64>,
+    totals: Totals,
+}
+
+impl PlotRange {
+    /// Returns the range that covers up to the given number of seconds before `now`.
+    ///
+    /// Points start at multiples of their length, so that a point keeps its value as the range moves on.
+    pub(super) fn ending_at(now: Moment, seconds: u64) -> Self {
+        let end = now.second();
+        let step = seconds.div_ceil(MAX_POINTS).max(1);
+        Self { start: end.saturating_sub(seconds).next_multiple_of(step), end, step }
+    }
+
+    pub(super) const fn start(self) -> Moment {
+        Moment::from_second(self.start)
+    }
+
+    /// Returns the seconds that each data point covers.
+    fn point_ranges(self) -> impl Iterator<Item = Range<u64>> {
+        (self.start..self.end)
+            .step_by(self.step as usize)
+            .map(move |first| first..self.end.min(first + self.step))
     }
 }
 
-/// Returns for each point whether its errors are incomplete, because no node answered in a part of its time.
-pub(super) fn uncounted(outages: &Outages, Range { start, end, step }: Range) -> Vec<bool> {
-    let time_of = |first: u64| Moment::of_second(first)..Moment::of_second(end.min(first + step));
-    (start..end).step_by(step as usize).map(|first| outages.overlap(&time_of(first))).collect()
+impl Point {
+    /// Converts a number of calls within this point to calls per second.
+    fn rate(&self, count: u64) -> f64 {
+        count as f64 / (self.seconds.end - self.seconds.start) as f64
+    }
 }
 
-/// Describes the plots. Before `measured_since` only errors were counted.
-pub(super) fn describe(
-    seconds: &[Arc<Second>],
-    Range { start, end, step }: Range,
+/// Returns for each data point whether it overlaps an outage, which makes its number of errors incomplete.
+pub(super) fn points_with_outage(outages: &Outages, range: PlotRange) -> Vec<bool> {
+    range
+        .point_ranges()
+        .map(|seconds| {
+            outages.overlap(&(Moment::from_second(seconds.start)..Moment::from_second(seconds.end)))
+        })
+        .collect()
+}
+
+/// Returns the JSON with the series of all plots: the call rate, the error rates and two latency percentiles.
+pub(super) fn to_json(
+    history: &[Arc<SecondTotals>],
+    range: PlotRange,
     measured_since: Option<Moment>,
     epoch: Epoch,
 ) -> Value {
-    let firsts: Vec<u64> = (start..end).step_by(step as usize).collect();
-    let mut points = vec![Totals::default(); firsts.len()];
-    let mut codes = Vec::new();
-    for second in seconds.iter().filter(|second| (start..end).contains(&second.number)) {
-        points[((second.number - start) / step) as usize].add(&second.all);
-        second.all.errors.iter().for_each(|(code, count)| add(&mut codes, *code, *count));
-    }
-    codes.sort_by_key(|(code, count)| (Reverse(*count), code.0));
-
-    let each = || firsts.iter().copied().zip(&points);
-    // The last point may have fewer seconds.
-    let rate = |first: u64, count: u64| count as f64 / step.min(end - first) as f64;
-    let mut errors = Map::new();
-    let (own, others) = codes.split_at(codes.len().min(MAX_CODES));
-    let others = (!others.is_empty()).then(|| ("others".to_owned(), others));
-    for (name, group) in own.chunks(1).map(|one| (one[0].0.to_string(), one)).chain(others) {
-        let count = |point: &Totals| {
-            let of_group = point.errors.iter().filter(|(code, _)| group.iter().any(|(of, _)| of == code));
-            of_group.map(|(_, count)| count).sum()
-        };
-        errors.insert(name, each().map(|(first, point)| rate(first, count(point))).collect());
-    }
-    let is_measured = |first| measured_since.is_some_and(|since| since < Moment::of_second(first + step));
-    let calls = each().map(|(first, point)| is_measured(first).then(|| rate(first, point.calls)));
-    let percentiles = |share| points.iter().map(|point| point.percentile(share)).collect::<Vec<_>>();
+    let points = aggregate(history, range);
     json!({
-        "start": epoch.time(Moment::of_second(start)),
-        "step": step * 1000,
-        "calls": calls.collect::<Vec<_>>(),
-        "errors": errors,
-        "p50": percentiles(0.5),
-        "p99": percentiles(0.99),
+        "start": epoch.time(range.start()),
+        "step": range.step * 1000,
+        "calls": call_rates(&points, range.step, measured_since),
+        "errors": error_series(&points),
+        "p50": percentiles(&points, 0.5),
+        "p99": percentiles(&points, 0.99),
     })
+}
+
+/// Sums the totals of each second into the data point that covers the second.
+fn aggregate(history: &[Arc<SecondTotals>], range: PlotRange) -> Vec<Point> {
+    let mut points: Vec<_> =
+        range.point_ranges().map(|seconds| Point { seconds, totals: Totals::default() }).collect();
+
+    for past in history.iter().filter(|past| (range.start..range.end).contains(&past.second)) {
+        let index = (past.second - range.start) / range.step;
+        points[index as usize].totals.merge(&past.totals);
+    }
+    points
+}
+
+/// Returns the calls per second at each point. Before `measured_since`, the daemon counted only errors, so
+/// the rate of those points is unknown.
+fn call_rates(points: &[Point], step: u64, measured_since: Option<Moment>) -> Vec<Option<f64>> {
+    points
+        .iter()
+        .map(|point| {
+            let point_end = Moment::from_second(point.seconds.start + step);
+            if measured_since? < point_end { Some(point.rate(point.totals.calls)) } else { None }
+        })
+        .collect()
+}
+
+/// Returns a series of error rates for each of the most frequent return codes, and one for all other codes.
+fn error_series(points: &[Point]) -> Map<String, Value> {
+    let codes = codes_by_frequency(points);
+    let (frequent, others) = codes.split_at(codes.len().min(MAX_ERROR_SERIES));
+
+    let mut series = Map::new();
+    for code in frequent {
+        series.insert(code.to_string(), error_rates(points, &[*code]));
+    }
+    if !others.is_empty() {
+        series.insert("others".to_owned(), error_rates(points, others));
+    }
+    series
+}
+
+/// Returns the return codes of all errors in the points, most frequent first.
+fn codes_by_frequency(points: &[Point]) -> Vec<ReturnCode> {
+    let mut total = Totals::default();
+    for point in points {
+        total.merge(&point.totals);
+    }
+
+    total.errors.sort_by_key(|(code, count)| (Reverse(*count), code.0));
+    total.errors.into_iter().map(|(code, _)| code).collect()
+}
+
+/// Returns a JSON array with the errors per second at each point, counting only errors with one of the
+/// `codes`.
+fn error_rates(points: &[Point], codes: &[ReturnCode]) -> Value {
+    points
+        .iter()
+        .map(|point| {
+            let matching = point.totals.errors.iter().filter(|(code, _)| codes.contains(code));
+            point.rate(matching.map(|(_, count)| count).sum())
+        })
+        .collect()
+}
+
+fn percentiles(points: &[Point], fraction: f64) -> Vec<Option<f64>> {
+    points.iter().map(|point| point.totals.percentile(fraction)).collect()
 }

@@ -79,12 +79,12 @@ fn a_flood_of_different_calls_is_counted_and_pushes_no_error_out() {
     let last = lines(&timeline, CallFilter::default(), 600_000);
     assert_eq!(last[..2], [(599_100, 20), (599_099, 1)]);
     let kept = timeline.calls.lock().others.newest_first().count();
-    assert!((MAX_OTHERS - 101..=MAX_OTHERS).contains(&kept), "{kept}");
+    assert!((MAX_OTHER_ROWS - 101..=MAX_OTHER_ROWS).contains(&kept), "{kept}");
     let errors = || CallFilter { result: Some("errors".to_owned()), ..CallFilter::default() };
     assert_eq!(lines(&timeline, errors(), 3_600_000), [(0, 1)]);
     assert_eq!(lines(&timeline, errors(), 3_601_000), []);
     assert_eq!(lines(&timeline, CallFilter::default(), 4_200_000), []);
-    assert!(timeline.calls.lock().past.is_empty());
+    assert!(timeline.calls.lock().past_totals.is_empty());
 }
 
 #[test]

@@ -1,68 +1,97 @@
-//! How many calls there were, how many failed, and how long they took.
+//! Aggregated statistics for a set of calls: their number, their errors and a histogram of their durations.
 
 use std::time::Duration;
 
 use strongroom_model::ReturnCode;
 
-/// Each doubling of the duration has so many buckets, so a percentile is at most 9 % too high.
+/// The number of histogram buckets for each doubling of the duration. With eight buckets, a reported
+/// percentile is at most 9% too high.
 const BUCKETS_PER_DOUBLING: f64 = 8.0;
+/// The number of distinct return codes from which further codes without a name are counted as
+/// `CKR_GENERAL_ERROR`. The limit is needed because a client can report any number as a return code.
+const MAX_DISTINCT_CODES: usize = 16;
 
-/// The totals of some calls.
+/// The statistics of a set of calls, such as the calls to one node in one second.
 #[derive(Clone, Debug, Default)]
 pub struct Totals {
-    /// The number of calls.
+    /// The number of calls, including failed calls.
     pub calls: u64,
-    /// The number of errors with each code.
+    /// The number of failed calls for each return code.
     pub(super) errors: Vec<(ReturnCode, u64)>,
-    /// The number of calls in each bucket that has any.
+    /// A sparse, logarithmic histogram of the durations, as pairs of a bucket's index and its number of
+    /// calls.
     buckets: Vec<(u8, u64)>,
-    longest: Duration,
+    max_duration: Duration,
+}
+
+/// The totals of a whole cluster in one completed second.
+#[derive(Debug)]
+pub(super) struct SecondTotals {
+    pub(super) second: u64,
+    pub(super) totals: Totals,
 }
 
 impl Totals {
-    pub(super) fn count(&mut self, error: Option<ReturnCode>, took: Option<Duration>) {
+    /// Counts one call. `error` is its return code if it failed, and `duration` is `None` if it wasn't timed.
+    pub(super) fn record_call(&mut self, error: Option<ReturnCode>, duration: Option<Duration>) {
         self.calls += 1;
+
         if let Some(code) = error {
-            add(&mut self.errors, code, 1);
+            let is_tracked = code.name().is_some() || self.errors.len() < MAX_DISTINCT_CODES;
+            let code = if is_tracked { code } else { ReturnCode::GENERAL_ERROR };
+            increment(&mut self.errors, code, 1);
         }
-        if let Some(took) = took {
-            let bucket = ((took.as_secs_f64() * 1e6).log2() * BUCKETS_PER_DOUBLING).ceil() as u8;
-            add(&mut self.buckets, bucket, 1);
-            self.longest = self.longest.max(took);
+
+        if let Some(duration) = duration {
+            let micros = duration.as_secs_f64() * 1e6;
+            let bucket = (micros.log2() * BUCKETS_PER_DOUBLING).ceil() as u8;
+            increment(&mut self.buckets, bucket, 1);
+            self.max_duration = self.max_duration.max(duration);
         }
     }
 
-    pub(super) fn add(&mut self, other: &Self) {
+    /// Adds the calls that `other` has counted.
+    pub(super) fn merge(&mut self, other: &Self) {
         self.calls += other.calls;
-        other.errors.iter().for_each(|(code, count)| add(&mut self.errors, *code, *count));
-        other.buckets.iter().for_each(|(bucket, count)| add(&mut self.buckets, *bucket, *count));
-        self.longest = self.longest.max(other.longest);
+        for &(code, count) in &other.errors {
+            increment(&mut self.errors, code, count);
+        }
+
+        for &(bucket, count) in &other.buckets {
+            increment(&mut self.buckets, bucket, count);
+        }
+        self.max_duration = self.max_duration.max(other.max_duration);
     }
 
-    /// Returns the number of errors.
+    /// Returns the total number of failed calls.
     pub fn errors(&self) -> u64 {
         self.errors.iter().map(|(_, count)| count).sum()
     }
 
-    /// Returns the milliseconds within which a share of the calls ended; `None` without calls.
-    pub fn percentile(&self, share: f64) -> Option<f64> {
+    /// Returns the duration in milliseconds within which `fraction` of the timed calls completed. For
+    /// example, 0.99 yields the 99th percentile. Returns `None` if no call was timed.
+    pub fn percentile(&self, fraction: f64) -> Option<f64> {
         let mut buckets = self.buckets.clone();
         buckets.sort_unstable();
-        let wanted = buckets.iter().map(|(_, count)| count).sum::<u64>() as f64 * share;
-        let mut seen = 0;
-        let (bucket, _) = buckets.into_iter().find(|(_, count)| {
-            seen += count;
-            seen as f64 >= wanted
-        })?;
-        let limit = (f64::from(bucket) / BUCKETS_PER_DOUBLING).exp2() / 1e3;
-        Some(limit.min(self.longest.as_secs_f64() * 1e3))
+        let timed_calls: u64 = buckets.iter().map(|(_, count)| count).sum();
+        let rank = timed_calls as f64 * fraction;
+
+        let mut cumulative = 0;
+        for (bucket, count) in buckets {
+            cumulative += count;
+            if cumulative as f64 >= rank {
+                let upper_bound_ms = (f64::from(bucket) / BUCKETS_PER_DOUBLING).exp2() / 1e3;
+                return Some(upper_bound_ms.min(self.max_duration.as_secs_f64() * 1e3));
+            }
+        }
+        None
     }
 }
 
-/// Adds to a count. The lists are short, so searching them is quicker than a map.
-pub(super) fn add<K: PartialEq>(counts: &mut Vec<(K, u64)>, key: K, more: u64) {
-    match counts.iter_mut().find(|(known, _)| *known == key) {
-        Some((_, count)) => *count += more,
-        None => counts.push((key, more)),
+/// Adds `amount` to the count for `key`. The lists are short, so a linear search is faster than a map.
+fn increment<K: PartialEq>(counts: &mut Vec<(K, u64)>, key: K, amount: u64) {
+    match counts.iter_mut().find(|(existing, _)| *existing == key) {
+        Some((_, count)) => *count += amount,
+        None => counts.push((key, amount)),
     }
 }

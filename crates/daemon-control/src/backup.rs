@@ -1,4 +1,4 @@
-//! The messages about backups.
+//! The control messages that create, verify and manage backups.
 
 use std::path::PathBuf;
 
@@ -7,69 +7,70 @@ use strongroom_daemon_home::AwsApi;
 use strongroom_model::Blob;
 pub use strongroom_model::{BackupInfo, BackupOrigin, BackupReason, BackupState};
 
-use super::RestoreRequest;
+use super::restore::RestoreRequest;
 
-/// A request about backups. The response is [`ControlResponse::Backup`](super::ControlResponse::Backup)
-/// unless another is named.
+/// An operation on backups. Unless a variant names another response, the daemon returns the affected backup
+/// as [`ControlResponse::Backup`](crate::ControlResponse::Backup).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum BackupCommand {
-    /// Makes a backup of a cluster.
+    /// Creates a backup of one cluster.
     Create {
         /// The cluster's name.
         cluster: String,
     },
-    /// Makes a backup of the whole installation.
+    /// Creates a backup of the whole installation.
     CreateWhole,
-    /// Restores a backup, or only plans that:
-    /// [`ControlResponse::Restored`](super::ControlResponse::Restored).
+    /// Restores a backup, or only plans the restore in a dry run. Returns
+    /// [`ControlResponse::Restored`](crate::ControlResponse::Restored).
     Restore(RestoreRequest),
-    /// Compares the parts of the installation now:
-    /// [`ControlResponse::Disagreements`](super::ControlResponse::Disagreements).
+    /// Checks that the parts of the installation are consistent with each other. Returns
+    /// [`ControlResponse::Disagreements`](crate::ControlResponse::Disagreements).
     CheckConsistency,
-    /// Lists backups, the oldest first: [`ControlResponse::Backups`](super::ControlResponse::Backups).
+    /// Lists backups, oldest first. Returns [`ControlResponse::Backups`](crate::ControlResponse::Backups).
     List {
-        /// The cluster, or `None` for all.
+        /// The cluster whose backups to list, or `None` for all backups.
         cluster: Option<String>,
     },
-    /// Checks every byte of an image: [`ControlResponse::Verified`](super::ControlResponse::Verified).
+    /// Verifies every byte of a backup archive. Returns
+    /// [`ControlResponse::Verified`](crate::ControlResponse::Verified).
     Verify {
-        /// The image.
+        /// The archive to verify.
         source: BackupSource,
-        /// The only root keys to try; `None` for those of the daemon.
+        /// The only root keys to try, or `None` to use the daemon's own keys.
         keys: Option<KeyCopies>,
     },
-    /// Copies a backup. The copy doesn't expire. With `to`, writes the image to a new file instead.
+    /// Copies a backup to a new backup that never expires, or exports its archive to a file.
     Copy {
-        /// The backup's id.
+        /// The ID of the backup to copy.
         id: String,
-        /// The absolute path of the new file.
+        /// The absolute path of the new file to export to, or `None` to create a new backup.
         to: Option<PathBuf>,
     },
-    /// Deletes a backup after seven days.
+    /// Schedules a backup for deletion in seven days.
     Delete {
-        /// The backup's id.
+        /// The ID of the backup to delete.
         id: String,
     },
-    /// Cancels the deletion of a backup.
+    /// Cancels the scheduled deletion of a backup.
     Undelete {
-        /// The backup's id.
+        /// The ID of the backup to keep.
         id: String,
     },
-    /// Sets whether the retention policy ignores a backup.
+    /// Exempts a backup from the retention policy, or ends that exemption.
     Keep {
-        /// The backup's id.
+        /// The ID of the backup to change.
         id: String,
-        /// Whether the backup never expires.
+        /// True if the backup must never expire, and false if the retention policy applies.
         forever: bool,
     },
 }
 
-/// A part of an installation that can be damaged and restored by itself.
+/// A part of an installation that can become corrupt, and be restored, independently of the other parts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Part {
     /// The cluster with this name.
     Cluster(String),
-    /// The records of an AWS API. A restore includes the API's clusters.
+    /// The records of an AWS API. Restoring the records also restores the clusters that the API uses.
     Api(AwsApi),
     /// The CAs, the configuration and the saved passwords.
     Files,
@@ -85,16 +86,16 @@ impl std::fmt::Display for Part {
     }
 }
 
-/// The result of a rotation of the root keys.
+/// The result of rotating the root keys.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RotatedKeys {
-    /// The first backup under the new keys.
+    /// The ID of the first backup that is encrypted with the new keys.
     pub backup: String,
-    /// The source of the keys, if it isn't the home directory.
+    /// Where the daemon reads its root keys from, or `None` if they are files in the home directory.
     pub external_source: Option<String>,
 }
 
-/// Copies of the root keys of a home directory.
+/// A copy of an installation's two root keys.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KeyCopies {
     /// The content of `root.key`.
@@ -103,45 +104,38 @@ pub struct KeyCopies {
     pub maker: Blob,
 }
 
-/// A cluster that the daemon can't serve.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnservedCluster {
-    /// Its name.
-    pub name: String,
-    /// The error, and what to do.
-    pub problem: String,
-}
-
-/// The location of an image.
+/// The location of a backup archive.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum BackupSource {
-    /// A backup in the home directory, by its id.
+    /// The backup with this ID in the home directory.
     Id(String),
-    /// A file, by its absolute path.
+    /// The file at this absolute path.
     File(PathBuf),
 }
 
-/// The content of an image that is intact.
+/// A summary of the content of a backup archive that has passed verification.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerifiedBackup {
-    /// The id of its backup.
+    /// The ID of the backup.
     pub id: String,
-    /// The serial number of its cluster.
+    /// The serial number of the backed-up cluster.
     pub serial: String,
-    /// When it was made, in seconds since 1970.
+    /// When the backup was created, in seconds since 1970.
     pub created: u64,
-    /// The number of officers and crypto users in it.
+    /// The number of officers and crypto users in the cluster.
     pub users: u64,
-    /// The number of token objects in it.
+    /// The number of token objects in the cluster.
     pub objects: u64,
-    /// Whether it's of a whole installation. Then the members above describe its first cluster.
+    /// Whether the backup covers a whole installation. If so, `serial`, `users` and `objects` describe only
+    /// the first cluster.
     pub is_installation: bool,
-    /// The name, the users and the objects of each cluster. Formats 1 and 2 have no name.
+    /// The name, the number of users and the number of objects of each cluster. Archives in formats 1 and 2
+    /// don't store a name.
     pub clusters: Vec<(String, u64, u64)>,
-    /// The name of each API, and its resources by kind.
+    /// The name of each AWS API, with the number of its resources of each kind.
     pub apis: Vec<(String, Vec<(String, u64)>)>,
-    /// The names of its files and CAs.
+    /// The names of the files and CAs in the archive.
     pub files: Vec<String>,
-    /// The parts that the daemon couldn't read when it made the backup.
+    /// The parts that are missing from the archive, because the daemon couldn't read them during the backup.
     pub missing: Vec<String>,
 }

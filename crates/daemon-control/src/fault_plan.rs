@@ -1,4 +1,4 @@
-//! The messages about fault plans, recordings, the console and metrics.
+//! The control messages for testing applications: fault plans, recordings, failed calls and the console.
 
 use std::net::SocketAddr;
 
@@ -6,109 +6,111 @@ use serde::{Deserialize, Serialize};
 pub use strongroom_faults::FaultStatus;
 use strongroom_model::ObjectClass;
 
-/// A request about the fault plan of a cluster. Unless a variant names another, the response is
-/// [`ControlResponse::FaultPlan`](super::ControlResponse::FaultPlan).
+/// An operation on the fault plan of a cluster. Unless a variant names another response, the daemon returns
+/// [`ControlResponse::FaultPlan`](crate::ControlResponse::FaultPlan).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum FaultPlanCommand {
-    /// Loads a plan in place of the one that the cluster has.
+    /// Loads a plan, which replaces the cluster's active plan.
     Load {
-        /// Where the plan comes from, for messages.
+        /// The name of the plan's file, or `-` for standard input. It's used only in messages.
         source: String,
-        /// The plan, as it was saved.
+        /// The raw content of the plan's file, in any supported text encoding.
         text: Vec<u8>,
     },
-    /// Returns the state of the plan.
+    /// Queries the state of the active plan without changing anything.
     Status,
-    /// Removes the plan, and those that are suspended.
+    /// Ends the active plan and all suspended plans.
     Clear,
-    /// Suspends the cluster's plan, and loads another.
+    /// Suspends the active plan, and loads another plan until [`Self::ClearNested`].
     LoadNested {
-        /// Where the plan comes from, for messages.
+        /// The name of the plan's file, or `-` for standard input. It's used only in messages.
         source: String,
-        /// The plan, as it was saved.
+        /// The raw content of the plan's file, in any supported text encoding.
         text: Vec<u8>,
     },
-    /// Removes the plan, and resumes the one that was suspended last.
+    /// Ends the active plan, and resumes the plan that was suspended last.
     ClearNested,
-    /// Returns the faults of the nodes, as [`ControlResponse::Cluster`](super::ControlResponse::Cluster).
+    /// Queries the faults that are injected into the cluster's nodes. Returns
+    /// [`ControlResponse::Cluster`](crate::ControlResponse::Cluster).
     Nodes,
 }
 
 /// The state of a cluster's fault plan.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FaultPlanStatus {
-    /// Where the plan comes from; `None` if there is none.
+    /// Where the plan came from, or `None` if the cluster has no plan.
     pub source: Option<String>,
-    /// The time since it was loaded, in milliseconds.
+    /// The time since the plan was loaded, in milliseconds.
     pub age_ms: u64,
-    /// Its faults.
+    /// The counts of each fault in the plan.
     pub faults: Vec<FaultStatus>,
-    /// What keeps faults from firing: other faults that hide them, and events that were impossible.
+    /// Warnings about faults that can't fire, because another fault hides them or their event was impossible.
     pub problems: Vec<String>,
 }
 
-/// A token object, for tests that compare a cluster before and after a fault.
+/// The identity of a token object, for tests that compare a cluster's objects before and after a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectSummary {
-    /// Its handle.
+    /// The object's handle.
     pub handle: u64,
-    /// Its class.
+    /// The object's `CKA_CLASS`.
     pub class: ObjectClass,
-    /// Its label, or the beginning of a very long one.
+    /// The object's `CKA_LABEL`, truncated if it's very long.
     pub label: String,
 }
 
-/// Where the console and the metrics are.
+/// The addresses of the daemon's console and metrics server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MonitorStatus {
-    /// The address of the console and its token, if it runs.
+    /// The console's address and its access token, or `None` if the console isn't running.
     pub console: Option<(SocketAddr, String)>,
-    /// The address of the metrics, if they are served.
+    /// The address of the metrics server, or `None` if that server isn't running.
     pub metrics: Option<SocketAddr>,
 }
 
-/// Calls of PKCS#11 functions, as lines of JSON.
+/// A batch of calls from the daemon's recording.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RecordedCalls {
-    /// The lines.
+    /// The calls, each as one line of JSON.
     pub lines: Vec<String>,
-    /// The number to ask for next.
+    /// The sequence number to pass as `from` in the next request.
     pub next: u64,
-    /// How many calls were dropped since the number that was asked for.
+    /// How many of the requested calls the daemon had already evicted from its buffer.
     pub lost: u64,
 }
 
-/// A call that failed, or equal ones of one second.
+/// A failed call, or several identical failed calls within one second.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FailedCall {
-    /// The time since then, in milliseconds.
+    /// The time since the call failed, in milliseconds.
     pub age_ms: u64,
-    /// The number of calls.
+    /// The number of identical calls that this entry stands for.
     pub count: u64,
-    /// The PKCS#11 function, or the command.
+    /// The name of the PKCS#11 function, AWS operation or command.
     pub function: String,
-    /// The name of the mechanism.
+    /// The name of the mechanism that the call used.
     pub mechanism: Option<String>,
-    /// The label of the key, or else `id:` and the key's ID.
+    /// The label of the call's key. A key without a label is named by `id:` and its ID.
     pub key: Option<String>,
-    /// The user who was logged in, or tried to log in.
+    /// The user who was logged in, or who tried to log in.
     pub user: Option<String>,
-    /// The name of the return code.
+    /// The name of the return code or AWS exception.
     pub result: String,
-    /// Why it failed.
+    /// The reason why the call failed, if it's known.
     pub reason: Option<String>,
 }
 
-/// Who made a failed call, and where it failed. These aren't members of [`FailedCall`], because older
-/// commands read that type.
+/// The process that made a failed call, and the place where the call failed.
+///
+/// These fields aren't part of [`FailedCall`], because older commands rely on the encoding of that type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CallOrigin {
-    /// The name of the program.
+    /// The name of the calling program.
     pub program: Option<String>,
-    /// The process ID.
+    /// The ID of the calling process, on that process's own machine.
     pub process: Option<u32>,
-    /// The node at which the call failed; `None` if the call reached no node.
+    /// The node at which the call failed, or `None` if the call reached no node.
     pub node: Option<u16>,
-    /// The line of the fault that hit the call.
+    /// The line in the plan of the fault that hit the call.
     pub fault: Option<usize>,
 }

@@ -1,12 +1,18 @@
-//! The control socket, over which the `strongroom` command manages a running daemon.
+//! The control protocol, through which the `strongroom` command manages a running daemon.
 //!
-//! Only the daemon's user and root can connect. A connection carries one request and its response, in frames.
-//! Other clients can only cause faults, over a [`FaultConnection`].
+//! The command sends a [`ControlRequest`] with [`call`], and the daemon handles it in a [`ControlServer`].
+//! Each connection to the control socket carries one request and its response. Only the daemon's user and
+//! root can connect. Other clients can at most inject faults, over a separate [`FaultConnection`].
+//!
+//! Commands and daemons of different releases exchange these messages in postcard's encoding, which
+//! identifies variants and fields by their position. Existing variants and fields must therefore keep their
+//! order.
 
 #![forbid(unsafe_code)]
 
 mod backup;
 mod client;
+mod codec;
 mod fault_plan;
 mod machines;
 mod message;
@@ -21,7 +27,7 @@ mod unfired;
 
 pub use backup::{
     BackupCommand, BackupInfo, BackupOrigin, BackupReason, BackupSource, BackupState, KeyCopies, Part,
-    RotatedKeys, UnservedCluster, VerifiedBackup,
+    RotatedKeys, VerifiedBackup,
 };
 pub use client::{ControlError, call};
 pub use fault_plan::{
@@ -39,5 +45,7 @@ pub use response::FromResponse;
 pub use restore::{ClusterSelection, PlanSummary, PlannedCluster, RestoreRequest, Restored, Selection};
 pub use seed::{SeedKms, SeededKms};
 pub use server::{ControlServer, Handler};
-pub use status::{ClusterStatus, NodeState, NodeStatus, Slot, Slots, Status, ambiguous_label};
+pub use status::{
+    ClusterStatus, NodeState, NodeStatus, Slot, Slots, Status, UnservedCluster, ambiguous_label,
+};
 pub use unfired::{UnfiredFault, UnfiredFaults};

@@ -1,33 +1,33 @@
-//! The messages about etcd and other machines.
+//! The control messages for installations that several machines share through etcd.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::Blob;
 
-/// The address of etcd, and the certificates for it.
+/// The settings for the daemon's connection to etcd.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StoreSettings {
-    /// The address: `etcd://HOST:PORT`, with commas between several members, and the beginning of the keys
-    /// after a slash.
+    /// The address of etcd, as `etcd://HOST:PORT`. Several members are separated by commas, and a prefix for
+    /// Strongroom's keys can follow after a slash.
     pub etcd: String,
-    /// The certificates of the authorities that can certify members of etcd.
+    /// The file with the CA certificates that the daemon trusts for etcd's server certificates.
     #[serde(default)]
     pub ca_file: Option<PathBuf>,
-    /// The daemon's own certificate for etcd, if it asks for one.
+    /// The file with the daemon's client certificate, if etcd requires one.
     #[serde(default)]
     pub cert_file: Option<PathBuf>,
-    /// The private key of that certificate.
+    /// The file with the private key for the client certificate.
     #[serde(default)]
     pub key_file: Option<PathBuf>,
 }
 
-/// An invitation, as it's printed.
+/// An invitation with which another machine can join the installation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invited {
-    /// The text for `strongroom join`.
+    /// The secret text that the user passes to `strongroom join` on the other machine.
     pub invitation: Blob,
-    /// When it ends, in seconds since 1970.
+    /// When the invitation expires, in seconds since 1970.
     pub expires: u64,
 }

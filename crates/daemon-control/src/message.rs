@@ -1,4 +1,4 @@
-//! The messages of the control socket.
+//! The requests and responses of the control protocol.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -14,8 +14,7 @@ use super::fault_plan::{
     CallOrigin, FailedCall, FaultPlanCommand, FaultPlanStatus, MonitorStatus, ObjectSummary, RecordedCalls,
 };
 use super::machines::{Invited, StoreSettings};
-use super::problem::ClusterTroubles;
-use super::problem::Trouble;
+use super::problem::{ClusterTroubles, Trouble};
 use super::restore::Restored;
 use super::seed::{SeedKms, SeededKms};
 use super::status::{ClusterStatus, Slots, Status};
@@ -23,234 +22,253 @@ use super::unfired::UnfiredFaults;
 
 pub use strongroom_cluster::{Certificates as ClusterCertificates, Officers, RENEWAL_PERIOD, Renewal};
 
-/// The version of these messages. A command and a daemon with different versions return an error.
+/// The version of the control protocol. If the versions of a command and a daemon differ, the request fails.
 pub(crate) const VERSION: u16 = 13;
-/// The greatest length of a request, in bytes. Responses can have the length of a frame, because they list
-/// thousands of backups.
-pub(crate) const MAX_REQUEST: usize = 1024 * 1024;
 
-/// A request of a command. The type of the response is named with each.
+/// A request from the `strongroom` command to the daemon. The documentation of each variant names the
+/// [`ControlResponse`] that the daemon returns on success.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ControlRequest {
-    /// Returns the daemon's status: [`ControlResponse::Status`].
+    /// Queries the status of the daemon and its clusters. Returns [`ControlResponse::Status`].
     Status,
-    /// Creates a cluster and serves it: [`ControlResponse::Created`].
+    /// Creates a cluster and starts its nodes. Returns [`ControlResponse::Created`].
     CreateCluster(CreateCluster),
-    /// Injects a fault into a node, or ends one: [`ControlResponse::Cluster`].
+    /// Injects a fault into a node, or ends a fault. Returns [`ControlResponse::Cluster`].
     Fault {
         /// The cluster's name.
         cluster: String,
-        /// The node.
+        /// The node that the fault applies to.
         node: NodeId,
-        /// The fault.
+        /// The fault to inject or to end.
         fault: Fault,
     },
-    /// Adds a node to a cluster: [`ControlResponse::Added`].
+    /// Adds a node to a cluster. Returns [`ControlResponse::Added`].
     AddNode {
         /// The cluster's name.
         cluster: String,
     },
-    /// Removes a node after its calls have ended: [`ControlResponse::Cluster`].
+    /// Removes a node once its calls in progress have finished. Returns [`ControlResponse::Cluster`].
     RemoveNode {
         /// The cluster's name.
         cluster: String,
-        /// The node.
+        /// The node to remove.
         node: NodeId,
     },
-    /// Returns the last record of each audit log: [`ControlResponse::AuditHeads`].
+    /// Queries the last record of each audit log. Returns [`ControlResponse::AuditHeads`].
     AuditHeads,
-    /// Manages backups: see [`BackupCommand`].
+    /// Creates, lists, restores or deletes backups. The response depends on the [`BackupCommand`].
     Backup(BackupCommand),
-    /// Replaces the root keys: [`ControlResponse::RotatedKeys`].
+    /// Replaces the installation's root keys. Returns [`ControlResponse::RotatedKeys`].
     RotateRootKeys {
-        /// The new keys; `None` for random ones.
+        /// The new keys, or `None` to generate random keys.
         keys: Option<KeyCopies>,
-        /// Whether to give up the keys to which another machine has rotated.
+        /// Whether to abandon the keys to which another machine has already rotated.
         force: bool,
     },
-    /// Serves a store in the home directory that doesn't match its commit marker: [`ControlResponse::Status`].
+    /// Makes the daemon serve a store in the home directory although the store doesn't match its commit
+    /// marker. Returns [`ControlResponse::Status`].
     AcceptStore(Part),
-    /// Opens at once what waits for space or a permission: [`ControlResponse::Status`].
+    /// Immediately retries opening the parts that are unavailable because disk space or a permission was
+    /// missing. Returns [`ControlResponse::Status`].
     RetryUnserved,
-    /// Trusts the system's clock after a jump: [`ControlResponse::Status`].
+    /// Confirms that the system clock is correct after it has jumped. Returns [`ControlResponse::Status`].
     ConfirmClock,
-    /// Returns the key that checks audit logs, because a command may have no access to the root keys:
+    /// Queries the key that verifies audit logs, for a command that has no access to the root keys. Returns
     /// [`ControlResponse::AuditKey`].
     AuditKey,
-    /// Returns a cluster's certificates: [`ControlResponse::Certificates`].
+    /// Queries a cluster's certificates. Returns [`ControlResponse::Certificates`].
     Certificates {
         /// The cluster's name.
         cluster: String,
     },
-    /// Installs the certificate that the customer signed for a cluster: [`ControlResponse::Certificates`].
+    /// Installs the certificate that the customer's CA has signed for a cluster. Returns
+    /// [`ControlResponse::Certificates`].
     Initialize {
         /// The cluster's name.
         cluster: String,
-        /// The certificate, as PEM.
+        /// The cluster's signed certificate, as PEM.
         signed_cert: String,
-        /// The customer's own certificate, which signed it, as PEM.
+        /// The certificate of the customer's CA, which has signed `signed_cert`, as PEM.
         trust_anchor: String,
     },
-    /// Renews a cluster's certificate: [`ControlResponse::Certificates`]. With a customer's authority, it
-    /// only prepares the request.
+    /// Renews a cluster's certificate. If the customer's CA signs the certificate, the daemon only prepares
+    /// the signing request. Returns [`ControlResponse::Certificates`].
     RenewCertificate {
         /// The cluster's name.
         cluster: String,
-        /// What else changes.
+        /// The changes to make along with the renewal.
         renewal: Renewal,
     },
-    /// Sets a user's password, and unlocks the user: [`ControlResponse::Cluster`].
+    /// Sets a user's password and unlocks the user. Returns [`ControlResponse::Cluster`].
     ResetPassword(ResetPassword),
-    /// Returns whether a cluster was created to allow that: [`ControlResponse::HasPasswordReset`].
+    /// Queries whether a cluster was created to allow password resets. Returns
+    /// [`ControlResponse::HasPasswordReset`].
     HasPasswordReset {
         /// The cluster's name.
         cluster: String,
     },
-    /// Replaces a cluster's masking key: [`ControlResponse::Cluster`].
+    /// Replaces a cluster's masking key. Returns [`ControlResponse::Cluster`].
     RotateMaskingKey {
         /// The cluster's name.
         cluster: String,
     },
-    /// Deletes a cluster after a last backup: [`ControlResponse::Backup`].
+    /// Creates a final backup of a cluster, and then deletes the cluster. Returns
+    /// [`ControlResponse::Backup`].
     DeleteCluster {
         /// The cluster's name.
         cluster: String,
     },
-    /// Starts listening for TLS on a cluster's nodes: [`ControlResponse::Cluster`].
+    /// Makes a cluster's nodes listen for TLS clients. Returns [`ControlResponse::Cluster`].
     Listen {
         /// The cluster's name.
         cluster: String,
     },
-    /// Manages a cluster's fault plan: [`ControlResponse::FaultPlan`].
+    /// Loads, clears or queries a cluster's fault plan. The response depends on the [`FaultPlanCommand`].
     FaultPlan {
         /// The cluster's name.
         cluster: String,
-        /// What to do.
+        /// The operation on the plan.
         command: FaultPlanCommand,
     },
-    /// Limits each node of a cluster to the capacity of one HSM of a type, until the daemon stops:
+    /// Limits each node of a cluster to the throughput of one real HSM, until the daemon stops. Returns
     /// [`ControlResponse::Cluster`].
     LimitCapacity {
         /// The cluster's name.
         cluster: String,
-        /// The type; `None` ends the limit.
+        /// The type of HSM to imitate, or `None` to remove the limit.
         hsm_type: Option<HsmType>,
     },
-    /// Records calls, and returns them: [`ControlResponse::Calls`].
+    /// Starts or continues recording calls, and fetches the recorded calls. Returns
+    /// [`ControlResponse::Calls`].
     Calls {
         /// The cluster's name.
         cluster: String,
-        /// The number of the first call, from an earlier response; `None` begins with the next call.
+        /// The sequence number of the first call to fetch, from [`RecordedCalls::next`] of the previous
+        /// response. `None` starts with the next call that is recorded.
         from: Option<u64>,
     },
-    /// Starts the console and the server for metrics, unless they run: [`ControlResponse::Monitor`].
+    /// Starts the console and the metrics server, unless they are already running. Returns
+    /// [`ControlResponse::Monitor`].
     Monitor {
-        /// The address of the console, if it's wanted.
+        /// The address for the console, or `None` not to start the console.
         console: Option<SocketAddr>,
-        /// The address of the metrics, if they are wanted.
+        /// The address for the metrics server, or `None` not to start that server.
         metrics: Option<SocketAddr>,
     },
-    /// Puts new clusters into etcd from now on: [`ControlResponse::Status`].
+    /// Makes the daemon store all clusters that are created later in etcd. Returns
+    /// [`ControlResponse::Status`].
     UseEtcd(StoreSettings),
-    /// Moves a cluster to etcd, or back into the home directory: [`ControlResponse::Cluster`].
+    /// Moves a cluster's store to etcd, or back to the home directory. Returns [`ControlResponse::Cluster`].
     MoveStore {
         /// The cluster's name.
         cluster: String,
-        /// Whether to move it to etcd.
+        /// True to move the store to etcd, and false to move it to the home directory.
         to_etcd: bool,
     },
-    /// Creates an invitation for another machine: [`ControlResponse::Invited`].
+    /// Creates an invitation with which another machine can join. Returns [`ControlResponse::Invited`].
     Invite,
-    /// Stops the daemon after the calls that it has: [`ControlResponse::Ending`], which comes before that.
+    /// Stops the daemon once its calls in progress have finished. Returns [`ControlResponse::Ending`] without
+    /// waiting for the daemon to exit.
     Shutdown,
-    /// Returns the token objects of all users, if the daemon allows fault plans:
+    /// Lists the token objects of all users. The daemon must allow fault plans. Returns
     /// [`ControlResponse::Objects`].
     Objects {
         /// The cluster's name.
         cluster: String,
     },
-    /// Returns some token keys of all users, for completion: [`ControlResponse::Objects`]. They are sorted by
-    /// label, or else by handle. The last of them is the last of all that fit, so they have the same
-    /// beginning in common as all that fit.
+    /// Lists the token keys of all users that match a prefix, for shell completion. Returns
+    /// [`ControlResponse::Objects`], sorted by label if `by_label` is set, and otherwise by handle.
+    ///
+    /// A long list is truncated, but always ends with the last matching key. The truncated list therefore has
+    /// the same common prefix as the full list.
     Keys {
         /// The cluster's name.
         cluster: String,
-        /// Whether `begins` is about labels. Otherwise it's about key references.
+        /// True if `begins` is the prefix of a label, and false if it's the prefix of a key reference.
         by_label: bool,
-        /// What the keys begin with.
+        /// The prefix to match.
         begins: String,
     },
-    /// Returns what is wrong with each cluster: [`ControlResponse::Troubles`].
+    /// Queries the current problems of the daemon and of each cluster. Returns [`ControlResponse::Troubles`].
     Troubles,
-    /// Stops the console, and forgets its address and its token: [`ControlResponse::Monitor`].
+    /// Stops the console, and discards its saved address and token. Returns [`ControlResponse::Monitor`].
     StopConsole,
-    /// Returns whether the daemon hashes passwords at the lowest cost:
-    /// [`ControlResponse::FastPasswordHashes`]. It isn't part of [`Status`], whose encoding older commands
-    /// and daemons rely on.
+    /// Queries whether the daemon hashes passwords at the lowest cost. Returns
+    /// [`ControlResponse::FastPasswordHashes`].
+    ///
+    /// The flag isn't part of [`Status`], because older commands and daemons rely on the encoding of that
+    /// type.
     FastPasswordHashes,
-    /// Deletes a cluster that can't be served, and keeps its files: [`ControlResponse::SetAside`].
+    /// Deletes a cluster that the daemon can't serve, and quarantines its files. Returns
+    /// [`ControlResponse::SetAside`].
     DeleteUnserved {
         /// The cluster's name.
         cluster: String,
     },
-    /// Creates a cluster whose token has another label than its name: [`ControlResponse::Created`].
+    /// Creates a cluster whose token label differs from the cluster's name. Returns
+    /// [`ControlResponse::Created`].
     CreateLabeledCluster {
-        /// The cluster.
+        /// The parameters of the new cluster.
         cluster: CreateCluster,
-        /// The label.
+        /// The token's label.
         label: String,
     },
-    /// Returns the last calls that failed, the oldest first: [`ControlResponse::FailedCalls`].
+    /// Lists the latest failed calls, oldest first. Returns [`ControlResponse::FailedCalls`].
     FailedCalls {
         /// The cluster's name.
         cluster: String,
-        /// The most calls.
+        /// The maximum number of calls to return.
         limit: u16,
     },
-    /// Has no effect, but older commands send it: [`ControlResponse::Status`].
+    /// Has no effect, and exists only because older commands send it. Returns [`ControlResponse::Status`].
     ReportRefusals,
-    /// Lets all clients of a cluster cause its faults, until the daemon stops: [`ControlResponse::FaultPort`].
+    /// Allows all clients of a cluster to inject faults into that cluster, until the daemon stops. Returns
+    /// [`ControlResponse::FaultPort`].
     AllowRemoteFaults {
         /// The cluster's name.
         cluster: String,
-        /// The port for clients that use TLS; 0 selects a free one.
+        /// The port for clients that use TLS. 0 selects a free port.
         port: u16,
     },
-    /// Returns whether the AWS APIs also speak TLS: [`ControlResponse::ServesHttps`].
+    /// Queries whether the AWS APIs also accept HTTPS. Returns [`ControlResponse::ServesHttps`].
     ServesHttps,
-    /// Appends all AWS calls to a recording, if the daemon allows fault plans: [`ControlResponse::Status`].
+    /// Makes the daemon append all AWS calls to a recording. The daemon must allow fault plans. Returns
+    /// [`ControlResponse::Status`].
     RecordAwsCalls {
         /// The absolute path of the recording.
         file: PathBuf,
     },
-    /// Returns what the AWS APIs have, if the daemon allows fault plans: [`ControlResponse::AwsResources`].
+    /// Lists the resources of the AWS APIs. The daemon must allow fault plans. Returns
+    /// [`ControlResponse::AwsResources`].
     AwsResources,
-    /// Does the same as [`Self::AllowRemoteFaults`], and also allows faults that affect other clusters and
-    /// the AWS APIs.
+    /// Works like [`Self::AllowRemoteFaults`], but also allows faults that affect other clusters and the AWS
+    /// APIs.
     AllowDaemonWideFaults {
         /// The cluster's name.
         cluster: String,
-        /// The port for clients that use TLS; 0 selects a free one.
+        /// The port for clients that use TLS. 0 selects a free port.
         port: u16,
     },
-    /// Returns whether any client has used the daemon since its start, or since the last such request:
-    /// [`ControlResponse::IsUsed`].
+    /// Queries whether any client has used the daemon since the previous `IsUsed` request, or since the
+    /// daemon started. Returns [`ControlResponse::IsUsed`].
     IsUsed,
-    /// Returns the unfired faults of ended and suspended plans: [`ControlResponse::UnfiredFaults`].
+    /// Lists the faults that never fired in plans that have ended or are suspended. Returns
+    /// [`ControlResponse::UnfiredFaults`].
     UnfiredFaults,
-    /// Creates the KMS keys of a seed file, if the daemon allows fault plans: [`ControlResponse::SeededKms`].
+    /// Creates the KMS keys that a seed file declares. The daemon must allow fault plans. Returns
+    /// [`ControlResponse::SeededKms`].
     SeedKms(SeedKms),
-    /// Creates a cluster whose officers have approval keys: [`ControlResponse::Created`].
+    /// Creates a cluster whose officers already have approval keys. Returns [`ControlResponse::Created`].
     CreateClusterWithOfficers {
-        /// The cluster.
+        /// The parameters of the new cluster.
         cluster: CreateCluster,
-        /// The token's label, unless it's the cluster's name.
+        /// The token's label, or `None` to use the cluster's name.
         label: Option<String>,
-        /// The officers and their quorum.
+        /// The officers to create, and their quorum.
         officers: Officers,
     },
-    /// Compares a password with a user's hash: [`ControlResponse::PasswordCheck`]. Unlike a login, a wrong
-    /// password can't lock the user.
+    /// Checks a password against a user's password hash. Unlike a failed login, a wrong password here can't
+    /// lock the user. Returns [`ControlResponse::PasswordCheck`].
     CheckPassword {
         /// The cluster's name.
         cluster: String,
@@ -258,35 +276,42 @@ pub enum ControlRequest {
         role: Role,
         /// The user's name.
         user: UserName,
-        /// The password; `None` asks only whether the user exists.
+        /// The password to check, or `None` to check only whether the user exists.
         password: Option<Blob>,
     },
-    /// Returns a cluster's quorum values: [`ControlResponse::QuorumSettings`].
+    /// Queries a cluster's quorum values. Returns [`ControlResponse::QuorumSettings`].
     QuorumSettings {
         /// The cluster's name.
         cluster: String,
     },
-    /// Says that a command is about to write a file, which may be lost: [`ControlResponse::Done`].
+    /// Notifies the daemon that the command is about to write a file that the inventory lists. If the
+    /// previous file is missing or corrupt, the daemon records that, so that the new file doesn't hide the
+    /// loss. Returns [`ControlResponse::Done`].
     NoteWriting(ListedFile),
-    /// Records the slots that `client.toml` has now, and returns the record: [`ControlResponse::Slots`].
+    /// Makes the daemon record the current slots of `client.toml`. Returns that record as
+    /// [`ControlResponse::Slots`].
     Slots,
-    /// Hides a cluster from applications, or lets it get a slot again: [`ControlResponse::Done`].
+    /// Hides a cluster from applications, or allows the cluster to get a slot again. Returns
+    /// [`ControlResponse::Done`].
     SetHidden {
         /// The cluster's name.
         cluster: String,
-        /// Whether to hide it.
+        /// True to hide the cluster, and false to make it visible again.
         is_hidden: bool,
     },
-    /// Returns which of KMS and Private CA have keys but aren't served: [`ControlResponse::Apis`].
+    /// Queries which of KMS and Private CA have keys but aren't being served. Returns
+    /// [`ControlResponse::Apis`].
     InactiveApis,
-    /// As [`Self::FailedCalls`], with where each call came from: [`ControlResponse::FailedCallsWithOrigins`].
+    /// Works like [`Self::FailedCalls`], but also reports where each call came from. Returns
+    /// [`ControlResponse::FailedCallsWithOrigins`].
     FailedCallsWithOrigins {
         /// The cluster's name.
         cluster: String,
-        /// The most calls.
+        /// The maximum number of calls to return.
         limit: u16,
     },
-    /// Returns the key that an officer has registered for approvals: [`ControlResponse::ApprovalKey`].
+    /// Queries the public key that an officer has registered for approvals. Returns
+    /// [`ControlResponse::ApprovalKey`].
     ApprovalKey {
         /// The cluster's name.
         cluster: String,
@@ -295,35 +320,36 @@ pub enum ControlRequest {
     },
 }
 
-/// A fault to inject into a node, for testing applications. All faults end when the daemon stops.
+/// A fault to inject into a node, or the end of a fault, for testing applications. All faults end when the
+/// daemon stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
-    /// Stops the node at once, as a crash does: connections break, and session objects and multi-part
-    /// operations are lost.
+    /// Stops the node abruptly, as a crash does. Its connections break, and its session objects and
+    /// multi-part operations are lost.
     Stop,
-    /// Starts the node again. Its other faults continue.
+    /// Starts a stopped node again. The node's other faults stay active.
     Start,
-    /// Disconnects the node from its cluster. Clients still reach it.
+    /// Disconnects the node from its cluster. Clients can still reach the node.
     Cut,
-    /// Connects the node to its cluster again.
+    /// Reconnects the node to its cluster.
     Heal,
-    /// Delays each answer; 0 ends this.
+    /// Delays each of the node's replies.
     Delay {
-        /// Milliseconds, at most 60,000.
+        /// The delay in milliseconds, at most 60,000. 0 ends the fault.
         ms: u32,
     },
-    /// Breaks the connections of some calls, before or after the node carries them out; 0 ends this.
+    /// Breaks the connections of randomly chosen calls, either before or after the node executes them.
     Drop {
-        /// The share of calls, in percent.
+        /// The percentage of calls to hit. 0 ends the fault.
         percent: u8,
     },
-    /// Answers some calls with `CKR_FUNCTION_FAILED` and the response code 187, which CloudHSM uses for
-    /// "busy"; 0 ends this.
+    /// Rejects randomly chosen calls with `CKR_FUNCTION_FAILED` and the response code 187, which is how
+    /// CloudHSM reports that it's busy.
     Throttle {
-        /// The share of calls, in percent.
+        /// The percentage of calls to hit. 0 ends the fault.
         percent: u8,
     },
-    /// Accepts connections and requests, and never answers.
+    /// Makes the node accept connections and requests, but never reply.
     Hang,
     /// Ends all faults of the node.
     Clear,
@@ -332,24 +358,25 @@ pub enum Fault {
 /// The parameters of a new cluster.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct CreateCluster {
-    /// Its name, which is also the token's first label: 1 to 32 letters, digits, `_` or `-`.
+    /// The cluster's name, which is also the token's initial label. It has 1 to 32 letters, digits, `_` or
+    /// `-`.
     pub name: String,
     /// The number of nodes, from 1 to [`strongroom_model::limits::MAX_NODES`].
     pub nodes: u16,
-    /// Its profile.
+    /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The HSM type, mode and quirks that it emulates under the profile `cloudhsm`.
+    /// The HSM type, mode and quirks that the cluster emulates with the `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
-    /// The password of the officer `admin`. It's `None` exactly if `uninitialized` is set.
+    /// The password of the officer `admin`, which must be `None` if and only if `uninitialized` is set.
     pub officer_password: Option<Blob>,
-    /// Crypto users and their passwords. The first is the default user.
+    /// The crypto users to create, with their passwords. The first user becomes the default user.
     pub crypto_users: Vec<(UserName, Blob)>,
-    /// Whether to create no users, so that `C_InitToken` creates the officer.
+    /// Whether to create the cluster without users, so that an application's `C_InitToken` creates the
+    /// officer.
     pub uninitialized: bool,
-    /// Whether the daemon's owner may reset passwords; `None` for the profile's default.
+    /// Whether the daemon's owner may reset passwords. `None` selects the profile's default.
     pub password_reset: Option<bool>,
-    /// Whether the customer's authority signs the cluster's certificate. Otherwise the authority in the home
-    /// directory does.
+    /// True if the customer's CA signs the cluster's certificate, and false if the home directory's CA does.
     pub own_ca: bool,
 }
 
@@ -364,7 +391,7 @@ impl fmt::Debug for CreateCluster {
     }
 }
 
-/// A password that the daemon's owner sets.
+/// The parameters of a password reset by the daemon's owner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ResetPassword {
     /// The cluster's name.
@@ -379,137 +406,131 @@ pub struct ResetPassword {
     pub deregister_mfa: bool,
 }
 
-/// The response of the daemon.
+/// The daemon's response to a [`ControlRequest`] that has succeeded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ControlResponse {
-    /// The daemon's status.
+    /// The status of the daemon and its clusters.
     Status(Status),
-    /// The status of the new cluster, whose nodes listen.
+    /// The status of a new cluster, whose nodes are already listening.
     Created(ClusterStatus),
-    /// The status of the cluster after the change.
+    /// The status of a cluster after the requested change.
     Cluster(ClusterStatus),
-    /// A node was added, and it listens.
+    /// A node was added, and is already listening.
     Added {
-        /// Its number.
+        /// The new node's number.
         node: NodeId,
-        /// The cluster's new status.
+        /// The cluster's status, including the new node.
         cluster: ClusterStatus,
     },
     /// The last record of each audit log.
     AuditHeads(Vec<AuditHead>),
-    /// The backup after the change.
+    /// The backup that the request has created or changed.
     Backup(Box<BackupInfo>),
-    /// Backups, the oldest first.
+    /// A list of backups, oldest first.
     Backups(Vec<BackupInfo>),
     /// The plan and the result of a restore.
     Restored(Box<Restored>),
-    /// Where the parts of the installation disagree.
+    /// The inconsistencies between the parts of the installation.
     Disagreements(Vec<Trouble>),
-    /// The root keys were replaced.
+    /// The result of replacing the root keys.
     RotatedKeys(RotatedKeys),
-    /// The key that checks audit logs.
+    /// The key that verifies audit logs.
     AuditKey(Blob),
-    /// The content of an image that is intact.
+    /// A summary of a backup archive that has passed verification.
     Verified(VerifiedBackup),
     /// A cluster's certificates.
     Certificates(ClusterCertificates),
-    /// Whether a cluster was created to allow resets of passwords.
+    /// Whether a cluster was created to allow password resets.
     HasPasswordReset(bool),
-    /// The state of the fault plan after the change.
+    /// The state of a cluster's fault plan after the request.
     FaultPlan(FaultPlanStatus),
-    /// Recorded calls.
+    /// The next batch of calls from the recording.
     Calls(RecordedCalls),
-    /// The addresses of the console and of the metrics.
+    /// The addresses of the console and the metrics server.
     Monitor(MonitorStatus),
     /// An invitation for another machine.
     Invited(Invited),
-    /// The daemon is stopping.
+    /// The daemon has started to shut down.
     Ending {
-        /// The process to wait for.
+        /// The daemon's process ID, so that the command can wait for the process to exit.
         pid: u32,
     },
-    /// The token objects of a cluster, by handle.
+    /// A list of a cluster's token objects, sorted by handle unless the request specifies another order.
     Objects(Vec<ObjectSummary>),
-    /// The troubles of all clusters, those with the worst first.
+    /// The problems of each cluster, starting with the cluster whose problem is the most severe.
     Troubles(Vec<ClusterTroubles>),
     /// Whether the daemon hashes passwords at the lowest cost.
     FastPasswordHashes(bool),
-    /// The folder that files were moved to.
+    /// The quarantine directory to which the files of a deleted cluster were moved.
     SetAside(PathBuf),
-    /// Calls that failed.
+    /// The latest failed calls, oldest first.
     FailedCalls(Vec<FailedCall>),
-    /// The port for remote faults; `None` if the nodes have no addresses.
+    /// The TLS port for remote faults, or `None` if the cluster's nodes have no TCP addresses.
     FaultPort(Option<u16>),
-    /// Whether the AWS APIs also speak TLS.
+    /// Whether the AWS APIs also accept HTTPS.
     ServesHttps(bool),
-    /// The kind and the name of each resource.
+    /// The kind and the name of each resource in the AWS APIs.
     AwsResources(Vec<(String, String)>),
-    /// Whether an application has connected to a node, or called an AWS API.
+    /// Whether an application has connected to a node or called an AWS API.
     IsUsed(bool),
-    /// Faults that never fired.
+    /// The faults that never fired in ended and suspended plans.
     UnfiredFaults(UnfiredFaults),
-    /// Where the keys of a seed file are.
+    /// The account and region in which the keys of a seed file were created.
     SeededKms(SeededKms),
-    /// The result of comparing a password.
+    /// The result of checking a password.
     PasswordCheck(PasswordCheck),
     /// A cluster's quorum values.
     QuorumSettings(QuorumSettings),
-    /// The request has no result.
+    /// The request has succeeded and has no result.
     Done,
-    /// The record of the slots.
+    /// The daemon's record of the slots in `client.toml`.
     Slots(Slots),
-    /// AWS APIs.
+    /// The AWS APIs that have keys but aren't being served.
     Apis(Vec<AwsApi>),
-    /// Failed calls, each with its origin.
+    /// The latest failed calls, oldest first, each with its origin.
     FailedCallsWithOrigins(Vec<(FailedCall, CallOrigin)>),
-    /// A public key, as SubjectPublicKeyInfo in DER; `None` if the officer has none, or doesn't exist.
+    /// An officer's approval key, as a DER-encoded `SubjectPublicKeyInfo`. The value is `None` if the officer
+    /// doesn't exist or has no key.
     ApprovalKey(Option<Vec<u8>>),
 }
 
-/// The result of comparing a password with a user's hash.
+/// The result of [`ControlRequest::CheckPassword`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PasswordCheck {
-    /// The user has this password.
+    /// The password matches the user's hash.
     Right,
-    /// The user exists, but has another password.
+    /// The user exists, but has a different password.
     Wrong,
     /// The cluster has no such user.
     NoUser,
 }
 
-/// The end of an audit log that a daemon writes.
+/// The last record that the daemon has written to the audit log of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditHead {
-    /// The cluster.
+    /// The name of the node's cluster.
     pub cluster: String,
-    /// The node.
+    /// The node that writes the log.
     pub node: NodeId,
-    /// The name of the stream.
+    /// The name of the node's log stream.
     pub hsm: String,
-    /// The sequence number and the hexadecimal hash of the last record; `None` if there is none.
+    /// The sequence number and the hexadecimal hash of the last record, or `None` if the log is empty.
     pub last: Option<(u64, String)>,
 }
 
-/// Why the daemon didn't carry out a request.
+/// The daemon's response to a [`ControlRequest`] that has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestError {
-    /// A cluster with this name exists. It wasn't changed.
+    /// A cluster with the requested name already exists, and was left unchanged.
     Exists,
-    /// The message for the user: what failed, why, and what to do.
+    /// Any other failure, with a message that tells the user what failed, why, and what to do.
     Failed(String),
 }
 
 impl RequestError {
-    pub(crate) fn other_version() -> Self {
+    pub(crate) fn version_mismatch() -> Self {
         Self::Failed(
             "the command has another version than the daemon: use the version that the daemon has".to_owned(),
         )
     }
-}
-
-/// A message after the version of the protocol, which is first in all versions.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Versioned<T> {
-    pub(crate) version: u16,
-    pub(crate) body: T,
 }

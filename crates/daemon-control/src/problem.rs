@@ -1,119 +1,126 @@
-//! The messages about what is wrong with the daemon and its clusters.
+//! The control messages that report problems of the daemon and its clusters, for `strongroom status` and the
+//! console. `docs/reference/troubles.md` lists the problems for users.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::{NodeId, ReturnCode};
 use strongroom_text::CommandTarget;
 
-/// What is wrong with a cluster, or with the daemon itself.
+/// The current problems of one cluster, or of the daemon itself.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterTroubles {
-    /// The cluster's name, or [`Self::DAEMON`].
+    /// The cluster's name, or [`Self::DAEMON`] for the daemon's own problems.
     pub name: String,
-    /// Its troubles, the worst first.
+    /// The problems, most severe first.
     pub troubles: Vec<Trouble>,
 }
 
-/// Something that is wrong. The texts are sentences without a full stop, and may contain labels and other
-/// texts of users.
+/// A problem that needs the operator's attention.
+///
+/// The messages have no final period. They may contain labels and other strings that users have chosen.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Trouble {
-    /// How bad it is.
+    /// Whether the problem keeps something from working.
     pub severity: Severity,
-    /// What is wrong.
+    /// The message that describes the problem.
     pub text: String,
-    /// Why, if the daemon knows that.
+    /// The message that explains the cause of the problem, if the daemon knows the cause.
     pub cause: Option<String>,
-    /// When it began, in milliseconds since 1970, if the daemon knows that.
+    /// When the problem started, in milliseconds since 1970, if the daemon knows the time.
     pub since_ms: Option<u64>,
-    /// Where to find out more.
+    /// The subject of the problem, which tells the user where to look for details.
     pub about: About,
 }
 
-/// How bad a trouble is.
+/// The severity of a problem. A more severe problem compares as greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Everything works, but somebody should look at it.
+    /// Everything still works, but the operator should look into the problem.
     Warning,
-    /// Something doesn't work.
+    /// The problem keeps something from working.
     Bad,
 }
 
-/// What a trouble is about.
+/// The part of an installation that a problem concerns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum About {
-    /// The whole cluster.
+    /// The cluster as a whole.
     Cluster,
-    /// A node.
+    /// One node of the cluster.
     Node(NodeId),
-    /// The calls that failed with a code.
+    /// The PKCS#11 calls that failed with this return code.
     Result(ReturnCode),
-    /// A user.
+    /// One user of the cluster.
     User {
-        /// The name.
+        /// The user's name.
         name: String,
-        /// The role.
+        /// The name of the user's role.
         role: String,
     },
-    /// The fault plan.
+    /// The cluster's fault plan.
     Plan,
-    /// The daemon or its installation, and no single cluster.
+    /// The daemon or its installation, as opposed to a single cluster.
     Daemon,
-    /// Several nodes of the cluster, or all.
+    /// Several or all nodes of the cluster.
     Nodes,
-    /// Calls of an AWS API that failed.
+    /// The failed calls of an AWS API.
     AwsCalls,
 }
 
 impl ClusterTroubles {
-    /// The name under which the daemon's own troubles are listed. No cluster can have it.
+    /// The name under which the daemon's own problems are listed. It isn't a valid name for a cluster.
     pub const DAEMON: &str = "(daemon)";
 
-    /// Returns whether these are the daemon's own troubles.
+    /// Returns whether these problems belong to the daemon itself and not to a cluster.
     pub fn is_of_daemon(&self) -> bool {
         self.name == Self::DAEMON
     }
 
-    /// Adds the options that select a target to the commands that the causes suggest.
+    /// Adds the options that select `target` to all commands that the problems' causes suggest.
     pub fn complete_commands(&mut self, target: &CommandTarget) {
-        for cause in self.troubles.iter_mut().filter_map(|trouble| trouble.cause.as_mut()) {
+        for cause in self.troubles.iter_mut().filter_map(|problem| problem.cause.as_mut()) {
             *cause = target.complete(cause).into_owned();
         }
     }
 
-    /// Returns the severity of the worst trouble; `None` if there is none.
+    /// Returns the highest severity among the problems, or `None` if there are no problems.
     pub fn severity(&self) -> Option<Severity> {
-        self.troubles.iter().map(|trouble| trouble.severity).max()
+        self.troubles.iter().map(|problem| problem.severity).max()
     }
 }
 
 impl Trouble {
-    /// The text of the daemon's trouble while it can't reach etcd, which disconnects all its nodes.
+    /// The `text` of the problem that the daemon reports while it can't reach etcd. That problem disconnects
+    /// all of the daemon's nodes.
     pub const ETCD_UNREACHABLE: &str = "The daemon can't reach etcd";
 
-    /// Returns the text of the daemon's trouble while a name means another cluster on another machine.
+    /// Returns the `text` of the problem that the daemon reports while two machines use the name `cluster`
+    /// for different clusters.
     pub fn name_conflict_text(cluster: &str) -> String {
         format!("The name {cluster} means different clusters on different machines")
     }
 
-    /// Creates a trouble without a cause and a time.
+    /// Creates a problem whose cause and start time are unknown.
     pub const fn new(severity: Severity, text: String, about: About) -> Self {
         Self { severity, text, cause: None, since_ms: None, about }
     }
 
-    /// Creates a trouble of the daemon as a whole. The cause includes the remedy.
+    /// Creates a problem of the daemon as a whole. `cause` should also tell the operator how to fix the
+    /// problem.
     pub fn of_daemon(severity: Severity, text: impl Into<String>, cause: impl ToString) -> Self {
         Self::new(severity, text.into(), About::Daemon).because(cause.to_string())
     }
 
-    /// Returns the trouble with a cause.
+    /// Returns the problem with `cause` as its explanation.
     #[must_use]
     pub fn because(self, cause: impl Into<String>) -> Self {
         Self { cause: Some(cause.into()), ..self }
     }
 
-    /// Returns whether `status --check` fails for it. Containers use that as their health check, so it
-    /// ignores what tests inject and what any client can cause.
+    /// Returns whether this problem makes `strongroom status --check` fail.
+    ///
+    /// Containers use that command as their health check. The check therefore ignores faults that tests
+    /// inject, and problems that any client can cause.
     pub fn fails_check(&self) -> bool {
         self.severity == Severity::Bad && matches!(self.about, About::Daemon | About::Cluster)
     }

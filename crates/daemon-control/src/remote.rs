@@ -1,7 +1,8 @@
-//! Requests for faults from clients that can't use the control socket, such as tests in another container.
+//! The protocol for remote faults, used by clients that can't reach the control socket, such as tests in
+//! another container.
 //!
-//! They have a type of their own, so that such a client can't even express another request, or name another
-//! cluster.
+//! Remote requests have their own type, [`FaultRequest`]. A remote client therefore can't even express any
+//! other control request, or address any cluster other than the one whose port it has connected to.
 
 use std::io::{self, Read, Write};
 use std::time::{Duration, Instant};
@@ -12,33 +13,34 @@ use strongroom_model::{NodeId, limits};
 use strongroom_tls::Session;
 use strongroom_wire::{Frames, Stream, decode};
 
-use super::client::{content, send, version};
-use super::message::{MAX_REQUEST, Versioned};
-use super::{
-    ControlError, ControlRequest, ControlResponse, Fault, FaultPlanCommand, FromResponse, RequestError,
-};
+use super::client::{ControlError, extract_content};
+use super::codec::{MAX_REQUEST, Versioned, peek_version, send};
+use super::fault_plan::FaultPlanCommand;
+use super::message::{ControlRequest, ControlResponse, Fault, RequestError};
+use super::response::FromResponse;
 
-/// The version of these messages. It's separate from that of the control socket, because a test kit in one
-/// container must keep reaching a later daemon in another.
+/// The version of the protocol for remote faults. It's independent of the control protocol's version, because
+/// a test kit in one container must keep working with a newer daemon in another container.
 const VERSION: u16 = 12;
-/// The default port for remote faults, just below those of the nodes.
+/// The default TCP port for remote faults, which is just below the ports of the nodes.
 pub const FAULT_PORT: u16 = 2222;
-/// How long the handshake and a whole request may take.
+/// The timeout for the TLS handshake and the transfer of the request together.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the daemon may take. A node that starts reads its store.
+/// How long a client waits for the daemon's response. Starting a node can be slow, because the node reads its
+/// whole store.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A request about the faults of one cluster.
+/// A remote client's request about the faults of one cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum FaultRequest {
-    /// As [`ControlRequest::Fault`].
+    /// Injects a fault into a node or ends a fault, like [`ControlRequest::Fault`].
     Node(NodeId, Fault),
-    /// As [`ControlRequest::FaultPlan`].
+    /// Loads, clears or queries the fault plan, like [`ControlRequest::FaultPlan`].
     Plan(FaultPlanCommand),
 }
 
 impl FaultRequest {
-    /// Returns the same request for the control socket.
+    /// Converts the request to the equivalent request for the control socket.
     pub fn for_cluster(self, cluster: String) -> ControlRequest {
         match self {
             Self::Node(node, fault) => ControlRequest::Fault { cluster, node, fault },
@@ -47,90 +49,106 @@ impl FaultRequest {
     }
 }
 
-/// Either end of a connection for one [`FaultRequest`].
+/// The client's or the daemon's end of a connection that carries one [`FaultRequest`] and its response.
 #[derive(Debug)]
 pub struct FaultConnection {
     stream: Stream,
     tls: Option<Session>,
-    /// When reading fails. A timeout for each read would let a slow peer stay forever.
+    /// The time after which all reads fail. A separate timeout for each read would let a peer that trickles
+    /// bytes hold the connection open forever.
     deadline: Instant,
 }
 
 impl FaultConnection {
-    /// Takes a connected socket, and runs the TLS handshake if there is a session.
+    /// Wraps a connected socket. If `tls` has a session, performs the TLS handshake first.
     ///
     /// # Errors
     ///
-    /// Those of the socket and of the handshake.
+    /// Fails if the socket's timeout can't be set, or the handshake fails.
     pub fn open(stream: Stream, mut tls: Option<Session>) -> io::Result<Self> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         stream.set_write_timeout(Some(REQUEST_TIMEOUT))?;
+
         if let Some(session) = &mut tls {
             session.handshake(&stream, REQUEST_TIMEOUT).map_err(io::Error::other)?;
         }
         Ok(Self { stream, tls, deadline })
     }
 
-    /// Sends a request for the cluster with this name, or for whichever listens there.
+    /// Sends a request as the client, and returns the content of the daemon's response.
+    ///
+    /// If `cluster` has a name, the daemon rejects the request unless the port belongs to that cluster.
     ///
     /// # Errors
     ///
-    /// The outer error is the connection's, and the inner one the daemon's.
+    /// The outer error is a failure of the connection. The inner error is the daemon's rejection of the
+    /// request.
     pub fn call<T: FromResponse>(
         mut self,
         cluster: Option<&str>,
         request: &FaultRequest,
     ) -> io::Result<Result<T, ControlError>> {
         send(&mut self, &Versioned { version: VERSION, body: (cluster, request) })?;
+
         self.deadline = Instant::now() + RESPONSE_TIMEOUT;
-        Ok(content(self.receive(limits::MAX_FRAME)?.and_then(|answer| answer)))
+        let response =
+            self.receive(limits::MAX_FRAME)?.unwrap_or_else(|| Err(RequestError::version_mismatch()));
+        Ok(extract_content(response))
     }
 
-    /// Reads a request for a cluster, and sends what `handle` returns.
+    /// Serves the connection as the daemon: reads one request for `cluster`, and sends the result of
+    /// `handle`.
     ///
     /// # Errors
     ///
-    /// Those of the connection, and `InvalidData` for a malformed request.
+    /// Fails if the connection fails, and with `InvalidData` if the request is malformed.
     pub fn answer(
         mut self,
         cluster: &str,
         handle: impl FnOnce(FaultRequest) -> Result<ControlResponse, RequestError>,
     ) -> io::Result<()> {
-        let request = self.receive::<(Option<String>, FaultRequest)>(MAX_REQUEST)?;
-        let mut body = request.and_then(|(wanted, request)| match wanted {
-            Some(wanted) if wanted != cluster => Err(RequestError::Failed(format!(
+        let mut body = match self.receive::<(Option<String>, FaultRequest)>(MAX_REQUEST)? {
+            None => Err(RequestError::version_mismatch()),
+            Some((Some(requested), _)) if requested != cluster => Err(RequestError::Failed(format!(
                 "this port is for the faults of another cluster, {cluster}: set STRONGROOM_FAULT_PORT"
             ))),
-            _ => handle(request),
-        });
+            Some((_, request)) => handle(request),
+        };
 
+        // Released clients decode the set of quirks as 32 bits, so later quirks are left out.
         if let Ok(ControlResponse::Cluster(status)) = &mut body {
             status.cloudhsm_options.quirks = status.cloudhsm_options.quirks.in_32_bits();
         }
+
         send(&mut self, &Versioned { version: VERSION, body })
     }
 
-    fn receive<T: DeserializeOwned>(&mut self, limit: usize) -> io::Result<Result<T, RequestError>> {
+    /// Reads one message of at most `max_len` bytes. Returns `None` if the peer uses another protocol
+    /// version.
+    fn receive<T: DeserializeOwned>(&mut self, max_len: usize) -> io::Result<Option<T>> {
         let mut frames = Frames::new();
-        let body = frames.next(self, limit)?.ok_or(io::ErrorKind::UnexpectedEof)?;
-        if version(body) != Some(VERSION) {
-            return Ok(Err(RequestError::other_version()));
+        let message = frames.next(self, max_len)?.ok_or(io::ErrorKind::UnexpectedEof)?;
+
+        if peek_version(message) != Some(VERSION) {
+            return Ok(None);
         }
-        Ok(Ok(decode::<Versioned<T>>(body)?.body))
+        Ok(Some(decode::<Versioned<T>>(message)?.body))
     }
 }
 
 impl Read for FaultConnection {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            let left = self.deadline.checked_duration_since(Instant::now()).ok_or(io::ErrorKind::TimedOut)?;
+            let remaining =
+                self.deadline.checked_duration_since(Instant::now()).ok_or(io::ErrorKind::TimedOut)?;
             let Some(session) = &mut self.tls else {
-                self.stream.wait_readable(Some(left))?;
+                self.stream.wait_readable(Some(remaining))?;
                 return self.stream.read(buffer);
             };
+
             match session.try_read(&self.stream, buffer)? {
-                Some(read) => return Ok(read),
-                None => self.stream.wait_readable(Some(left))?,
+                Some(len) => return Ok(len),
+                None => self.stream.wait_readable(Some(remaining))?,
             }
         }
     }
@@ -139,10 +157,10 @@ impl Read for FaultConnection {
 impl Write for FaultConnection {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.tls {
-            Some(session) => session.write_all(&self.stream, bytes),
-            None => self.stream.write_all(bytes),
+            Some(session) => session.write_all(&self.stream, bytes)?,
+            None => self.stream.write_all(bytes)?,
         }
-        .map(|()| bytes.len())
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

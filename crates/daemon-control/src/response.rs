@@ -1,4 +1,4 @@
-//! The types that [`call`](crate::call) can return.
+//! Extracts the content from a [`ControlResponse`], so that [`call`](crate::call) can return a concrete type.
 
 use std::path::PathBuf;
 
@@ -12,12 +12,13 @@ use super::{
     Restored, RotatedKeys, SeededKms, Slots, Status, Trouble, UnfiredFaults, VerifiedBackup,
 };
 
-/// The content of one kind of [`ControlResponse`].
+/// A type that is the content of some variants of [`ControlResponse`].
 pub trait FromResponse: Sized {
-    /// Returns the content, or `None` if the response is of another kind.
+    /// Returns the content of `response`, or `None` if the response's variant doesn't carry this type.
     fn from_response(response: ControlResponse) -> Option<Self>;
 }
 
+/// Implements [`FromResponse`] for each entry of the form `Type: Pattern => content`.
 macro_rules! from_response {
     ($($type:ty: $pattern:pat => $content:expr,)*) => {$(
         impl FromResponse for $type {
@@ -37,7 +38,7 @@ from_response! {
     BackupInfo: Backup(backup) => *backup,
     Vec<BackupInfo>: Backups(backups) => backups,
     Restored: Restored(restored) => *restored,
-    Vec<Trouble>: Disagreements(troubles) => troubles,
+    Vec<Trouble>: Disagreements(problems) => problems,
     RotatedKeys: RotatedKeys(rotated) => rotated,
     Blob: AuditKey(key) => key,
     VerifiedBackup: Verified(verified) => verified,
@@ -47,7 +48,7 @@ from_response! {
     RecordedCalls: Calls(calls) => calls,
     MonitorStatus: Monitor(status) => status,
     Invited: Invited(invited) => invited,
-    PathBuf: SetAside(folder) => folder,
+    PathBuf: SetAside(directory) => directory,
     Vec<(FailedCall, CallOrigin)>: FailedCallsWithOrigins(calls) => calls,
     Option<u16>: FaultPort(port) => port,
     u32: Ending { pid } => pid,
@@ -59,10 +60,11 @@ from_response! {
     PasswordCheck: PasswordCheck(result) => result,
     QuorumSettings: QuorumSettings(settings) => settings,
     Vec<ObjectSummary>: Objects(objects) => objects,
-    Vec<ClusterTroubles>: Troubles(troubles) => troubles,
-    bool: FastPasswordHashes(answer) | HasPasswordReset(answer) | ServesHttps(answer) | IsUsed(answer) => answer,
+    Vec<ClusterTroubles>: Troubles(problems) => problems,
+    bool: FastPasswordHashes(flag) | HasPasswordReset(flag) | ServesHttps(flag) | IsUsed(flag) => flag,
 }
 
+/// Accepts any response, for callers that only need to know that the request has succeeded.
 impl FromResponse for () {
     fn from_response(_: ControlResponse) -> Option<Self> {
         Some(())

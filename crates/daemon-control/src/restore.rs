@@ -1,4 +1,4 @@
-//! The messages about restores.
+//! The control messages that request a restore from a backup, and describe its plan and its result.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -6,50 +6,51 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use strongroom_model::Blob;
 
-use super::{BackupSource, KeyCopies, Part};
+use super::backup::{BackupSource, KeyCopies, Part};
 
-/// A request for a restore.
+/// The parameters of a restore.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RestoreRequest {
-    /// The image.
+    /// The backup archive to restore from.
     pub source: BackupSource,
-    /// The root keys of the home directory where it was made, if it's another one.
+    /// The root keys of the installation that created the backup, if that is a different installation.
     pub keys: Option<KeyCopies>,
-    /// What to restore.
+    /// The parts of the archive to restore.
     pub selection: Selection,
-    /// Whether it may replace clusters without objects, and unserved parts that have no need of this backup.
+    /// Whether the restore may replace clusters that have no objects, and unavailable parts whose problem
+    /// could be fixed without this backup.
     pub replace: bool,
-    /// Whether to activate the settings that run a program, lower the protection or send data elsewhere.
+    /// Whether to also restore the settings that run a program, weaken protection or send data elsewhere.
     pub all_settings: bool,
-    /// Whether to change nothing, and only return the plan.
+    /// Whether to only return the plan, without changing anything.
     pub is_dry_run: bool,
 }
 
-/// What a user wants from an image.
+/// The parts of a backup archive that the user wants to restore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Selection {
-    /// All parts that are missing or damaged.
+    /// All parts that are missing or corrupt in the installation.
     Everything,
-    /// One part, if it's missing or damaged.
+    /// One part, provided that it's missing or corrupt in the installation.
     Only(Part),
-    /// One cluster, in its place or as a clone.
+    /// One cluster, either in place of the original cluster or as a clone of it.
     Cluster(ClusterSelection),
 }
 
-/// The options for the restore of one cluster. The plan chooses those that the user has left out.
+/// The options for restoring one cluster. The restore's plan chooses a value for each option that is `None`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSelection {
-    /// The name that it gets.
+    /// The name of the restored cluster.
     pub name: String,
-    /// The name that it has in the image.
+    /// The name of the cluster in the archive.
     pub source: Option<String>,
-    /// The number of nodes.
+    /// The number of nodes of the restored cluster.
     pub nodes: u16,
-    /// The token's label.
+    /// The token label of the restored cluster.
     pub label: Option<String>,
 }
 
-/// The cluster that the restore of a [`ClusterSelection`] creates.
+/// The cluster that restoring a [`ClusterSelection`] creates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedCluster {
     /// The token's label.
@@ -60,48 +61,52 @@ pub struct PlannedCluster {
     pub objects: u64,
 }
 
-/// A restore's plan, for people. All texts are phrases without a full stop.
+/// A description of a restore's plan for the user. The descriptive strings are phrases without a final
+/// period.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanSummary {
     /// The ID of the backup.
     pub backup: String,
-    /// When it was made, in seconds since 1970.
+    /// When the backup was created, in seconds since 1970.
     pub created: u64,
-    /// For [`Selection::Cluster`], the cluster's name in the image. Formats 1 and 2 have none.
+    /// For [`Selection::Cluster`], the cluster's name in the archive. Archives in formats 1 and 2 don't store
+    /// a name.
     pub source: Option<String>,
-    /// The clusters and records that come back.
+    /// The clusters and API records that are restored.
     pub restored: Vec<Part>,
-    /// The clusters and records that work, and stay as they are.
+    /// The clusters and API records that are left unchanged, because they work.
     pub kept: Vec<Part>,
-    /// The cluster, if the user has named one.
+    /// The cluster that is created, if the user has selected a single cluster.
     pub cluster: Option<PlannedCluster>,
-    /// The clusters that don't come back although they are missing, each with the reason.
+    /// The clusters that aren't restored although they are missing, each with the reason.
     pub skipped: Vec<String>,
-    /// What is lost.
+    /// The data that is lost with this restore.
     pub lost: Vec<String>,
-    /// What was deleted, replaced or revoked, and is valid again.
+    /// The items that were deleted, replaced or revoked after the backup, and that the restore makes valid
+    /// again.
     pub revived: Vec<String>,
 }
 
-/// The result of a restore. A dry run has the same, but for `set_aside` and warnings about addresses.
+/// The result of a restore. A dry run returns the same result, except that `set_aside` and the warnings about
+/// addresses are missing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Restored {
-    /// The plan that it has followed.
+    /// The plan that the restore has followed.
     pub plan: PlanSummary,
-    /// The files that were written.
+    /// The files that the restore has written.
     pub files: Vec<PathBuf>,
-    /// Where the files are that it replaced.
+    /// The quarantine directory to which the restore has moved the files that it replaced.
     pub set_aside: Option<PathBuf>,
-    /// What differs from the original, as sentences without a full stop.
+    /// The differences from the original installation, as messages without a final period.
     pub warnings: Vec<String>,
-    /// Whether the home directory keeps other root keys than those of the backup.
+    /// Whether the home directory keeps its own root keys, which differ from the backup's root keys.
     pub has_other_keys: bool,
-    /// Whether the daemon must restart to use what was restored.
+    /// Whether the daemon must be restarted before it can use the restored data.
     pub needs_restart: bool,
-    /// The address at which the original served the AWS APIs.
+    /// The address at which the original installation served the AWS APIs.
     pub aws: Option<SocketAddr>,
     /// The new content of `client.toml`. The command writes this file, not the daemon.
     pub client_config: Option<Blob>,
-    /// The new content of `secrets.json`, which the command writes, too.
+    /// The new content of `secrets.json`. The command writes this file, not the daemon.
     pub secrets: Option<Blob>,
 }

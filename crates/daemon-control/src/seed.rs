@@ -1,26 +1,27 @@
-//! The request for the keys of a seed file, and its response.
+//! The control messages that create the KMS keys which a seed file declares.
 
 use serde::{Deserialize, Serialize};
 use strongroom_model::Blob;
 
-/// A seed file for KMS, and the owner of its keys.
+/// A request to create the KMS keys of a seed file in one AWS account and region.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SeedKms {
-    /// The file's content.
+    /// The content of the seed file.
     pub file: Blob,
-    /// The account, by default that of the daemon's configuration.
+    /// The account that owns the keys, or `None` for the account in the daemon's configuration.
     pub account: Option<String>,
-    /// The region, by default that of the daemon's configuration.
+    /// The region of the keys, or `None` for the region in the daemon's configuration.
     pub region: Option<String>,
 }
 
-/// Where the keys of a seed file are.
+/// The result of a [`SeedKms`] request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeededKms {
-    /// Their account.
+    /// The account that owns the seed file's keys.
     pub account: String,
-    /// Their region.
+    /// The region that has the seed file's keys.
     pub region: String,
-    /// The aliases that existed with another target, and have kept it.
+    /// The aliases that already pointed to a different key than the seed file declares, and were left
+    /// unchanged.
     pub moved_aliases: Vec<String>,
 }

@@ -1,10 +1,10 @@
-//! The server of the control socket.
+//! The daemon's end of the control socket: accepts connections, and passes each request to a [`Handler`].
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{self, Sender};
+use std::sync::mpsc::{self, SendError, Sender};
 use std::thread::Builder;
 use std::time::Duration;
 
@@ -14,62 +14,84 @@ use strongroom_daemon_home::{Home, HomeError, check_private, check_socket_path};
 use strongroom_os::socket::{Access, Listener, Listening};
 use strongroom_wire::{Frames, Stream, decode};
 
-use super::client::{send, version};
-use super::message::{ControlRequest, ControlResponse, MAX_REQUEST, RequestError, VERSION, Versioned};
+use super::codec::{MAX_REQUEST, Versioned, peek_version, send};
+use super::message::{ControlRequest, ControlResponse, RequestError, VERSION};
 
-/// How long a client may take to send its request or to read the answer.
+/// How long a client may take to send its request, and to read the response.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long requests may take when the daemon stops.
-const STOP_GRACE: Duration = Duration::from_secs(10);
-/// The most requests that are handled at the same time. Others wait.
-const MAX_COMMANDS: usize = 32;
-/// How long a request waits for the worker, which may have only just sent its last answer.
-const WORKER_WAIT: Duration = Duration::from_millis(2);
+/// How long a stopping daemon waits for the requests that are in progress.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum number of requests that are handled concurrently. Further clients wait to be accepted.
+const MAX_CONCURRENT_REQUESTS: usize = 32;
+/// How long a new request waits for the worker thread to become idle. The worker may have sent its previous
+/// response only a moment ago, and not have finished yet.
+const WORKER_IDLE_TIMEOUT: Duration = Duration::from_millis(2);
+/// How long the server waits before it accepts the next connection after `accept` has failed.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Carries out requests.
+/// The part of the daemon that executes control requests.
 pub trait Handler: Send + Sync {
-    /// Carries out a request, and returns its response.
+    /// Executes a request and returns its response. Several threads may call this method concurrently.
     fn handle(&self, request: ControlRequest) -> Result<ControlResponse, RequestError>;
 }
 
-/// The control socket of a daemon. Dropping this closes it.
+/// The server for a daemon's control socket. Dropping the value closes the socket.
 ///
-/// One worker handles requests that come one after the other. With a new thread for each, glibc would keep
-/// the memory of the largest request once in each of its arenas. Concurrent requests get threads of their
-/// own, because removing a node can take half a minute.
+/// A single worker thread handles requests that arrive one after another. With a new thread for every
+/// request, each of glibc's malloc arenas would end up holding the memory of the largest request. A request
+/// that arrives while another is in progress gets its own thread, because removing a node can take half a
+/// minute.
 pub struct ControlServer {
     listening: Option<Listening>,
     in_flight: Arc<InFlight>,
 }
 
-/// The number of requests that aren't answered yet.
+/// The number of requests that are in progress.
 #[derive(Default)]
 struct InFlight {
     count: Mutex<usize>,
-    fewer: Condvar,
+    /// Notified whenever `count` decreases.
+    decreased: Condvar,
 }
 
-/// A request that is counted until this is dropped.
-struct Command(Arc<InFlight>);
+/// A guard that counts one request as in progress until the guard is dropped.
+struct InFlightGuard(Arc<InFlight>);
+
+/// The state of the thread that accepts connections and assigns each of them to a thread.
+struct Acceptor {
+    socket_path: Arc<Path>,
+    handler: Arc<dyn Handler>,
+    in_flight: Arc<InFlight>,
+    worker: Sender<Job>,
+}
 
 type Job = Box<dyn FnOnce() + Send>;
 
 impl ControlServer {
-    /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead
-    /// daemon's.
+    /// Starts listening at the control socket of `home`.
+    ///
+    /// The caller must hold the lock of the home directory. A socket that already exists was therefore left
+    /// behind by a dead daemon.
     pub fn start(home: &Home, handler: Arc<dyn Handler>) -> Result<Self, HomeError> {
         let path = home.control();
         check_socket_path(&path)?;
-        let in_flight = Arc::default();
-        let at = Arc::from(path.as_path());
-        let commands = Arc::clone(&in_flight);
+
+        Self::listen(&path, handler).map_err(|error| HomeError::io("listen on", &path, error))
+    }
+
+    fn listen(path: &Path, handler: Arc<dyn Handler>) -> io::Result<Self> {
         let (worker, jobs) = mpsc::channel::<Job>();
-        let serve = move |client| take_in(client, &at, &handler, &commands, &worker);
-        let listening = command_thread()
-            .spawn(move || jobs.into_iter().for_each(|job| job()))
-            .and_then(|_| Listener::local(&path, Access::Owner))
-            .and_then(|listener| listener.spawn("control".to_owned(), serve))
-            .map_err(|error| HomeError::io("listen on", &path, error))?;
+        command_thread().spawn(move || {
+            for job in jobs {
+                job();
+            }
+        })?;
+
+        let in_flight = Arc::default();
+        let acceptor =
+            Acceptor { socket_path: path.into(), handler, in_flight: Arc::clone(&in_flight), worker };
+        let listener = Listener::local(path, Access::Owner)?;
+        let listening = listener.spawn("control".to_owned(), move |accepted| acceptor.accept(accepted))?;
         Ok(Self { listening: Some(listening), in_flight })
     }
 }
@@ -77,93 +99,118 @@ impl ControlServer {
 impl Drop for ControlServer {
     fn drop(&mut self) {
         self.listening = None;
-        self.in_flight.wait(0, Some(STOP_GRACE));
+        self.in_flight.wait_until_idle(SHUTDOWN_TIMEOUT);
     }
 }
 
 impl InFlight {
-    /// Waits until there are at most `most` requests, or until `timeout` has passed.
-    fn wait(&self, most: usize, timeout: Option<Duration>) {
+    /// Blocks until no request is in progress, or `timeout` has passed. Returns whether the server is idle.
+    fn wait_until_idle(&self, timeout: Duration) -> bool {
         let mut count = self.count.lock();
-        match timeout {
-            Some(timeout) => drop(self.fewer.wait_while_for(&mut count, |count| *count > most, timeout)),
-            None => self.fewer.wait_while(&mut count, |count| *count > most),
-        }
+        self.decreased.wait_while_for(&mut count, |count| *count > 0, timeout);
+        *count == 0
+    }
+
+    /// Blocks until the server may start another request.
+    fn wait_for_capacity(&self) {
+        self.decreased.wait_while(&mut self.count.lock(), |count| *count >= MAX_CONCURRENT_REQUESTS);
     }
 }
 
-impl Command {
-    fn begin(in_flight: &Arc<InFlight>) -> Self {
+impl InFlightGuard {
+    fn new(in_flight: &Arc<InFlight>) -> Self {
         *in_flight.count.lock() += 1;
         Self(Arc::clone(in_flight))
     }
 }
 
-impl Drop for Command {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
         *self.0.count.lock() -= 1;
-        self.0.fewer.notify_all();
+        self.0.decreased.notify_all();
     }
 }
 
-fn take_in(
-    client: io::Result<Stream>,
-    at: &Arc<Path>,
-    handler: &Arc<dyn Handler>,
-    in_flight: &Arc<InFlight>,
-    worker: &Sender<Job>,
-) {
-    let stream = match client {
-        Ok(stream) => stream,
-        Err(error) => {
-            tracing::warn!("can't accept a connection to the control socket: {error}");
-            return std::thread::sleep(Duration::from_millis(100));
+impl Acceptor {
+    /// Starts serving a new connection, and returns once the server has capacity for the next connection.
+    fn accept(&self, accepted: io::Result<Stream>) {
+        let stream = match accepted {
+            Ok(stream) => stream,
+            Err(error) => {
+                tracing::warn!("can't accept a connection to the control socket: {error}");
+                return std::thread::sleep(ACCEPT_RETRY_DELAY);
+            }
+        };
+
+        let is_worker_idle = self.in_flight.wait_until_idle(WORKER_IDLE_TIMEOUT);
+        let job = self.new_job(stream);
+        if !is_worker_idle {
+            run_on_new_thread(job);
+        } else if let Err(SendError(job)) = self.worker.send(job) {
+            // The worker thread has exited.
+            run_on_new_thread(job);
         }
-    };
-    let at = Arc::clone(at);
-    let handler = Arc::clone(handler);
-    in_flight.wait(0, Some(WORKER_WAIT));
-    let is_worker_idle = *in_flight.count.lock() == 0;
-    let command = Command::begin(in_flight);
-    let job: Job = Box::new(move || {
-        if let Err(error) = answer(stream, &at, &*handler) {
-            tracing::info!("a connection to the control socket failed: {error}");
-        }
-        drop(command);
-    });
-    let unsent = if is_worker_idle { worker.send(job).err().map(|unsent| unsent.0) } else { Some(job) };
-    if let Some(Err(error)) = unsent.map(|job| command_thread().spawn(job)) {
+
+        self.in_flight.wait_for_capacity();
+    }
+
+    /// Returns a job that serves a connection. Its request counts as in progress from this point on.
+    fn new_job(&self, stream: Stream) -> Job {
+        let socket_path = Arc::clone(&self.socket_path);
+        let handler = Arc::clone(&self.handler);
+        let guard = InFlightGuard::new(&self.in_flight);
+
+        Box::new(move || {
+            if let Err(error) = serve(stream, &socket_path, &*handler) {
+                tracing::info!("a connection to the control socket failed: {error}");
+            }
+            drop(guard);
+        })
+    }
+}
+
+fn run_on_new_thread(job: Job) {
+    if let Err(error) = command_thread().spawn(job) {
         tracing::warn!("can't start a thread for a command: {error}");
     }
-    in_flight.wait(MAX_COMMANDS - 1, None);
 }
 
 fn command_thread() -> Builder {
     Builder::new().name("command".to_owned())
 }
 
-fn answer(mut stream: Stream, at: &Path, handler: &dyn Handler) -> io::Result<()> {
+/// Reads one request from a connection, and sends the response.
+fn serve(mut stream: Stream, socket_path: &Path, handler: &dyn Handler) -> io::Result<()> {
     stream.set_read_timeout(Some(TRANSFER_TIMEOUT))?;
     stream.set_write_timeout(Some(TRANSFER_TIMEOUT))?;
+
     let mut frames = Frames::new();
-    let Some(body) = frames.next(&mut stream, MAX_REQUEST)? else { return Ok(()) };
-    // With this mode only the daemon's user and root can connect. The daemon can't check the peer's
-    // credentials instead, because only Unix sockets have them.
-    let result = if let Err(exposed @ HomeError::Exposed { .. }) = check_private(at, 0o077, PRIVATE) {
+    let Some(message) = frames.next(&mut stream, MAX_REQUEST)? else { return Ok(()) };
+
+    // Only the socket's file mode keeps other users out, so the mode is verified for each request. The daemon
+    // can't check the peer's credentials instead, because only Unix sockets provide them.
+    let result = if let Err(exposed @ HomeError::Exposed { .. }) = check_private(socket_path, 0o077, PRIVATE)
+    {
         Err(RequestError::Failed(exposed.to_string()))
-    } else if version(body) == Some(VERSION) {
-        let call: Versioned<ControlRequest> = decode(body)?;
-        let handled = catch_unwind(AssertUnwindSafe(|| handler.handle(call.body)));
-        handled.unwrap_or_else(|_| {
-            Err(RequestError::Failed(
-                "the daemon panicked, which is a bug in Strongroom: see the daemon's log".to_owned(),
-            ))
-        })
+    } else if peek_version(message) == Some(VERSION) {
+        let request: Versioned<ControlRequest> = decode(message)?;
+        handle_catching_panics(handler, request.body)
     } else {
-        Err(RequestError::other_version())
+        Err(RequestError::version_mismatch())
     };
     frames.wipe();
+
     send(&mut stream, &Versioned { version: VERSION, body: result })
+}
+
+fn handle_catching_panics(
+    handler: &dyn Handler,
+    request: ControlRequest,
+) -> Result<ControlResponse, RequestError> {
+    catch_unwind(AssertUnwindSafe(|| handler.handle(request))).unwrap_or_else(|_| {
+        let message = "the daemon panicked, which is a bug in Strongroom: see the daemon's log";
+        Err(RequestError::Failed(message.to_owned()))
+    })
 }
 
 #[cfg(test)]
@@ -176,7 +223,7 @@ mod tests {
     use super::*;
     use crate::{AuditHead, call};
 
-    /// Returns a long answer.
+    /// A handler whose response is longer than the maximum size of a request.
     struct Talkative;
 
     const HEADS: usize = 20_000;

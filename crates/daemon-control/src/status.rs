@@ -1,4 +1,4 @@
-//! The messages about the status of the daemon, its clusters and their nodes.
+//! The control messages that report the status of the daemon, its clusters and their nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,110 +8,117 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use strongroom_model::{CloudHsmOptions, NodeId, Profile};
 
-use super::backup::UnservedCluster;
-
-/// The status of a daemon.
+/// The status of a running daemon.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Status {
-    /// Its process id.
+    /// The daemon's process ID.
     pub pid: u32,
-    /// Its version.
+    /// The version of Strongroom that the daemon runs.
     pub version: String,
-    /// Its home directory.
+    /// The path of the daemon's home directory.
     pub home: PathBuf,
-    /// Its clusters, by name.
+    /// The clusters that the daemon serves, sorted by name.
     pub clusters: Vec<ClusterStatus>,
-    /// The address of the AWS API, if the daemon serves it.
+    /// The address of the AWS APIs, or `None` if the daemon doesn't serve them.
     pub aws: Option<SocketAddr>,
-    /// The address of etcd, if new clusters are there.
+    /// The address of etcd, if the daemon stores new clusters there.
     pub etcd: Option<String>,
-    /// The clusters that it can't serve, by name.
+    /// The clusters that the daemon can't serve, sorted by name.
     pub unserved: Vec<UnservedCluster>,
 }
 
-/// What is recorded about the slots of `client.toml`.
+/// A cluster that the daemon can't serve, for example because its store is corrupt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnservedCluster {
+    /// The cluster's name.
+    pub name: String,
+    /// The error that keeps the cluster from being served, with a hint on what to do.
+    pub problem: String,
+}
+
+/// The daemon's record of which cluster has which slot in `client.toml`. A lost file can be rebuilt from it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Slots {
-    /// The name in each slot of this machine, as the file last had them.
+    /// The name of the cluster in each slot on this machine, as `client.toml` last listed them.
     pub order: Vec<String>,
-    /// The clusters that are hidden, and the slots of those that several machines can serve.
+    /// The clusters that are hidden, and the slots of the clusters that several machines can serve.
     pub clusters: BTreeMap<String, Slot>,
-    /// Whether several clusters had slots in a lost file, and no record says which.
+    /// Whether `client.toml` was lost while it had several clusters, and no record of their slots exists.
     pub is_unknown: bool,
-    /// The first slot that no machine uses, if the clusters are in etcd.
+    /// The first slot that no machine uses yet, if the clusters are stored in etcd.
     pub next: usize,
 }
 
-/// Where applications find a cluster.
+/// The PKCS#11 slot in which applications find a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Slot {
-    /// Nowhere: only commands reach the cluster.
+    /// The cluster has no slot, so only the `strongroom` command can reach it.
     Hidden,
-    /// At this position of `client.toml`.
+    /// The cluster is at this position in `client.toml`.
     At(usize),
 }
 
-/// The status of a cluster.
+/// The status of one cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClusterStatus {
-    /// Its name.
+    /// The cluster's name.
     pub name: String,
     /// The token's label.
     pub label: String,
-    /// The token's serial number, 16 hex digits.
+    /// The token's serial number, as 16 hexadecimal digits.
     pub serial: String,
-    /// Its profile.
+    /// The set of rules that the cluster enforces.
     pub profile: Profile,
-    /// The HSM type, mode and quirks that it emulates under the profile `cloudhsm`.
+    /// The HSM type, mode and quirks that the cluster emulates with the `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
-    /// Whether the token is initialized, which means that there is an officer.
+    /// Whether the token is initialized, which means that it has an officer.
     pub initialized: bool,
-    /// The number of the last committed change.
+    /// The revision of the last committed change.
     pub revision: u64,
     /// The number of token objects.
     pub objects: u64,
-    /// Whether its state is in etcd, so that other machines can serve it.
+    /// Whether the cluster is stored in etcd, so that other machines can also serve it.
     pub is_shared: bool,
-    /// Its nodes, by number.
+    /// The cluster's nodes, sorted by number.
     pub nodes: Vec<NodeStatus>,
 }
 
-/// The status of a node.
+/// The status of one node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// Its number.
+    /// The node's number.
     pub node: NodeId,
-    /// The path of its socket.
+    /// The path of the node's local socket.
     pub socket: PathBuf,
-    /// Its state.
+    /// Whether the node is running, stopped or disconnected.
     pub state: NodeState,
-    /// Its faults. Each text continues a sentence that begins with "it": "is stopped", "delays answers by 50
-    /// ms".
+    /// The node's injected faults. Each string is a predicate with the node as its subject, such as "is
+    /// stopped" or "delays answers by 50 ms".
     pub faults: Vec<String>,
-    /// The revision of the last change that it has applied, or 0 while it's stopped.
+    /// The revision of the last change that the node has applied, or 0 while the node is stopped.
     pub revision: u64,
     /// The number of open connections.
     pub connections: u64,
-    /// The number of requests since its start.
+    /// The number of requests since the node started.
     pub requests: u64,
-    /// The number of users and policies that it has in an older version than the cluster. Under the profile
-    /// `cloudhsm` they don't catch up by themselves.
+    /// The number of users and policies of which the node has an older version than the cluster. With the
+    /// `cloudhsm` profile, such records don't catch up automatically.
     pub stale_records: u64,
-    /// Its TCP address, if it has one.
+    /// The node's TCP address, if it has one.
     pub address: Option<SocketAddrV4>,
-    /// The host name of its machine, if another one serves it. Its connections, requests and faults are known
-    /// only there.
+    /// The host name of the machine that runs the node, or `None` for this machine. Only the node's own
+    /// machine knows its connections, requests and faults.
     pub machine: Option<String>,
 }
 
-/// Whether a node serves clients.
+/// The state of a node, as far as faults can change it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeState {
-    /// It runs and is connected to its cluster.
+    /// The node is running and connected to its cluster.
     Running,
-    /// A fault has stopped it.
+    /// A fault has stopped the node.
     Stopped,
-    /// A fault has disconnected it from its cluster. Commands print this as `cut`.
+    /// A fault has disconnected the node from its cluster. Commands print this state as `cut`.
     Disconnected,
 }
 
@@ -125,13 +132,15 @@ impl fmt::Display for NodeState {
     }
 }
 
-/// Returns the problem and its remedy if there are several clusters whose tokens have this label.
+/// Returns a warning and a hint if several clusters share a token label. `clusters` has the names of all
+/// clusters whose label is `label`.
 pub fn ambiguous_label(label: &str, clusters: &[&str]) -> Option<(String, &'static str)> {
     if clusters.len() < 2 || label.is_empty() {
         return None;
     }
 
-    // A client can choose the label, and no part of it may pose as a command to run.
+    // Messages use backticks to mark commands to run. A client can choose the label, so the label must not be
+    // able to pose as such a command.
     let label = label.replace('`', "'");
     let problem = format!("The tokens of clusters {} have the same label {label:?}", clusters.join(" and "));
     Some((problem, "Applications can't select one by its label, so use the slot or the serial number"))

@@ -1,54 +1,57 @@
-//! The faults that never fired before their plans ended. Their tests may have passed without testing
-//! anything.
+//! Collects the faults that never fired before their plans ended. A test whose fault never fired may have
+//! passed without testing anything.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{FaultPlanStatus, FaultStatus};
+use crate::fault_plan::{FaultPlanStatus, FaultStatus};
 
-/// The most faults that are listed. Remote clients can load any number of plans.
+/// The maximum number of listed faults, and of listed problems. The lists must be bounded, because remote
+/// clients can load any number of plans.
 const MAX_LISTED: usize = 1000;
-/// The most characters that are kept of a source, and of a fault's members.
-const MAX_TEXT: usize = 300;
+/// The maximum length of a plan's source name and of a fault's text, in characters.
+const MAX_TEXT_CHARS: usize = 300;
 
 /// A bounded list of faults that never fired, in the order in which their plans ended.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct UnfiredFaults {
-    /// The first faults.
+    /// The unfired faults, up to the list's capacity.
     pub listed: Vec<UnfiredFault>,
-    /// The number of further ones.
+    /// The number of unfired faults that didn't fit into `listed`.
     pub omitted: u64,
-    /// What kept faults from firing, as far as that is known.
+    /// The known reasons why faults didn't fire, such as another fault that hid them.
     pub problems: Vec<String>,
 }
 
-/// A fault that never fired.
+/// One fault that never fired, with the plan that it belongs to.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct UnfiredFault {
-    /// The cluster that had the plan.
+    /// The name of the cluster into which the plan was loaded.
     pub cluster: String,
-    /// The plan's file, or `-` for standard input.
+    /// The name of the plan's file, or `-` for standard input.
     pub source: String,
-    /// The fault.
+    /// The fault's line, text and counts.
     pub status: FaultStatus,
 }
 
 impl UnfiredFaults {
-    /// Adds the faults of a plan that haven't fired.
+    /// Adds the unfired faults of a plan, and the plan's problems if it has such faults.
     pub fn add(&mut self, cluster: &str, plan: FaultPlanStatus) {
         self.add_problems(&plan);
 
         let source = plan.source.as_deref().unwrap_or_default();
         for status in plan.faults.into_iter().filter(|fault| fault.happened == 0) {
-            if self.listed.len() < MAX_LISTED {
-                let status = FaultStatus { text: cut(&status.text), ..status };
-                self.listed.push(UnfiredFault { cluster: cluster.to_owned(), source: cut(source), status });
-            } else {
+            if self.listed.len() >= MAX_LISTED {
                 self.omitted += 1;
+                continue;
             }
+
+            let status = FaultStatus { text: truncate(&status.text), ..status };
+            self.listed.push(UnfiredFault { cluster: cluster.to_owned(), source: truncate(source), status });
         }
     }
 
-    /// Adds the problems of a plan in which a fault hasn't fired, each only once.
+    /// Adds the problems of a plan, unless all its faults have fired. Problems that are already listed are
+    /// skipped.
     pub fn add_problems(&mut self, plan: &FaultPlanStatus) {
         if plan.faults.iter().all(|fault| fault.happened > 0) {
             return;
@@ -57,7 +60,7 @@ impl UnfiredFaults {
         for problem in &plan.problems {
             let problem = match plan.source.as_deref() {
                 None | Some("-") => problem.clone(),
-                Some(source) => format!("in {}, {problem}", cut(source)),
+                Some(source) => format!("in {}, {problem}", truncate(source)),
             };
             if self.problems.len() < MAX_LISTED && !self.problems.contains(&problem) {
                 self.problems.push(problem);
@@ -66,8 +69,8 @@ impl UnfiredFaults {
     }
 }
 
-fn cut(text: &str) -> String {
-    text.chars().take(MAX_TEXT).collect()
+fn truncate(text: &str) -> String {
+    text.chars().take(MAX_TEXT_CHARS).collect()
 }
 
 #[cfg(test)]
@@ -85,6 +88,6 @@ mod tests {
         }
         assert_eq!(unfired.problems.len(), MAX_LISTED);
         assert_eq!((unfired.listed.len(), unfired.omitted), (MAX_LISTED, 2));
-        assert_eq!(unfired.listed[0].status.text.chars().count(), MAX_TEXT);
+        assert_eq!(unfired.listed[0].status.text.chars().count(), MAX_TEXT_CHARS);
     }
 }

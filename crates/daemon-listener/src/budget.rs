@@ -1,81 +1,94 @@
-//! Limits the memory for messages of all connections together.
+//! Limits the total memory that all connections use for messages.
 //!
-//! A connection's buffers grow up to the length of a frame, and anybody can connect. So a connection takes
-//! what it needs above [`FREE`] from a common budget. If the budget is used up, the connection waits, and is
-//! closed if that takes too long. Connections without a logged-in user can use only half of the budget.
+//! A connection's buffers can grow to the maximum length of a frame, and a client needs no login to connect.
+//! Buffers larger than [`FREE_BUFFERS`] therefore count against a budget that all connections share. When the
+//! budget is exhausted, a connection waits for memory, and is closed if the wait times out. Connections
+//! without a logged-in user can use only half of the budget.
 
 use std::io;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use strongroom_model::limits::{FREE_BUFFERS as FREE, MAX_BUFFERS};
+use strongroom_model::limits::{FREE_BUFFERS, MAX_BUFFERS};
 
-/// How long to wait for memory.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// How often a waiting thread checks whether its connection was closed.
+/// How long a connection waits for memory before it's closed.
+const RESERVE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often a thread that waits for memory checks whether its connection was closed.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The divisor of the budget for connections without a logged-in user.
-const UNAUTHENTICATED: usize = 2;
+/// A connection without a logged-in user can fill the budget only up to its size divided by this number.
+const UNAUTHENTICATED_DIVISOR: usize = 2;
 
-/// The budget of a daemon.
+/// The memory that a daemon allows for the message buffers of all connections, in bytes.
 #[derive(Debug)]
 pub(crate) struct Budget {
     max: usize,
     used: Mutex<usize>,
-    less: Condvar,
+    /// Notified whenever `used` decreases.
+    released: Condvar,
 }
 
-/// The part of the budget that one connection uses.
+/// The part of the budget that one connection holds. Dropping the reservation returns it to the budget.
 #[derive(Debug)]
-pub(crate) struct Share<'a> {
+pub(crate) struct Reservation<'a> {
     budget: &'a Budget,
     held: usize,
 }
 
 impl Default for Budget {
     fn default() -> Self {
-        Self::of(MAX_BUFFERS)
+        Self::new(MAX_BUFFERS)
     }
 }
 
 impl Budget {
-    fn of(max: usize) -> Self {
-        Self { max, used: Mutex::default(), less: Condvar::new() }
+    fn new(max: usize) -> Self {
+        Self { max, used: Mutex::default(), released: Condvar::new() }
     }
 
-    /// Returns the share of a new connection.
-    pub(crate) fn join(&self) -> Share<'_> {
-        Share { budget: self, held: 0 }
+    /// Returns an empty reservation for a new connection.
+    pub(crate) fn reservation(&self) -> Reservation<'_> {
+        Reservation { budget: self, held: 0 }
+    }
+
+    /// Returns whether `used` bytes are enough to make idle connections free their buffers.
+    const fn is_under_pressure(&self, used: usize) -> bool {
+        used > self.max / 2
     }
 }
 
-impl Share<'_> {
-    /// Reserves memory for all buffers of the connection together. Waits until there is enough.
+impl Reservation<'_> {
+    /// Grows the reservation to `size` bytes, the total size of the connection's buffers. Blocks until the
+    /// budget has enough memory.
     ///
     /// # Errors
     ///
-    /// `OutOfMemory` if that takes too long; `ConnectionAborted` if the connection is closed meanwhile.
-    pub(crate) fn ask(
+    /// `OutOfMemory` after [`RESERVE_TIMEOUT`], or `ConnectionAborted` if `is_closed` returns true during the
+    /// wait.
+    pub(crate) fn reserve(
         &mut self,
         size: usize,
         is_authenticated: bool,
         is_closed: impl Fn() -> bool,
     ) -> io::Result<()> {
-        self.ask_within(PATIENCE, size, is_authenticated, is_closed)
+        self.reserve_within(RESERVE_TIMEOUT, size, is_authenticated, is_closed)
     }
 
-    fn ask_within(
+    fn reserve_within(
         &mut self,
-        patience: Duration,
+        timeout: Duration,
         size: usize,
         is_authenticated: bool,
         is_closed: impl Fn() -> bool,
     ) -> io::Result<()> {
-        let Some(more) = counted(size).checked_sub(self.held).filter(|more| *more > 0) else { return Ok(()) };
-        let max = if is_authenticated { self.budget.max } else { self.budget.max / UNAUTHENTICATED };
-        let deadline = Instant::now() + patience;
+        let additional = charged_size(size).saturating_sub(self.held);
+        if additional == 0 {
+            return Ok(());
+        }
+
+        let max = if is_authenticated { self.budget.max } else { self.budget.max / UNAUTHENTICATED_DIVISOR };
+        let deadline = Instant::now() + timeout;
         let mut used = self.budget.used.lock();
-        while *used + more > max {
+        while *used + additional > max {
             if is_closed() {
                 return Err(io::ErrorKind::ConnectionAborted.into());
             }
@@ -85,43 +98,44 @@ impl Share<'_> {
                     format!("messages already use {used} bytes of memory, and the maximum is {max}"),
                 ));
             }
-            self.budget.less.wait_for(&mut used, POLL_INTERVAL);
+            self.budget.released.wait_for(&mut used, POLL_INTERVAL);
         }
-        *used += more;
-        self.held += more;
+
+        *used += additional;
+        self.held += additional;
         Ok(())
     }
 
-    /// Records the present size of the connection's buffers. Returns whether an idle connection should free
-    /// them.
-    pub(crate) fn note(&mut self, size: usize) -> bool {
-        let now = counted(size);
-        if now == self.held {
-            return now > 0 && self.is_tight();
+    /// Sets the reservation to the actual size of the connection's buffers, even if that exceeds the budget.
+    ///
+    /// Returns whether memory is scarce, so that the connection should free its buffers while it's idle.
+    pub(crate) fn record_usage(&mut self, size: usize) -> bool {
+        let charged = charged_size(size);
+        if charged == self.held {
+            return charged > 0 && self.budget.is_under_pressure(*self.budget.used.lock());
         }
+
         let mut used = self.budget.used.lock();
-        *used = *used - self.held + now;
-        if now < self.held {
-            self.budget.less.notify_all();
+        *used = *used - self.held + charged;
+        if charged < self.held {
+            self.budget.released.notify_all();
         }
-        self.held = now;
-        now > 0 && *used > self.budget.max / 2
-    }
+        self.held = charged;
 
-    fn is_tight(&self) -> bool {
-        *self.budget.used.lock() > self.budget.max / 2
+        charged > 0 && self.budget.is_under_pressure(*used)
     }
 }
 
-impl Drop for Share<'_> {
+impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        self.note(0);
+        self.record_usage(0);
     }
 }
 
-/// Returns the part of a size that counts against the budget.
-const fn counted(size: usize) -> usize {
-    if size <= FREE { 0 } else { size }
+/// Returns how many bytes count against the budget for buffers of `size` bytes. Small buffers are free, and
+/// larger buffers count in full.
+const fn charged_size(size: usize) -> usize {
+    if size <= FREE_BUFFERS { 0 } else { size }
 }
 
 #[cfg(test)]
@@ -132,23 +146,25 @@ mod tests {
 
     #[test]
     fn small_buffers_are_free_and_large_ones_wait() {
-        let budget = Budget::of(16 * MIB);
-        let mut small: Vec<_> = (0..10_000).map(|_| budget.join()).collect();
-        small.iter_mut().for_each(|share| share.ask(FREE, false, || false).unwrap());
-        let (mut large, mut other) = (budget.join(), budget.join());
-        large.ask(10 * MIB, true, || false).unwrap();
-        large.ask(16 * MIB, true, || false).unwrap();
+        let budget = Budget::new(16 * MIB);
+        let mut small: Vec<_> = (0..10_000).map(|_| budget.reservation()).collect();
+        for share in &mut small {
+            share.reserve(FREE_BUFFERS, false, || false).unwrap();
+        }
+        let (mut large, mut other) = (budget.reservation(), budget.reservation());
+        large.reserve(10 * MIB, true, || false).unwrap();
+        large.reserve(16 * MIB, true, || false).unwrap();
         let moment = Duration::from_millis(50);
-        let full = other.ask_within(moment, MIB, true, || false).unwrap_err();
+        let full = other.reserve_within(moment, MIB, true, || false).unwrap_err();
         assert_eq!(full.kind(), io::ErrorKind::OutOfMemory);
         assert!(full.to_string().contains(&(16 * MIB).to_string()), "{full}");
-        let closed = other.ask(MIB, true, || true).unwrap_err();
+        let closed = other.reserve(MIB, true, || true).unwrap_err();
         assert_eq!(closed.kind(), io::ErrorKind::ConnectionAborted);
 
         std::thread::scope(|scope| {
-            scope.spawn(|| other.ask(MIB, true, || false).unwrap());
+            scope.spawn(|| other.reserve(MIB, true, || false).unwrap());
             std::thread::sleep(moment);
-            large.note(FREE);
+            large.record_usage(FREE_BUFFERS);
         });
         assert_eq!(*budget.used.lock(), MIB);
         drop(other);
@@ -157,20 +173,21 @@ mod tests {
 
     #[test]
     fn unauthenticated_clients_get_half_of_the_budget() {
-        let budget = Budget::of(16 * MIB);
-        let (mut unauthenticated, mut other, mut user) = (budget.join(), budget.join(), budget.join());
-        unauthenticated.ask(8 * MIB, false, || false).unwrap();
-        other.ask_within(Duration::ZERO, MIB, false, || false).unwrap_err();
-        user.ask(8 * MIB, true, || false).unwrap();
+        let budget = Budget::new(16 * MIB);
+        let (mut unauthenticated, mut other, mut user) =
+            (budget.reservation(), budget.reservation(), budget.reservation());
+        unauthenticated.reserve(8 * MIB, false, || false).unwrap();
+        other.reserve_within(Duration::ZERO, MIB, false, || false).unwrap_err();
+        user.reserve(8 * MIB, true, || false).unwrap();
     }
 
     #[test]
     fn output_buffers_count_and_are_released_under_pressure() {
-        let budget = Budget::of(16 * MIB);
-        let (mut one, mut two) = (budget.join(), budget.join());
-        assert!(!one.note(2 * MIB), "there's room");
-        assert!(two.note(20 * MIB), "what exists is counted, whether it fits or not");
-        assert!(one.note(2 * MIB) && !one.note(FREE));
+        let budget = Budget::new(16 * MIB);
+        let (mut one, mut two) = (budget.reservation(), budget.reservation());
+        assert!(!one.record_usage(2 * MIB), "there's room");
+        assert!(two.record_usage(20 * MIB), "what exists is counted, whether it fits or not");
+        assert!(one.record_usage(2 * MIB) && !one.record_usage(FREE_BUFFERS));
         assert_eq!(*budget.used.lock(), 20 * MIB);
     }
 }

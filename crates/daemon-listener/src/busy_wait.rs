@@ -1,17 +1,20 @@
-//! Busy-waiting for the next request of a client that is alone.
+//! Busy-waits for the next request when the daemon has only one active client.
 //!
-//! On a virtual machine, waking a sleeping core takes longer than a request. So a thread that has just
-//! answered polls its socket for a moment before it sleeps. It does so only if
+//! On a virtual machine, waking a sleeping core takes longer than executing a request. A thread that has just
+//! sent a reply therefore polls its connection briefly before it blocks. The thread polls only if all of the
+//! following conditions hold:
 //!
-//! - no other connection is active: the last [`LONE`] requests of the daemon were this connection's, or the
-//!   last [`LONE_AGAIN`] if it was alone before, and the daemon carries out no other request. With several
-//!   active clients the cores stay awake anyway, and polling would take time from them;
-//! - there is a second core for the client;
-//! - no other thread needed the core lately;
-//! - earlier polls succeeded. After a poll without a request the thread skips the next answer, then two,
-//!   four, up to [`MAX_SKIPPED`]. A successful poll resets this.
+//! - No other connection is active. That is the case if the daemon is executing no other request, and its
+//!   last [`MIN_STREAK`] requests all came from this connection. [`MIN_RESUMED_STREAK`] requests are enough
+//!   if the connection's previous streak was complete. With several active clients, the cores stay awake
+//!   anyway, and polling would take CPU time from those clients.
+//! - The machine has a second core, on which the client can run.
+//! - No other thread has recently needed the core of a polling thread.
+//! - Recent polls were successful. After a poll that times out, the thread skips the next poll. Each further
+//!   timeout doubles the number of skipped polls, up to [`MAX_SKIPPED_POLLS`]. A successful poll resets that
+//!   number.
 //!
-//! Now and then the thread yields its core.
+//! While a thread polls, it periodically yields its core.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -20,41 +23,45 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use strongroom_os::spin::{Spinner, was_preempted};
 
-/// How many requests in a row show that a connection is alone, and how many if it was alone before.
-const LONE: u32 = 32;
-const LONE_AGAIN: u32 = 2;
-/// The longest busy-wait.
-const BUDGET: Duration = Duration::from_micros(60);
-/// The greatest number of answers without a busy-wait after them.
-const MAX_SKIPPED: u32 = 256;
-/// A gap between two polls that shows that another thread used the core. A thread that yields gets its core
-/// back only after the scheduler's time slice, while a sleeping thread is woken at once.
-const INTERRUPTED: Duration = Duration::from_micros(40);
-/// A longer gap shows that the other thread had a full time slice. Shorter ones are mostly the kernel's own
-/// work.
+/// The number of consecutive requests after which a connection counts as the only active one.
+const MIN_STREAK: u32 = 32;
+/// The number of consecutive requests that a connection needs to resume polling, if another connection
+/// interrupted it after a streak of [`MIN_STREAK`] requests.
+const MIN_RESUMED_STREAK: u32 = 2;
+/// The maximum duration of one busy-wait.
+const POLL_TIMEOUT: Duration = Duration::from_micros(60);
+/// The maximum number of polls that a connection skips after a poll has timed out.
+const MAX_SKIPPED_POLLS: u32 = 256;
+/// The gap between two read attempts from which a thread assumes that another thread has used its core. The
+/// thread then stops polling: a thread that yields gets its core back only after the scheduler's time slice,
+/// whereas a blocked thread is woken immediately.
+const PREEMPTION_GAP: Duration = Duration::from_micros(40);
+/// The gap between two read attempts from which the other thread must have had a full time slice. Shorter
+/// gaps are mostly caused by the kernel's own work.
 const TIME_SLICE: Duration = Duration::from_micros(500);
-/// For each such gap, the threads owe a rest from busy-waiting, which is this multiple of its length.
-const REST: u32 = 32;
-/// They rest only while they owe more than this. An idle virtual machine has such gaps, too, but few.
-const TOLERATED: Duration = Duration::from_millis(64);
+/// Each gap of at least [`TIME_SLICE`] extends the daemon's cooldown by this multiple of the gap's length.
+const COOLDOWN_FACTOR: u32 = 32;
+/// Polling is suspended only while the remaining cooldown is longer than this duration. An idle virtual
+/// machine also has a few long gaps, and those shouldn't suspend polling.
+const TOLERATED_COOLDOWN: Duration = Duration::from_millis(64);
 
-/// The state that all connections share to find out whether one is alone.
+/// The daemon-wide state from which a connection learns whether it's the only active one.
 #[derive(Debug)]
 pub(crate) struct Activity {
-    spare_core: bool,
-    next: AtomicU64,
-    /// The end of the rest that the threads owe.
-    rests: Mutex<Option<Instant>>,
+    has_spare_core: bool,
+    next_id: AtomicU64,
+    /// The end of the cooldown, which grows whenever another thread takes the core of a polling thread.
+    cooldown_end: Mutex<Option<Instant>>,
     counters: ActivityCounters,
 }
 
-/// Counters that every request writes, so they have their own cache lines.
+/// The counters that every request updates. The alignment gives them their own cache lines.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct ActivityCounters {
-    /// The connection that had the last request.
-    last: AtomicU64,
-    /// The number of requests that are being carried out.
+    /// The ID of the connection that received the most recent request.
+    last_id: AtomicU64,
+    /// The number of connections that are executing a request.
     in_flight: AtomicUsize,
 }
 
@@ -67,28 +74,30 @@ impl Default for Activity {
 impl Activity {
     fn with_cores(cores: usize) -> Self {
         Self {
-            spare_core: cores > 1,
-            next: AtomicU64::new(1),
-            rests: Mutex::default(),
+            has_spare_core: cores > 1,
+            next_id: AtomicU64::new(1),
+            cooldown_end: Mutex::default(),
             counters: ActivityCounters::default(),
         }
     }
 
-    /// Returns the waiter of a new connection.
-    pub(crate) fn join(&self) -> Waiter<'_> {
-        let me = self.next.fetch_add(1, Ordering::Relaxed);
-        Waiter { activity: self, me, in_a_row: 0, needed: LONE, skip: 0, penalty: 1 }
+    /// Creates the busy-waiting state for a new connection.
+    pub(crate) fn waiter(&self) -> Waiter<'_> {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        Waiter { activity: self, id, streak: 0, required_streak: MIN_STREAK, polls_to_skip: 0, penalty: 1 }
     }
 
-    fn is_quiet(&self, now: Instant) -> bool {
-        self.rests.lock().is_none_or(|until| now + TOLERATED >= until)
+    /// Returns whether the remaining cooldown is short enough for threads to poll.
+    fn allows_polling(&self, now: Instant) -> bool {
+        self.cooldown_end.lock().is_none_or(|end| now + TOLERATED_COOLDOWN >= end)
     }
 
-    /// Records that another thread used the core for the length of `gap`.
-    fn interrupted(&self, now: Instant, gap: Duration) {
+    /// Records that another thread used the core of a polling thread for the duration `gap`.
+    fn record_preemption(&self, now: Instant, gap: Duration) {
         if gap >= TIME_SLICE {
-            let mut rests = self.rests.lock();
-            *rests = Some(rests.map_or(now, |until| until.max(now)) + gap * REST);
+            let mut cooldown_end = self.cooldown_end.lock();
+            let start = cooldown_end.map_or(now, |end| end.max(now));
+            *cooldown_end = Some(start + gap * COOLDOWN_FACTOR);
         }
     }
 }
@@ -97,101 +106,114 @@ impl Activity {
 #[derive(Debug)]
 pub(crate) struct Waiter<'a> {
     activity: &'a Activity,
-    me: u64,
-    /// How many of the last requests were this connection's, up to [`LONE`].
-    in_a_row: u32,
-    /// How many are needed to busy-wait.
-    needed: u32,
-    /// How many answers to skip.
-    skip: u32,
-    /// How many answers to skip after the next poll without a request.
+    id: u64,
+    /// How many consecutive requests of the daemon came from this connection, capped at [`MIN_STREAK`].
+    streak: u32,
+    /// The length that `streak` must reach before the connection polls.
+    required_streak: u32,
+    /// How many more polls the connection skips because an earlier poll timed out.
+    polls_to_skip: u32,
+    /// How many polls the connection will skip after the next poll that times out.
     penalty: u32,
 }
 
-/// A request that is being carried out.
+/// A guard that counts a connection as executing requests until the guard is dropped.
 #[derive(Debug)]
 pub(crate) struct InFlight<'a>(&'a ActivityCounters);
 
 impl<'a> Waiter<'a> {
-    /// Records a request. Dropping the result records that it, and those that came with it, are answered.
-    pub(crate) fn begin(&mut self) -> InFlight<'a> {
+    /// Records that a request has arrived. The caller drops the guard once the node has executed this request
+    /// and the rest of its batch.
+    pub(crate) fn start_request(&mut self) -> InFlight<'a> {
         let counters = &self.activity.counters;
         counters.in_flight.fetch_add(1, Ordering::Relaxed);
-        let again = counters.last.load(Ordering::Relaxed) == self.me;
-        if !again {
-            counters.last.store(self.me, Ordering::Relaxed);
-            self.needed = if self.in_a_row < LONE { LONE } else { LONE_AGAIN };
-            self.in_a_row = 0;
+
+        // A request of another connection has ended this connection's streak.
+        if counters.last_id.load(Ordering::Relaxed) != self.id {
+            counters.last_id.store(self.id, Ordering::Relaxed);
+            self.required_streak = if self.streak < MIN_STREAK { MIN_STREAK } else { MIN_RESUMED_STREAK };
+            self.streak = 0;
         }
-        self.in_a_row = (self.in_a_row + 1).min(LONE);
+
+        self.streak = (self.streak + 1).min(MIN_STREAK);
         InFlight(counters)
     }
 
-    /// Records another request that came with the last one, which means that several threads use the
-    /// connection.
-    pub(crate) fn goes_on(&mut self) {
-        self.in_a_row = 0;
-        self.needed = LONE;
+    /// Records that a request arrived in the same batch as the previous request. A batch means that several
+    /// threads of the client share the connection, so the streak starts over.
+    pub(crate) fn record_batched_request(&mut self) {
+        self.streak = 0;
+        self.required_streak = MIN_STREAK;
     }
 
-    /// Busy-waits for the next request if that may help. Returns `None` if none came.
+    /// Busy-waits for the next request by calling `try_read` repeatedly, if polling is likely to pay off.
+    ///
+    /// Returns the result of the read, or `None` if the caller has to do a blocking read instead.
     pub(crate) fn poll(
         &mut self,
         mut try_read: impl FnMut() -> io::Result<Option<usize>>,
     ) -> Option<io::Result<usize>> {
-        if !self.is_due() {
+        if !self.should_poll() {
             return None;
         }
-        let begun = Instant::now();
-        if !self.activity.is_quiet(begun) {
+
+        let started = Instant::now();
+        if !self.activity.allows_polling(started) {
             return None;
         }
-        let mut spinner = Spinner::new(begun);
+
+        let mut spinner = Spinner::new(started);
         loop {
             match try_read() {
-                Ok(Some(read)) => {
+                Ok(Some(len)) => {
                     self.penalty = 1;
-                    return Some(Ok(read));
+                    return Some(Ok(len));
                 }
                 Ok(None) => {}
                 Err(error) => return Some(Err(error)),
             }
+
             let gap = spinner.pause();
-            if gap >= INTERRUPTED {
+            if gap >= PREEMPTION_GAP {
                 if was_preempted() {
-                    self.activity.interrupted(begun + spinner.elapsed(), gap);
+                    self.activity.record_preemption(started + spinner.elapsed(), gap);
                 }
                 return None;
             }
+
             if !self.is_alone() {
                 return None;
             }
-            if spinner.elapsed() >= BUDGET {
-                self.record_failure();
+            if spinner.elapsed() >= POLL_TIMEOUT {
+                self.record_timeout();
                 return None;
             }
         }
     }
 
-    fn record_failure(&mut self) {
-        self.skip = self.penalty;
-        self.penalty = (self.penalty * 2).min(MAX_SKIPPED);
+    fn record_timeout(&mut self) {
+        self.polls_to_skip = self.penalty;
+        self.penalty = (self.penalty * 2).min(MAX_SKIPPED_POLLS);
     }
 
-    fn is_due(&mut self) -> bool {
-        if self.in_a_row < self.needed || !self.activity.spare_core || !self.is_alone() {
+    /// Decides whether the connection polls for its next request. A poll that is skipped because of an
+    /// earlier timeout is deducted from `polls_to_skip`.
+    fn should_poll(&mut self) -> bool {
+        if self.streak < self.required_streak || !self.activity.has_spare_core || !self.is_alone() {
             return false;
         }
-        if self.skip > 0 {
-            self.skip -= 1;
+
+        if self.polls_to_skip > 0 {
+            self.polls_to_skip -= 1;
             return false;
         }
         true
     }
 
+    /// Returns whether the daemon is executing no request, and its last request came from this connection.
     fn is_alone(&self) -> bool {
         let counters = &self.activity.counters;
-        counters.in_flight.load(Ordering::Relaxed) == 0 && counters.last.load(Ordering::Relaxed) == self.me
+        counters.in_flight.load(Ordering::Relaxed) == 0 && counters.last_id.load(Ordering::Relaxed) == self.id
     }
 }
 
@@ -214,74 +236,82 @@ mod tests {
     #[test]
     fn only_a_lone_connection_with_a_spare_core_waits() {
         let activity = Activity::with_cores(2);
-        let (mut one, mut two) = (activity.join(), activity.join());
-        let requests = |waiter: &mut Waiter<'_>, count| (0..count).for_each(|_| drop(waiter.begin()));
-        requests(&mut one, LONE - 1);
-        assert!(!one.is_due(), "so few don't make it lone");
+        let (mut one, mut two) = (activity.waiter(), activity.waiter());
+        let requests = |waiter: &mut Waiter<'_>, count| {
+            for _ in 0..count {
+                drop(waiter.start_request());
+            }
+        };
+        requests(&mut one, MIN_STREAK - 1);
+        assert!(!one.should_poll(), "so few don't make it lone");
         requests(&mut one, 1);
-        assert!(one.is_due());
+        assert!(one.should_poll());
         requests(&mut two, 1);
-        assert!(!one.is_due() && !two.is_due());
+        assert!(!one.should_poll() && !two.should_poll());
         requests(&mut one, 1);
-        assert!(!one.is_due());
+        assert!(!one.should_poll());
         requests(&mut one, 1);
-        assert!(one.is_due(), "it was lone before");
-        requests(&mut two, LONE);
-        assert!(two.is_due() && !one.is_due());
-        requests(&mut one, LONE - 1);
+        assert!(one.should_poll(), "it was lone before");
+        requests(&mut two, MIN_STREAK);
+        assert!(two.should_poll() && !one.should_poll());
+        requests(&mut one, MIN_STREAK - 1);
         requests(&mut two, 1);
-        requests(&mut one, LONE - 1);
-        assert!(!one.is_due(), "another's came in between too soon");
+        requests(&mut one, MIN_STREAK - 1);
+        assert!(!one.should_poll(), "another's came in between too soon");
 
-        let busy = one.begin();
-        requests(&mut two, LONE);
-        assert!(!two.is_due(), "another request is being carried out");
+        let busy = one.start_request();
+        requests(&mut two, MIN_STREAK);
+        assert!(!two.should_poll(), "another request is being carried out");
         drop(busy);
-        assert!(two.is_due());
+        assert!(two.should_poll());
 
-        let several = two.begin();
-        two.goes_on();
+        let several = two.start_request();
+        two.record_batched_request();
         drop(several);
-        assert!(!two.is_due(), "many callers share the connection");
+        assert!(!two.should_poll(), "many callers share the connection");
 
         let now = Instant::now();
-        (0..1000).for_each(|_| activity.interrupted(now, INTERRUPTED));
-        activity.interrupted(now, Duration::from_millis(1));
-        assert!(activity.is_quiet(now), "short gaps and a single long one happen on an idle machine");
-        activity.interrupted(now, Duration::from_millis(2));
-        assert!(!activity.is_quiet(now) && activity.is_quiet(now + Duration::from_millis(100)));
+        for _ in 0..1000 {
+            activity.record_preemption(now, PREEMPTION_GAP);
+        }
+        activity.record_preemption(now, Duration::from_millis(1));
+        assert!(activity.allows_polling(now), "short gaps and a single long one happen on an idle machine");
+        activity.record_preemption(now, Duration::from_millis(2));
+        assert!(!activity.allows_polling(now) && activity.allows_polling(now + Duration::from_millis(100)));
 
         let single = Activity::with_cores(1);
-        let mut lone = single.join();
-        requests(&mut lone, LONE);
-        assert!(!lone.is_due());
+        let mut lone = single.waiter();
+        requests(&mut lone, MIN_STREAK);
+        assert!(!lone.should_poll());
     }
 
     #[test]
     fn busy_wait_backs_off_after_misses_and_resets_on_success() {
         let activity = Activity::with_cores(2);
-        let mut waiter = activity.join();
+        let mut waiter = activity.waiter();
         let (mut near, far) = UnixStream::pair().unwrap();
         let far = Stream::new(far);
         let channel = Channel::plain(&far);
         let mut byte = [0; 9];
         let mut read = || channel.try_read(&mut byte);
-        (1..LONE).for_each(|_| drop(waiter.begin()));
+        for _ in 1..MIN_STREAK {
+            drop(waiter.start_request());
+        }
         let mut tried = Vec::new();
         for call in 0..40 {
-            drop(waiter.begin());
-            if waiter.is_due() {
+            drop(waiter.start_request());
+            if waiter.should_poll() {
                 tried.push(call);
-                waiter.record_failure();
+                waiter.record_timeout();
             }
         }
         assert_eq!(tried, [0, 2, 5, 10, 19, 36]);
         waiter.penalty = 1;
-        waiter.skip = 0;
+        waiter.polls_to_skip = 0;
         assert!(waiter.poll(&mut read).is_none(), "nothing was sent");
 
-        *activity.rests.lock() = None;
-        waiter.skip = 0;
+        *activity.cooldown_end.lock() = None;
+        waiter.polls_to_skip = 0;
         near.write_all(b"x").unwrap();
         assert!(matches!(waiter.poll(&mut read), Some(Ok(1))));
         assert_eq!(waiter.penalty, 1);

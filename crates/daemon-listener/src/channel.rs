@@ -1,4 +1,4 @@
-//! A connection to a client over a socket, over TLS, or through shared memory.
+//! Reads and writes a client's connection, whether it uses a plain socket, TLS or shared memory.
 
 use std::cell::{OnceCell, RefCell};
 use std::io::{self, Write};
@@ -7,30 +7,33 @@ use std::time::Duration;
 use strongroom_tls::Session;
 use strongroom_wire::{GOODBYE, LONG, Request, Stream, Transport, fill_last_data};
 
-use crate::handler::WRITE_TIMEOUT;
 use crate::shared_memory::PooledChannel;
 
-/// How often the thread checks a connection that the client only keeps open.
+/// How long a write may block when the client doesn't read its replies.
+pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often a thread that waits for its client to close the connection checks whether to stop waiting.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the node waits in portable mode for a client to read that the connection ends.
-const LINGER: Duration = Duration::from_millis(100);
+/// How long the node keeps a finished connection open in portable mode, so that the client can read the last
+/// message.
+const LINGER_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// A client's connection, for the thread that serves it.
+/// The transport of one connection. Only the thread that serves the connection uses the channel.
 #[derive(Debug)]
 pub(crate) struct Channel<'a> {
     stream: &'a Stream,
     tls: Option<RefCell<Session>>,
+    /// The shared memory that carries all messages once the client has accepted it.
     memory_channel: OnceCell<RefCell<PooledChannel>>,
 }
 
 impl<'a> Channel<'a> {
-    /// Creates a channel over a socket.
+    /// Creates a channel over an unencrypted socket.
     pub(crate) const fn plain(stream: &'a Stream) -> Self {
         Self { stream, tls: None, memory_channel: OnceCell::new() }
     }
 
-    /// Creates a channel over TLS, after the handshake.
-    pub(crate) const fn secured(stream: &'a Stream, session: Session) -> Self {
+    /// Creates a channel over a TLS session whose handshake is complete.
+    pub(crate) const fn with_tls(stream: &'a Stream, session: Session) -> Self {
         Self { stream, tls: Some(RefCell::new(session)), memory_channel: OnceCell::new() }
     }
 
@@ -38,51 +41,55 @@ impl<'a> Channel<'a> {
         self.stream
     }
 
-    /// Switches to shared memory.
-    pub(crate) fn share(&self, mut memory_channel: PooledChannel) {
+    /// Sends and receives all further messages through shared memory.
+    pub(crate) fn switch_to_shared_memory(&self, mut memory_channel: PooledChannel) {
         memory_channel.set_write_timeout(Some(WRITE_TIMEOUT));
         let _ = self.memory_channel.set(RefCell::new(memory_channel));
     }
 
-    /// Returns whether messages go through shared memory, where reading doesn't notice a closed socket.
-    pub(crate) fn is_shared(&self) -> bool {
+    /// Returns whether messages go through shared memory. If so, a read doesn't notice that the node has shut
+    /// down the socket.
+    pub(crate) fn uses_shared_memory(&self) -> bool {
         self.memory_channel.get().is_some()
     }
 
-    /// Returns whether the client may be on another machine.
+    /// Returns whether the client uses TLS, and may therefore be on another machine.
     pub(crate) const fn is_remote(&self) -> bool {
         self.tls.is_some()
     }
 
-    /// Returns whether this is a Unix socket.
     pub(crate) fn is_unix(&self) -> bool {
         self.stream.transport() == Transport::Unix
     }
 
-    /// Returns whether this is a local connection over TCP.
+    /// Returns whether the client uses a loopback TCP port, which replaces the Unix socket in portable mode.
     pub(crate) fn is_loopback(&self) -> bool {
         self.stream.transport() == Transport::Loopback
     }
 
-    /// Reads without waiting. Returns `None` if there is nothing to read, and 0 at the end.
+    /// Reads without blocking. Returns `None` if no data is available, and `Some(0)` at the end of the
+    /// stream.
     pub(crate) fn try_read(&self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         if let Some(memory_channel) = self.memory_channel.get() {
             return memory_channel.borrow_mut().try_read(|| Some(self.stream), buffer);
         }
+
         let Some(tls) = &self.tls else { return self.stream.try_read(buffer) };
         match tls.borrow_mut().try_read(self.stream, buffer) {
-            // Messages contain their length, so truncation is noticed without TLS's own end.
+            // Each message carries its length, so a truncated message is detected without TLS's
+            // `close_notify`.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Some(0)),
             read => read,
         }
     }
 
-    /// Reads, and waits as long as necessary.
+    /// Reads from the client, and blocks without a timeout until data arrives or the stream ends.
     pub(crate) fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        // A plain socket has no buffer of its own, so reading it first would waste a system call.
-        if self.tls.is_none() && !self.is_shared() {
+        // A plain socket has no buffer in user space, so a read before the wait would waste a system call.
+        if self.tls.is_none() && !self.uses_shared_memory() {
             self.wait(None)?;
         }
+
         loop {
             if let Some(read) = self.try_read(buffer)? {
                 return Ok(read);
@@ -91,38 +98,40 @@ impl<'a> Channel<'a> {
         }
     }
 
-    /// Waits until there may be something to read, or the client has closed the connection, or `limit` has
-    /// passed.
-    pub(crate) fn wait(&self, limit: Option<Duration>) -> io::Result<()> {
+    /// Blocks until data may be available, the client has closed the connection, or `timeout` has passed.
+    pub(crate) fn wait(&self, timeout: Option<Duration>) -> io::Result<()> {
         match self.memory_channel.get() {
-            Some(memory_channel) => memory_channel.borrow_mut().wait(|| Some(self.stream), limit),
-            None => self.stream.wait_readable(limit),
+            Some(memory_channel) => memory_channel.borrow_mut().wait(|| Some(self.stream), timeout),
+            None => self.stream.wait_readable(timeout),
         }
     }
 
-    /// Returns whether the client sends nothing more: it has closed the connection, or given up its request.
+    /// Returns whether the client has stopped sending, because it has closed the connection or has given up
+    /// waiting for a reply.
     pub(crate) fn has_given_up(&self) -> bool {
         self.stream.has_ended_sending() || (self.is_loopback() && self.stream.is_next(GOODBYE))
     }
 
-    /// Waits until a client that has given up closes the connection, or `is_over` returns true. The client
-    /// keeps the connection open for its session objects. Over TLS, a client can't say that it
-    /// has given up, so this doesn't wait there.
-    pub(crate) fn wait_for_close(&self, is_over: impl Fn() -> bool) {
+    /// Calls [`Self::wait_closed`] if the client has given up on a request.
+    ///
+    /// Such a client keeps the connection open to preserve its session objects. A TLS client has no way to
+    /// signal that it has given up, so the function never blocks for TLS.
+    pub(crate) fn wait_closed_if_given_up(&self, should_stop: impl Fn() -> bool) {
         if !self.is_remote() && self.has_given_up() {
-            self.wait_closed(is_over);
+            self.wait_closed(should_stop);
         }
     }
 
-    /// Waits until the client closes the connection, or `is_over` returns true.
-    pub(crate) fn wait_closed(&self, is_over: impl Fn() -> bool) {
-        while !is_over() && !self.stream.wait_closed(POLL_INTERVAL) {}
+    /// Blocks until the client closes the connection or `should_stop` returns true.
+    pub(crate) fn wait_closed(&self, should_stop: impl Fn() -> bool) {
+        while !should_stop() && !self.stream.wait_closed(POLL_INTERVAL) {}
     }
 
     pub(crate) fn write_all(&self, bytes: &[u8]) -> io::Result<()> {
         if let Some(memory_channel) = self.memory_channel.get() {
             return memory_channel.borrow_mut().write_all(|| Some(self.stream), bytes);
         }
+
         match &self.tls {
             Some(tls) => tls.borrow_mut().write_all(self.stream, bytes),
             None => {
@@ -132,53 +141,64 @@ impl<'a> Channel<'a> {
         }
     }
 
-    /// Sends two buffers, one after the other, without copying them into one.
+    /// Sends `first` and then `second`, without copying them into one buffer.
     pub(crate) fn write_both(&self, first: &[u8], second: &[u8]) -> io::Result<()> {
         if let Some(memory_channel) = self.memory_channel.get() {
             return memory_channel.borrow_mut().write_both(|| Some(self.stream), first, second);
         }
+
         match &self.tls {
             Some(tls) => tls.borrow_mut().write_both(self.stream, first, second),
             None => self.stream.write_both(first, second),
         }
     }
 
-    /// Puts the data from the data area into the request that came with it. Gives a user who sends long data
-    /// room there.
-    pub(crate) fn add_data(&self, request: &mut Request, is_authenticated: bool) -> io::Result<()> {
+    /// Completes a request with the payload that the client has put into the shared memory's data area.
+    ///
+    /// If a logged-in user has sent a long payload, the data area also grows to fit the next such payload.
+    pub(crate) fn attach_payload(&self, request: &mut Request, is_authenticated: bool) -> io::Result<()> {
         let Some(memory_channel) = self.memory_channel.get() else { return Ok(()) };
+
         let mut memory_channel = memory_channel.borrow_mut();
         if let Some(data) = memory_channel.take_data(None)? {
             fill_last_data(request.last_data(), data)?;
         }
-        if let Some(data) = request.last_data().filter(|data| is_authenticated && data.len() >= LONG) {
-            memory_channel.make_data_room(data.len());
+
+        if let Some(data) = request.last_data()
+            && is_authenticated
+            && data.len() >= LONG
+        {
+            memory_channel.grow_data_area(data.len());
         }
         Ok(())
     }
 
-    /// Returns whether the next reply can have so many bytes in the data area.
-    pub(crate) fn has_data_room(&self, len: usize) -> bool {
+    /// Returns whether the next reply can pass a payload of `len` bytes through the data area.
+    pub(crate) fn fits_data_area(&self, len: usize) -> bool {
         self.memory_channel.get().is_some_and(|memory_channel| len <= memory_channel.borrow().data_room())
     }
 
-    /// Sends a frame, and data for which [`Self::has_data_room`] is true.
+    /// Sends a frame, and passes `data` through the data area. The caller must have checked the length of
+    /// `data` with [`Self::fits_data_area`].
     pub(crate) fn write_with_data(&self, frame: &[u8], data: &[u8]) -> io::Result<()> {
         let memory_channel = self.memory_channel.get().ok_or(io::ErrorKind::Unsupported)?;
         memory_channel.borrow_mut().write_with_data(|| Some(self.stream), frame, data)
     }
 
-    /// Says that all requests that the node has carried out are answered. On a Unix socket, closing it is enough.
+    /// Signals an orderly close, which tells the client that every executed request has had its reply. On a
+    /// Unix socket, closing the socket is signal enough.
     pub(crate) fn finish(&self) {
-        // The client may have closed the connection.
+        // Errors are ignored, because the client may already have closed the connection.
         let _ = match &self.tls {
             Some(tls) => tls.borrow_mut().close(self.stream),
             None if self.is_unix() => return,
             None => self.write_all(&GOODBYE),
         };
-        // Windows discards unread data when a connection is reset.
+
+        // Windows discards unread data when a connection is reset, so the client needs time to read the
+        // signal.
         if strongroom_os::is_portable() {
-            self.stream.linger(LINGER);
+            self.stream.linger(LINGER_TIMEOUT);
         }
     }
 }

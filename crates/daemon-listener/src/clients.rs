@@ -1,4 +1,4 @@
-//! What an operator needs to know of a cluster's clients: failed logins, refusals and protocols.
+//! Tracks a cluster's clients for the operator: failed logins, rejected connections and protocol versions.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Instant;
@@ -9,141 +9,153 @@ use strongroom_wire::InstanceId;
 use crate::log_limiter::LogLimiter;
 use crate::peer::{Peer, Source};
 
-/// The most incidents of each kind that are remembered.
+/// The maximum number of incidents that are kept, for failed logins and for rejections each.
 const MAX_INCIDENTS: usize = 32;
-/// The most characters of a reason.
-const MAX_TEXT: usize = 300;
+/// The maximum length of an incident's user name or reason, in characters.
+const MAX_DETAIL_CHARS: usize = 300;
 
-/// The clients of a cluster's nodes on this machine.
+/// The clients of those nodes of a cluster that run on this machine.
 #[derive(Debug, Default)]
 pub struct Clients {
-    failed_logins: Mutex<Incidents>,
-    refusals: Mutex<Incidents>,
-    /// The connected processes, each with its protocol.
-    connections: Mutex<HashMap<(InstanceId, u16), Connected>>,
-    login_lines: LogLimiter,
+    failed_logins: Mutex<IncidentLog>,
+    rejections: Mutex<IncidentLog>,
+    /// The connected processes, keyed by their instance ID and protocol version.
+    processes: Mutex<HashMap<(InstanceId, u16), ConnectedProcess>>,
+    failed_login_log: LogLimiter,
 }
 
-/// Equal failures of one host, or of one program of a local user.
+/// A group of identical failures that came from one host, or from one program of a local user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Incident {
-    /// The address or the process of the last one.
+    /// The address or the process from which the latest failure came.
     pub peer: String,
-    /// The user whose login failed, or the reason for the refusal.
+    /// The user whose login failed, or the reason why the connection was rejected.
     pub what: String,
-    /// How often it happened.
+    /// The number of failures in the group.
     pub count: u64,
-    /// When it happened last.
+    /// The time of the latest failure.
     pub last: Instant,
 }
 
 #[derive(Debug, Default)]
-struct Connected {
+struct ConnectedProcess {
     connections: usize,
-    /// When the process last asked for the token's last removal. Only PKCS#11 modules ask.
-    asked_for_removal_at: Option<u64>,
+    /// When the process last queried the time of the token's last removal, in microseconds since 1970. Only
+    /// PKCS#11 modules send that query.
+    removal_queried_at: Option<u64>,
 }
 
 #[derive(Debug, Default)]
-struct Incidents {
-    /// The newest is first.
+struct IncidentLog {
+    /// The latest incidents, newest first.
     recent: VecDeque<(Source, Incident)>,
+    /// The number of all failures, including those that have been evicted from `recent`.
     total: u64,
 }
 
-/// A connection that is counted until this is dropped.
-pub(crate) struct Counted<'a> {
+/// A guard that counts one connection of a process until the guard is dropped.
+pub(crate) struct ClientRegistration<'a> {
     clients: &'a Clients,
     key: (InstanceId, u16),
 }
 
 impl Clients {
-    /// Returns where the last failed logins came from, the newest first.
+    /// Returns the latest failed logins, grouped by source and user, newest first.
     pub fn failed_logins(&self) -> Vec<Incident> {
         self.failed_logins.lock().list()
     }
 
-    /// Returns the number of failed logins since the cluster's start.
+    /// Returns the number of failed logins since the cluster started.
     pub fn failed_login_count(&self) -> u64 {
         self.failed_logins.lock().total
     }
 
-    /// Returns the last clients that were refused for their protocol, a certificate or a limit, the newest
-    /// first.
+    /// Returns the latest connections that were rejected because of their protocol version, a certificate or
+    /// a limit, newest first.
     pub fn refusals(&self) -> Vec<Incident> {
-        self.refusals.lock().list()
+        self.rejections.lock().list()
     }
 
-    /// Returns the number of refused connections since the cluster's start.
+    /// Returns the number of rejected connections since the cluster started.
     pub fn refusal_count(&self) -> u64 {
-        self.refusals.lock().total
+        self.rejections.lock().total
     }
 
-    /// Returns the number of connected processes by the protocol in which they are served.
+    /// Returns the number of connected processes for each negotiated protocol version.
     pub fn by_protocol(&self) -> BTreeMap<u16, u64> {
         let mut counts = BTreeMap::new();
-        for (_, protocol) in self.connections.lock().keys() {
+        for (_, protocol) in self.processes.lock().keys() {
             *counts.entry(*protocol).or_default() += 1;
         }
         counts
     }
 
-    /// Remembers a failed login, and logs it at a limited rate.
-    pub(crate) fn note_failed_login(&self, cluster: &str, peer: &Peer, user: &str) {
-        note(&self.failed_logins, peer, user);
-        self.login_lines.warn(format_args!("cluster {cluster}: a login of {user} failed, from {peer}"));
+    /// Records a failed login, and writes a rate-limited warning to the log.
+    pub(crate) fn record_failed_login(&self, cluster: &str, peer: &Peer, user: &str) {
+        record_incident(&self.failed_logins, peer, user);
+        self.failed_login_log.warn(format_args!("cluster {cluster}: a login of {user} failed, from {peer}"));
     }
 
-    pub(crate) fn note_refusal(&self, peer: &Peer, why: &str) {
-        note(&self.refusals, peer, why);
+    pub(crate) fn record_rejection(&self, peer: &Peer, reason: &str) {
+        record_incident(&self.rejections, peer, reason);
     }
 
-    pub(crate) fn count(&self, instance: InstanceId, protocol: u16) -> Counted<'_> {
+    /// Registers a connection of a process. The process counts as connected while it has any registration.
+    pub(crate) fn register(&self, instance: InstanceId, protocol: u16) -> ClientRegistration<'_> {
         let key = (instance, protocol);
-        self.connections.lock().entry(key).or_default().connections += 1;
-        Counted { clients: self, key }
+        self.processes.lock().entry(key).or_default().connections += 1;
+        ClientRegistration { clients: self, key }
     }
 
-    /// Notes that a process knows of all removals of the token until `now`.
-    pub(crate) fn note_asked_for_removal(&self, instance: InstanceId, protocol: u16, now: u64) {
-        if let Some(connected) = self.connections.lock().get_mut(&(instance, protocol)) {
-            connected.asked_for_removal_at = connected.asked_for_removal_at.max(Some(now));
+    /// Records that a process has queried the token's last removal, and so knows of all removals up to `now`.
+    pub(crate) fn record_removal_query(&self, instance: InstanceId, protocol: u16, now: u64) {
+        if let Some(process) = self.processes.lock().get_mut(&(instance, protocol)) {
+            process.removal_queried_at = process.removal_queried_at.max(Some(now));
         }
     }
 
-    /// Returns whether a process follows the removals of the token, and hasn't asked since this one.
+    /// Returns whether a process last queried the token's removals before the removal at `removed_at`.
+    /// Returns false for a process that has never sent that query.
     pub(crate) fn has_missed_removal(&self, instance: InstanceId, protocol: u16, removed_at: u64) -> bool {
-        let connections = self.connections.lock();
-        let asked_at =
-            connections.get(&(instance, protocol)).and_then(|connected| connected.asked_for_removal_at);
-        asked_at.is_some_and(|asked_at| asked_at < removed_at)
+        let processes = self.processes.lock();
+        let queried_at = processes.get(&(instance, protocol)).and_then(|process| process.removal_queried_at);
+        queried_at.is_some_and(|queried_at| queried_at < removed_at)
     }
 }
 
-impl Incidents {
+impl IncidentLog {
     fn list(&self) -> Vec<Incident> {
         self.recent.iter().map(|(_, incident)| incident.clone()).collect()
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for ClientRegistration<'_> {
     fn drop(&mut self) {
-        let mut connections = self.clients.connections.lock();
-        match connections.get_mut(&self.key) {
-            Some(connected) if connected.connections > 1 => connected.connections -= 1,
-            _ => _ = connections.remove(&self.key),
+        let mut processes = self.clients.processes.lock();
+        if let Some(process) = processes.get_mut(&self.key)
+            && process.connections > 1
+        {
+            process.connections -= 1;
+        } else {
+            processes.remove(&self.key);
         }
     }
 }
 
-fn note(incidents: &Mutex<Incidents>, peer: &Peer, what: &str) {
-    let what: String = what.chars().filter(|letter| !letter.is_control()).take(MAX_TEXT).collect();
+/// Adds a failure to the front of a log, and merges it with earlier identical failures of the same source.
+fn record_incident(log: &Mutex<IncidentLog>, peer: &Peer, detail: &str) {
+    let detail: String =
+        detail.chars().filter(|character| !character.is_control()).take(MAX_DETAIL_CHARS).collect();
     let source = peer.source();
     let peer = peer.to_string();
-    let Incidents { recent, total } = &mut *incidents.lock();
-    let known = recent.iter().position(|(from, incident)| *from == source && incident.what == what);
-    let earlier = known.and_then(|at| recent.remove(at)).map_or(0, |(_, incident)| incident.count);
-    recent.push_front((source, Incident { peer, what, count: earlier + 1, last: Instant::now() }));
+
+    let IncidentLog { recent, total } = &mut *log.lock();
+    let index = recent.iter().position(|(known, incident)| *known == source && incident.what == detail);
+    let previous_count =
+        index.and_then(|index| recent.remove(index)).map_or(0, |(_, incident)| incident.count);
+
+    let incident = Incident { peer, what: detail, count: previous_count + 1, last: Instant::now() };
+    recent.push_front((source, incident));
     recent.truncate(MAX_INCIDENTS);
     *total += 1;
 }
@@ -156,20 +168,20 @@ mod tests {
     fn incidents_are_grouped_by_host_and_bounded() {
         let clients = Clients::default();
         for number in 2..102 {
-            clients.note_refusal(&Peer::Tcp(([127, 0, 0, number], 1).into()), &"x".repeat(1000));
-            clients.note_refusal(&Peer::Tcp(([127, 0, 0, 1], number.into()).into()), "old");
+            clients.record_rejection(&Peer::Tcp(([127, 0, 0, number], 1).into()), &"x".repeat(1000));
+            clients.record_rejection(&Peer::Tcp(([127, 0, 0, 1], number.into()).into()), "old");
         }
         let refusals = clients.refusals();
         assert_eq!((refusals.len(), clients.refusal_count()), (MAX_INCIDENTS, 200));
         assert_eq!((refusals[0].peer.as_str(), refusals[0].count), ("127.0.0.1:101", 100));
-        assert_eq!(refusals[1].what.len(), MAX_TEXT);
+        assert_eq!(refusals[1].what.len(), MAX_DETAIL_CHARS);
     }
 
     #[test]
     fn process_is_counted_once_until_its_last_connection_ends() {
         let clients = Clients::default();
-        let [first, second, _other] =
-            [(1, 13), (1, 13), (2, 12)].map(|(id, protocol)| clients.count(InstanceId([id; 16]), protocol));
+        let [first, second, _other] = [(1, 13), (1, 13), (2, 12)]
+            .map(|(id, protocol)| clients.register(InstanceId([id; 16]), protocol));
         for connection in [first, second] {
             assert_eq!(clients.by_protocol(), [(12, 1), (13, 1)].into());
             drop(connection);

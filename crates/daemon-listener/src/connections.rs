@@ -1,4 +1,4 @@
-//! The open connections of a node.
+//! Tracks the open connections of a node, so that the node can limit, count and close them.
 
 use std::collections::HashMap;
 use std::net::Shutdown;
@@ -9,85 +9,94 @@ use std::time::Instant;
 use parking_lot::{Condvar, Mutex};
 use strongroom_wire::Stream;
 
-/// A node's open connections.
+/// The open connections of one node.
 #[derive(Debug, Default)]
 pub struct Connections {
-    open: Mutex<Open>,
-    fewer: Condvar,
+    registry: Mutex<Registry>,
+    /// Notified whenever a connection is removed from the registry.
+    removed: Condvar,
+    /// Whether the node has stopped reading requests.
     closed: AtomicBool,
+    /// Whether the node has also stopped sending replies.
     severed: AtomicBool,
 }
 
 #[derive(Debug, Default)]
-struct Open {
+struct Registry {
     entries: HashMap<u64, Arc<ConnectionEntry>>,
-    next: u64,
-    /// The number of requests of closed connections.
-    past: u64,
+    next_id: u64,
+    /// The total number of requests on connections that have since closed.
+    past_requests: u64,
 }
 
-/// A connection. It has its own cache lines, because its thread writes to it at each request.
+/// One open connection. The alignment gives each entry its own cache lines, because the connection's thread
+/// updates the entry for every request.
 #[derive(Debug)]
 #[repr(align(128))]
 struct ConnectionEntry {
     stream: Stream,
-    /// The number of its requests. Connections count separately, so that their threads don't share a counter.
+    /// The number of requests on this connection. Each connection has its own counter, so that threads don't
+    /// contend for a shared one.
     requests: AtomicU64,
 }
 
-/// An open connection. Dropping this removes it.
+/// The handle through which a thread uses its connection. Dropping the guard unregisters the connection.
 #[derive(Debug)]
 pub(crate) struct ConnectionGuard {
     connections: Arc<Connections>,
-    number: u64,
+    id: u64,
     entry: Arc<ConnectionEntry>,
 }
 
 impl Connections {
-    /// Adds a connection.
+    /// Registers a new connection.
     ///
     /// # Errors
     ///
-    /// Returns the stream if there are `limit` connections already, or the node is stopping.
-    pub(crate) fn admit(self: &Arc<Self>, stream: Stream, limit: usize) -> Result<ConnectionGuard, Stream> {
-        let mut open = self.open.lock();
-        if self.is_closed() || open.entries.len() >= limit {
+    /// Hands the stream back if the node already has `limit` connections, or is stopping.
+    pub(crate) fn try_add(self: &Arc<Self>, stream: Stream, limit: usize) -> Result<ConnectionGuard, Stream> {
+        let mut registry = self.registry.lock();
+        if self.is_closed() || registry.entries.len() >= limit {
             return Err(stream);
         }
+
         let entry = Arc::new(ConnectionEntry { stream, requests: AtomicU64::new(0) });
-        let number = open.next;
-        open.next += 1;
-        open.entries.insert(number, Arc::clone(&entry));
-        Ok(ConnectionGuard { connections: Arc::clone(self), number, entry })
+        let id = registry.next_id;
+        registry.next_id += 1;
+        registry.entries.insert(id, Arc::clone(&entry));
+        Ok(ConnectionGuard { connections: Arc::clone(self), id, entry })
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.open.lock().entries.len()
+        self.registry.lock().entries.len()
     }
 
-    /// Returns the number of requests.
-    pub(crate) fn requests(&self) -> u64 {
-        let open = self.open.lock();
-        open.past + open.entries.values().map(|entry| entry.requests.load(Ordering::Relaxed)).sum::<u64>()
+    /// Returns the total number of requests on all open and closed connections.
+    pub(crate) fn request_count(&self) -> u64 {
+        let registry = self.registry.lock();
+        let open: u64 = registry.entries.values().map(|entry| entry.requests.load(Ordering::Relaxed)).sum();
+        registry.past_requests + open
     }
 
-    /// Stops reading from clients. The node still answers what they have sent; with shared memory, only what
-    /// it has begun to read. Clients get an error when they send more, so they know that it wasn't carried
-    /// out.
+    /// Stops reading from all clients.
+    ///
+    /// The node still responds to requests that clients have already sent. Over shared memory, the node
+    /// responds only to requests that it has started to read. A client that sends another request gets an
+    /// error, and so knows that the request wasn't executed.
     pub(crate) fn close(&self) {
-        self.shut(Shutdown::Read);
+        self.shut_down(Shutdown::Read);
     }
 
-    /// Closes all connections at once. Nothing more is answered.
+    /// Closes all connections immediately. Requests that are in progress get no reply.
     pub fn sever(&self) {
         self.severed.store(true, Ordering::Release);
-        self.shut(Shutdown::Both);
+        self.shut_down(Shutdown::Both);
     }
 
-    fn shut(&self, how: Shutdown) {
-        let open = self.open.lock();
+    fn shut_down(&self, how: Shutdown) {
+        let registry = self.registry.lock();
         self.closed.store(true, Ordering::Release);
-        for entry in open.entries.values() {
+        for entry in registry.entries.values() {
             entry.stream.shutdown(how);
         }
     }
@@ -96,11 +105,16 @@ impl Connections {
         self.closed.load(Ordering::Acquire)
     }
 
-    /// Waits until all connections are closed, or for the deadline. Returns how many are left.
+    /// Blocks until all connections have closed or the deadline has passed. Returns the number of connections
+    /// that are still open.
     pub fn wait(&self, deadline: Instant) -> usize {
-        let mut open = self.open.lock();
-        while !open.entries.is_empty() && !self.fewer.wait_until(&mut open, deadline).timed_out() {}
-        open.entries.len()
+        let mut registry = self.registry.lock();
+        while !registry.entries.is_empty() {
+            if self.removed.wait_until(&mut registry, deadline).timed_out() {
+                break;
+            }
+        }
+        registry.entries.len()
     }
 }
 
@@ -109,18 +123,19 @@ impl ConnectionGuard {
         &self.entry.stream
     }
 
-    /// Counts a request.
     pub(crate) fn count_request(&self) {
-        // Only this connection's thread writes this, so the update needn't be atomic.
-        self.entry.requests.store(self.entry.requests.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
+        // Only this connection's thread writes the counter, so a separate load and store can't lose an
+        // update.
+        let requests = &self.entry.requests;
+        requests.store(requests.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     }
 
-    /// Returns whether the node has stopped reading from it.
+    /// Returns whether the node has stopped reading requests from its connections.
     pub(crate) fn is_closed(&self) -> bool {
         self.connections.is_closed()
     }
 
-    /// Returns whether the node has closed it.
+    /// Returns whether the node has closed its connections in both directions, with [`Connections::sever`].
     pub(crate) fn is_severed(&self) -> bool {
         self.connections.severed.load(Ordering::Acquire)
     }
@@ -128,11 +143,12 @@ impl ConnectionGuard {
 
 impl Drop for ConnectionGuard {
     fn drop(&mut self) {
-        let mut open = self.connections.open.lock();
-        open.entries.remove(&self.number);
-        open.past += self.entry.requests.load(Ordering::Relaxed);
-        drop(open);
-        self.connections.fewer.notify_all();
+        let mut registry = self.connections.registry.lock();
+        registry.entries.remove(&self.id);
+        registry.past_requests += self.entry.requests.load(Ordering::Relaxed);
+        drop(registry);
+
+        self.connections.removed.notify_all();
     }
 }
 
@@ -147,22 +163,24 @@ mod tests {
     fn connections_are_limited() {
         let connections = Arc::new(Connections::default());
         let stream = || Stream::new(UnixStream::pair().unwrap().0);
-        let first = connections.admit(stream(), 2);
-        let second = connections.admit(stream(), 2);
+        let first = connections.try_add(stream(), 2);
+        let second = connections.try_add(stream(), 2);
         assert!(first.is_ok() && second.is_ok());
-        assert!(connections.admit(stream(), 2).is_err());
+        assert!(connections.try_add(stream(), 2).is_err());
         let first = first.unwrap();
-        (0..3).for_each(|_| first.count_request());
+        for _ in 0..3 {
+            first.count_request();
+        }
         second.as_ref().unwrap().count_request();
-        assert_eq!(connections.requests(), 4);
+        assert_eq!(connections.request_count(), 4);
         drop(first);
-        assert_eq!((connections.count(), connections.requests()), (1, 4));
-        let third = connections.admit(stream(), 2);
+        assert_eq!((connections.count(), connections.request_count()), (1, 4));
+        let third = connections.try_add(stream(), 2);
         assert!(third.as_ref().is_ok_and(|third| !third.is_closed()));
 
         connections.close();
         assert!(third.as_ref().is_ok_and(ConnectionGuard::is_closed));
-        assert!(connections.admit(stream(), 3).is_err());
+        assert!(connections.try_add(stream(), 3).is_err());
         assert_eq!(connections.wait(Instant::now() + Duration::from_millis(10)), 2);
         drop((second, third));
         assert_eq!(connections.wait(Instant::now()), 0);

@@ -1,4 +1,7 @@
-//! A node's socket. Each client gets a thread.
+//! Accepts clients at a node's local socket and TLS address, and serves each connection on its own thread.
+//!
+//! [`Listener`] accepts the connections. The module `handler` reads their requests and passes them to the
+//! node, and the module `faults` holds the faults that are injected on the way.
 
 #![forbid(unsafe_code)]
 
@@ -14,6 +17,7 @@ mod peer;
 mod reader;
 mod recorder;
 mod shared_memory;
+mod shared_state;
 mod statistics;
 #[cfg(test)]
 mod test_client;
@@ -23,27 +27,21 @@ mod token_policy;
 use std::io;
 use std::net::SocketAddrV4;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::{Builder, sleep};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use strongroom_daemon_home::HomeError;
 use strongroom_model::{Error, ReturnCode, is_service_cluster, limits};
-use strongroom_monitor::{Clock, Moment};
 use strongroom_node::Node;
 use strongroom_os::socket::{self, Access, Listening, Stream};
 
-use crate::budget::Budget;
-use crate::busy_wait::Activity;
 use crate::channel::Channel;
 use crate::connections::ConnectionGuard;
-use crate::handler::{Ended, converse, reject};
+use crate::handler::{ConnectionError, handle_connection, send_rejection};
 use crate::log_limiter::LogLimiter;
 use crate::peer::Peer;
-use crate::recorder::Recorder;
-use crate::shared_memory::SharedMemoryPool;
 use crate::tls::Handshakes;
 
 pub use clients::{Clients, Incident};
@@ -51,115 +49,85 @@ pub use connections::Connections;
 pub use faults::interceptor::{ClusterInterceptor, Interceptor, TokenPresence};
 pub use faults::node::{InjectedFaults, MAX_DELAY_MS};
 pub use faults::plan::{CONSOLE_PLAN, RunningPlan};
+pub use shared_state::SharedState;
 pub use tls::{AcceptError, TlsPolicy};
 pub use token_policy::TokenPolicy;
 
-/// The stack size of a connection's thread, in bytes. Generating an RSA-8192 key and checking a password need
-/// less than a sixteenth of it. Only the part in use takes memory.
-pub(crate) const STACK: usize = 256 * 1024;
-/// The delay after the system had no descriptors or threads left.
-pub(crate) const EXHAUSTION_DELAY: Duration = Duration::from_millis(50);
+/// The stack size of a connection's thread, in bytes. Generating an RSA-8192 key and checking a password each
+/// need less than a sixteenth of this size. Only the pages that a thread touches take up memory.
+const THREAD_STACK_SIZE: usize = 256 * 1024;
+/// How long a listener waits before it accepts the next client when the system has run out of file
+/// descriptors or threads.
+const EXHAUSTION_DELAY: Duration = Duration::from_millis(50);
 
-/// The state that the connections of all nodes share.
-#[derive(Debug, Default)]
-pub struct SharedState {
-    pub(crate) activity: Activity,
-    pub(crate) budget: Budget,
-    pub(crate) memory_pool: SharedMemoryPool,
-    /// The calls that modules report.
-    pub recorder: Recorder,
-    /// Converts moments to the system's time.
-    pub clock: Clock,
-    /// Set if the daemon serves a token in SoftHSM's place.
-    pub token_policy: OnceLock<TokenPolicy>,
-    /// Whether an application has connected to a node, or called an AWS API.
-    pub is_used: AtomicBool,
-    /// Whether requests are counted and measured, and since when.
-    is_measured: AtomicBool,
-    measured_since: Mutex<Option<Moment>>,
-}
-
-impl SharedState {
-    /// Reports whether the console or the metrics want every call.
-    pub fn is_measured(&self) -> bool {
-        self.is_measured.load(Ordering::Relaxed)
-    }
-
-    /// Returns since when requests are counted and measured, if they are.
-    pub fn measured_since(&self) -> Option<Moment> {
-        *self.measured_since.lock()
-    }
-
-    /// Starts or stops counting and measuring requests.
-    pub fn set_measured(&self, is_measured: bool) {
-        let mut since = self.measured_since.lock();
-        *since = is_measured.then(|| since.unwrap_or_else(Moment::now));
-        self.is_measured.store(is_measured, Ordering::Relaxed);
-    }
-}
-
-/// A listening node. Dropping this stops it.
+/// The sockets at which one node accepts clients. Dropping the listener stops it.
 pub struct Listener {
     context: Arc<ListenerContext>,
-    /// `None` once the node has stopped.
+    /// The local socket, or `None` once the node has stopped.
     local: Option<Listening>,
+    /// The TCP socket for clients that use TLS, if the node has one.
     tls: Option<Listening>,
 }
 
-/// The state that the listeners of a node share.
-pub(crate) struct ListenerContext {
-    /// The names of cluster and node, for the log.
-    pub(crate) name: String,
+/// The state that a node's accepting threads and connection threads share.
+struct ListenerContext {
+    /// The cluster's name and the node's number, such as `default-0`. Logs and thread names use it.
+    name: String,
     node: Arc<Node>,
     interceptor: Arc<Interceptor>,
-    pub(crate) connections: Arc<Connections>,
-    pub(crate) handshakes: Handshakes,
-    common: Arc<SharedState>,
-    refusals: LogLimiter,
+    connections: Arc<Connections>,
+    handshakes: Handshakes,
+    shared: Arc<SharedState>,
+    disconnect_log: LogLimiter,
 }
 
 impl Listener {
-    /// Starts listening. The caller holds the lock of the home directory, so an existing socket is a dead
-    /// daemon's.
+    /// Starts listening at the local socket `path`.
+    ///
+    /// The caller must hold the lock of the home directory. A socket that already exists at `path` was
+    /// therefore left behind by a dead daemon.
     pub fn start(
         cluster: &str,
         node: &Arc<Node>,
         path: &Path,
         interceptor: &Arc<Interceptor>,
-        common: &Arc<SharedState>,
+        shared: &Arc<SharedState>,
     ) -> Result<Self, HomeError> {
-        // Only the daemon itself is a client of its services' clusters.
-        let access = if is_service_cluster(cluster) { Access::Owner } else { Access::Everybody };
-        if let Some(policy) = common.token_policy.get() {
+        if let Some(policy) = shared.token_policy.get() {
             node.replace_softhsm(Arc::clone(&policy.host));
         }
+
         let context = Arc::new(ListenerContext {
             name: format!("{cluster}-{}", node.id().0),
             node: Arc::clone(node),
             interceptor: Arc::clone(interceptor),
             connections: Arc::default(),
             handshakes: Handshakes::default(),
-            common: Arc::clone(common),
-            refusals: LogLimiter::default(),
+            shared: Arc::clone(shared),
+            disconnect_log: LogLimiter::default(),
         });
+
+        // The clusters behind KMS and Private CA have no client other than the daemon itself.
+        let access = if is_service_cluster(cluster) { Access::Owner } else { Access::Everybody };
         let local = socket::Listener::local(path, access)
-            .and_then(|listener| context.accept(listener, context.name.clone(), ListenerContext::take_in))
+            .and_then(|listener| {
+                context.spawn_acceptor(listener, context.name.clone(), ListenerContext::accept_local)
+            })
             .map_err(|error| HomeError::io("listen on", path, error))?;
         Ok(Self { context, local: Some(local), tls: None })
     }
 
-    /// Starts listening for TLS, unless the node does already.
+    /// Starts listening for TLS clients. Does nothing if the node already does so, or has stopped.
     pub fn start_tls(&mut self, address: SocketAddrV4, tls_policy: &Arc<TlsPolicy>) -> Result<(), HomeError> {
         if self.lacks_tls() {
-            let started = tls::listen(address, &self.context, tls_policy);
-            let started = started
+            let listening = tls::listen(address, &self.context, tls_policy)
                 .map_err(|error| HomeError::io("listen on", Path::new(&address.to_string()), error))?;
-            self.tls = Some(started);
+            self.tls = Some(listening);
         }
         Ok(())
     }
 
-    /// Returns whether the node listens at its socket only.
+    /// Returns whether the node listens at its local socket, but not for TLS clients.
     pub const fn lacks_tls(&self) -> bool {
         self.tls.is_none() && self.local.is_some()
     }
@@ -169,30 +137,32 @@ impl Listener {
         self.context.connections.count()
     }
 
-    /// Returns the number of requests since the node's start.
+    /// Returns the number of requests since the node started.
     pub fn request_count(&self) -> u64 {
-        self.context.connections.requests()
+        self.context.connections.request_count()
     }
 
-    /// Stops accepting clients and requests.
+    /// Stops accepting clients and requests. Requests that have already arrived still get their replies.
     pub fn stop(&mut self) {
-        self.end(Connections::close);
+        self.shut_down(Connections::close);
     }
 
-    /// Closes all connections at once, as a crash does.
+    /// Closes all connections immediately, without further replies, as a crash would.
     pub fn crash(mut self) {
-        self.end(Connections::sever);
+        self.shut_down(Connections::sever);
     }
 
-    fn end(&mut self, end: impl Fn(&Connections)) {
+    fn shut_down(&mut self, close_connections: impl Fn(&Connections)) {
         let Some(local) = self.local.take() else { return };
-        // Removed first, so that a client without a socket knows that the node doesn't run.
+
+        // The socket file goes first. A client whose connection closes then finds no socket, which tells the
+        // client that the node has stopped.
         local.remove_file();
         self.tls = None;
-        end(&self.context.connections);
+        close_connections(&self.context.connections);
     }
 
-    /// Returns the connections, to wait for their end after [`Self::stop`].
+    /// Returns the node's connections, so that the caller can wait for them to close after [`Self::stop`].
     pub fn connections(&self) -> Arc<Connections> {
         Arc::clone(&self.context.connections)
     }
@@ -205,31 +175,32 @@ impl Drop for Listener {
 }
 
 impl ListenerContext {
-    /// Starts the thread of a listener.
-    pub(crate) fn accept(
+    /// Starts the thread that accepts connections at `listener`, and passes each of them to `accept`.
+    fn spawn_acceptor(
         self: &Arc<Self>,
         listener: socket::Listener,
-        name: String,
-        take_in: impl Fn(&Arc<Self>, Stream) + Send + 'static,
+        thread_name: String,
+        accept: impl Fn(&Arc<Self>, Stream) + Send + 'static,
     ) -> io::Result<Listening> {
         let context = Arc::clone(self);
-        listener.spawn(name, move |client| match client {
-            Ok(client) => take_in(&context, client),
-            Err(error) => {
-                context.refuse(&format!("the system can't accept a connection: {error}"));
-                sleep(EXHAUSTION_DELAY);
-            }
+        listener.spawn(thread_name, move |accepted| match accepted {
+            Ok(stream) => accept(&context, stream),
+            Err(error) => context.back_off(&format!("the system can't accept a connection: {error}")),
         })
     }
 
-    fn take_in(self: &Arc<Self>, stream: Stream) {
-        let peer = Arc::new(Peer::of(&stream));
-        if self.common.token_policy.get().is_some_and(|policy| !policy.admits(&peer)) {
-            let why = "its user hasn't shown that it can read the token's directory";
-            reject(&Channel::plain(&stream), &Error::new(ReturnCode::TOKEN_NOT_PRESENT, why));
-            return self.log_disconnect(&peer, why);
+    /// Starts serving a client of the local socket, or rejects the client.
+    fn accept_local(self: &Arc<Self>, stream: Stream) {
+        let peer = Arc::new(Peer::identify(&stream));
+        if let Some(policy) = self.shared.token_policy.get()
+            && !policy.is_authorized(&peer)
+        {
+            let reason = "its user hasn't shown that it can read the token's directory";
+            send_rejection(&Channel::plain(&stream), &Error::new(ReturnCode::TOKEN_NOT_PRESENT, reason));
+            return self.log_disconnect(&peer, reason);
         }
-        let guard = match self.connections.admit(stream, limits::MAX_CONNECTIONS) {
+
+        let guard = match self.connections.try_add(stream, limits::MAX_CONNECTIONS) {
             Ok(guard) => guard,
             Err(stream) => {
                 let message = format!(
@@ -237,38 +208,51 @@ impl ListenerContext {
                     self.name,
                     limits::MAX_CONNECTIONS
                 );
-                reject(&Channel::plain(&stream), &Error::new(ReturnCode::DEVICE_MEMORY, message));
-                return self.refuse_surplus(&peer);
+                send_rejection(&Channel::plain(&stream), &Error::new(ReturnCode::DEVICE_MEMORY, message));
+                return self.report_connection_limit(&peer);
             }
         };
+
         let context = Arc::clone(self);
-        let thread = Builder::new().name(self.name.clone()).stack_size(STACK);
-        if let Err(error) =
-            thread.spawn(move || context.serve(&guard, &Channel::plain(guard.stream()), &peer))
-        {
-            self.refuse(&format!("the system can't start a thread: {error}"));
-            sleep(EXHAUSTION_DELAY);
+        self.spawn_connection_thread(move || context.serve(&guard, &Channel::plain(guard.stream()), &peer));
+    }
+
+    /// Runs `serve` on a new thread. If the system can't start a thread, `serve` is dropped, which closes the
+    /// connection that it owns.
+    fn spawn_connection_thread(&self, serve: impl FnOnce() + Send + 'static) {
+        let thread = Builder::new().name(self.name.clone()).stack_size(THREAD_STACK_SIZE);
+        if let Err(error) = thread.spawn(serve) {
+            self.back_off(&format!("the system can't start a thread: {error}"));
         }
     }
 
-    /// Serves a client until its connection ends.
-    pub(crate) fn serve(&self, guard: &ConnectionGuard, channel: &Channel<'_>, peer: &Arc<Peer>) {
+    /// Serves a client until its connection closes, and logs the cause if that wasn't an orderly close.
+    fn serve(&self, guard: &ConnectionGuard, channel: &Channel<'_>, peer: &Arc<Peer>) {
         if !is_service_cluster(&self.interceptor.cluster.name) {
-            self.common.is_used.store(true, Ordering::Relaxed);
+            self.shared.is_used.store(true, Ordering::Relaxed);
         }
-        match converse(guard, channel, peer, &self.node, &self.interceptor, &self.common) {
+
+        match handle_connection(guard, channel, peer, &self.node, &self.interceptor, &self.shared) {
             Ok(()) => channel.finish(),
-            Err(Ended::Broken) => tracing::debug!("node {}: an injected fault broke a connection", self.name),
-            Err(Ended::Gone(error)) => {
-                tracing::debug!("node {}: a client's connection broke: {error}", self.name)
+            Err(error) => self.log_connection_error(peer, error),
+        }
+    }
+
+    fn log_connection_error(&self, peer: &Peer, error: ConnectionError) {
+        match error {
+            ConnectionError::InjectedFault => {
+                tracing::debug!("node {}: an injected fault broke a connection", self.name);
             }
-            Err(Ended::Full(error)) => self.log_disconnect(peer, &error.to_string()),
-            Err(Ended::Slow) => self.log_disconnect(peer, "it was too slow"),
-            Err(Ended::Garbage(error)) => {
-                self.log_disconnect(peer, &format!("it sent an invalid message: {error}"))
+            ConnectionError::Io(error) => {
+                tracing::debug!("node {}: a client's connection broke: {error}", self.name);
             }
-            Err(Ended::Refused(error)) => self.log_disconnect(peer, &error.message),
-            Err(Ended::Panicked) => {
+            ConnectionError::OutOfMemory(error) => self.log_disconnect(peer, &error.to_string()),
+            ConnectionError::TimedOut => self.log_disconnect(peer, "it was too slow"),
+            ConnectionError::InvalidMessage(error) => {
+                self.log_disconnect(peer, &format!("it sent an invalid message: {error}"));
+            }
+            ConnectionError::Rejected(error) => self.log_disconnect(peer, &error.message),
+            ConnectionError::Panicked => {
                 tracing::error!(
                     "node {}: a request caused a panic, and its connection was closed",
                     self.name
@@ -277,31 +261,36 @@ impl ListenerContext {
         }
     }
 
-    /// Logs why a client was rejected or disconnected, at a limited rate.
-    pub(crate) fn refuse(&self, why: &str) {
-        self.refusals.warn(format_args!("node {}: a client was disconnected: {why}", self.name));
+    /// Logs that the system had no resources for a client, and delays the next attempt to accept one.
+    fn back_off(&self, reason: &str) {
+        self.disconnect_log.warn(format_args!("node {}: a client was disconnected: {reason}", self.name));
+        sleep(EXHAUSTION_DELAY);
     }
 
-    /// Logs as [`Self::refuse`] does, with the client's address.
-    pub(crate) fn log_disconnect(&self, peer: &Peer, why: &str) {
-        self.refusals.warn(format_args!("node {}: a client was disconnected: {why}; from {peer}", self.name));
+    /// Logs why a client was rejected or disconnected, with the client's address or process. The number of
+    /// these log lines is rate-limited.
+    fn log_disconnect(&self, peer: &Peer, reason: &str) {
+        self.disconnect_log
+            .warn(format_args!("node {}: a client was disconnected: {reason}; from {peer}", self.name));
     }
 
-    /// Reports a client for which the node has no connection left.
-    pub(crate) fn refuse_surplus(&self, peer: &Peer) {
-        // A node that is stopping admits nobody, either.
+    /// Records and logs that a client was rejected because the node has its maximum number of connections.
+    fn report_connection_limit(&self, peer: &Peer) {
+        // A node that is stopping also rejects new connections, but not because of the limit.
         if self.connections.is_closed() {
             return;
         }
-        let why = format!("the node already has {} connections, the maximum", limits::MAX_CONNECTIONS);
-        self.interceptor.cluster.clients.note_refusal(peer, &why);
-        self.log_disconnect(peer, &why);
+
+        let reason = format!("the node already has {} connections, the maximum", limits::MAX_CONNECTIONS);
+        self.interceptor.cluster.clients.record_rejection(peer, &reason);
+        self.log_disconnect(peer, &reason);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::MetadataExt;
+    use std::sync::atomic::AtomicBool;
     use std::time::Instant;
 
     use strongroom_cluster::{Cluster, CreateOptions, SystemClock};
@@ -314,7 +303,7 @@ mod tests {
     use super::test_client::Client;
     use super::*;
 
-    /// A store with a bug.
+    /// A store that panics in each commit once `panics` is set.
     #[derive(Default)]
     struct Buggy {
         memory: MemoryStore,

@@ -4,45 +4,50 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// The number of lines allowed in each [`PERIOD`].
-const LINES: u32 = 5;
-const PERIOD: Duration = Duration::from_secs(10);
+/// The maximum number of lines that a limiter logs in each [`WINDOW`].
+const MAX_LINES: u32 = 5;
+const WINDOW: Duration = Duration::from_secs(10);
 
-/// Allows some log lines, and counts the others.
+/// A rate limiter for one kind of warning. The limiter counts the lines that it suppresses, and reports their
+/// number with the next line that it logs.
 #[derive(Debug, Default)]
 pub(crate) struct LogLimiter(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    since: Option<Instant>,
-    lines: u32,
-    held_back: u64,
+    window_start: Option<Instant>,
+    /// The number of lines that were logged in the current window.
+    logged: u32,
+    /// The number of lines that were suppressed since the last logged line.
+    suppressed: u64,
 }
 
 impl LogLimiter {
-    /// Logs a warning, unless there were too many.
+    /// Logs a warning, unless the current window already has [`MAX_LINES`] warnings.
     pub(crate) fn warn(&self, line: std::fmt::Arguments<'_>) {
-        match self.pass_at(Instant::now()) {
+        match self.try_acquire(Instant::now()) {
             Some(0) => tracing::warn!("{line}"),
-            Some(held_back) => tracing::warn!("{line} ({held_back} more since the last message)"),
+            Some(suppressed) => tracing::warn!("{line} ({suppressed} more since the last message)"),
             None => {}
         }
     }
 
-    /// Returns `None` if a line must not be logged now, or else how many lines were suppressed since the last
-    /// one.
-    fn pass_at(&self, now: Instant) -> Option<u64> {
+    /// Counts one line against the limit. Returns `None` if the line must be suppressed, and otherwise the
+    /// number of lines that were suppressed since the last logged line.
+    fn try_acquire(&self, now: Instant) -> Option<u64> {
         let mut state = self.0.lock();
-        if state.since.is_none_or(|since| now.saturating_duration_since(since) >= PERIOD) {
-            state.since = Some(now);
-            state.lines = 0;
+        if state.window_start.is_none_or(|start| now.saturating_duration_since(start) >= WINDOW) {
+            state.window_start = Some(now);
+            state.logged = 0;
         }
-        if state.lines == LINES {
-            state.held_back += 1;
+
+        if state.logged == MAX_LINES {
+            state.suppressed += 1;
             return None;
         }
-        state.lines += 1;
-        Some(std::mem::take(&mut state.held_back))
+
+        state.logged += 1;
+        Some(std::mem::take(&mut state.suppressed))
     }
 }
 
@@ -53,9 +58,9 @@ mod tests {
     #[test]
     fn excess_log_lines_are_suppressed_and_counted() {
         let (throttle, start) = (LogLimiter::default(), Instant::now());
-        let passed = (0..1000).filter(|_| throttle.pass_at(start).is_some()).count();
-        assert_eq!(passed, LINES as usize);
-        assert_eq!(throttle.pass_at(start + PERIOD), Some(1000 - u64::from(LINES)));
-        assert_eq!(throttle.pass_at(start + PERIOD), Some(0));
+        let passed = (0..1000).filter(|_| throttle.try_acquire(start).is_some()).count();
+        assert_eq!(passed, MAX_LINES as usize);
+        assert_eq!(throttle.try_acquire(start + WINDOW), Some(1000 - u64::from(MAX_LINES)));
+        assert_eq!(throttle.try_acquire(start + WINDOW), Some(0));
     }
 }

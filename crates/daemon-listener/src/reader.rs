@@ -1,4 +1,5 @@
-//! Reads a client's messages. A client may wait between messages, but not within one.
+//! Reads a client's messages with timeouts. A client may be idle between messages for any length of time, but
+//! must finish a message promptly once it has started to send it.
 
 use std::io::{self, Read};
 use std::time::{Duration, Instant};
@@ -6,7 +7,11 @@ use std::time::{Duration, Instant};
 use crate::busy_wait::{InFlight, Waiter};
 use crate::channel::Channel;
 
-/// Reads bytes with the timeouts of messages. [`strongroom_wire::Frames`] separates the messages.
+/// The maximum time between the first and the last byte of a message.
+const MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A byte stream that enforces the timeouts for messages. [`strongroom_wire::Frames`] splits the stream into
+/// messages, so the caller has to tell the reader where each message starts.
 pub(crate) struct Reader<'a> {
     channel: &'a Channel<'a>,
     waiter: Waiter<'a>,
@@ -15,52 +20,50 @@ pub(crate) struct Reader<'a> {
 
 #[derive(Clone, Copy)]
 enum State {
-    /// No byte of the message has come, and there is no deadline.
-    Between,
-    /// The message has begun.
-    Within,
-    /// The rest of the message must come until this time.
-    Until(Instant),
+    /// No byte of the next message has arrived, and there is no deadline.
+    Idle,
+    /// The first bytes of a message have arrived, but the deadline hasn't been computed yet.
+    Started,
+    /// The rest of the message must arrive by this deadline.
+    Deadline(Instant),
 }
 
 impl<'a> Reader<'a> {
-    /// The time limit from the first byte of a message to its last.
-    const WITHIN: Duration = Duration::from_secs(30);
-
     pub(crate) fn new(channel: &'a Channel<'a>, waiter: Waiter<'a>) -> Self {
-        Self { channel, waiter, state: State::Between }
+        Self { channel, waiter, state: State::Idle }
     }
 
-    /// Records that the node carries out requests, until the result is dropped.
-    pub(crate) fn begin(&mut self) -> InFlight<'a> {
-        self.waiter.begin()
+    /// Counts the connection as executing requests until the returned guard is dropped.
+    pub(crate) fn start_request(&mut self) -> InFlight<'a> {
+        self.waiter.start_request()
     }
 
-    /// Records that another request came with the one before.
-    pub(crate) fn goes_on(&mut self) {
-        self.waiter.goes_on();
+    /// Records that a request arrived in the same batch as the previous request.
+    pub(crate) fn record_batched_request(&mut self) {
+        self.waiter.record_batched_request();
     }
 
-    /// Expects a message without a time limit for its beginning.
+    /// Prepares for the next message, whose first byte may take any time to arrive.
     pub(crate) fn await_message(&mut self) {
-        self.state = State::Between;
+        self.state = State::Idle;
     }
 
-    /// Expects a whole message within a time.
-    pub(crate) fn expect_message(&mut self, within: Duration) {
-        self.state = State::Until(Instant::now() + within);
+    /// Prepares for the next message, which must arrive completely within `timeout`.
+    pub(crate) fn expect_message(&mut self, timeout: Duration) {
+        self.state = State::Deadline(Instant::now() + timeout);
     }
 
-    fn read_by(&self, deadline: Instant, buffer: &mut [u8]) -> io::Result<usize> {
+    fn read_before(&self, deadline: Instant, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            if let Some(read) = self.channel.try_read(buffer)? {
-                return Ok(read);
+            if let Some(len) = self.channel.try_read(buffer)? {
+                return Ok(len);
             }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return Err(io::ErrorKind::TimedOut.into());
             }
-            self.channel.wait(Some(left))?;
+            self.channel.wait(Some(remaining))?;
         }
     }
 }
@@ -68,22 +71,23 @@ impl<'a> Reader<'a> {
 impl Read for Reader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self.state {
-            State::Between => {
+            State::Idle => {
                 let channel = self.channel;
-                let read = match self.waiter.poll(|| channel.try_read(buffer)) {
-                    Some(read) => read?,
+                let len = match self.waiter.poll(|| channel.try_read(buffer)) {
+                    Some(result) => result?,
                     None => channel.read(buffer)?,
                 };
-                self.state = State::Within;
-                Ok(read)
+                self.state = State::Started;
+                Ok(len)
             }
-            // Most messages come in one piece, so the clock is read only for the others.
-            State::Within => {
-                let deadline = Instant::now() + Self::WITHIN;
-                self.state = State::Until(deadline);
-                self.read_by(deadline, buffer)
+            // Most messages arrive in a single read. Computing the deadline only for a second read saves
+            // those messages a call to the clock.
+            State::Started => {
+                let deadline = Instant::now() + MESSAGE_TIMEOUT;
+                self.state = State::Deadline(deadline);
+                self.read_before(deadline, buffer)
             }
-            State::Until(deadline) => self.read_by(deadline, buffer),
+            State::Deadline(deadline) => self.read_before(deadline, buffer),
         }
     }
 }
@@ -103,7 +107,7 @@ mod tests {
         let (mut near, far) = UnixStream::pair().unwrap();
         let (activity, far) = (Activity::default(), Stream::new(far));
         let channel = Channel::plain(&far);
-        let mut reader = Reader::new(&channel, activity.join());
+        let mut reader = Reader::new(&channel, activity.waiter());
         reader.expect_message(Duration::from_millis(50));
         near.write_all(b"ab").unwrap();
         let mut buffer = [0; 8];

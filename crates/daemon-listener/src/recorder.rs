@@ -1,6 +1,7 @@
-//! Keeps the latest calls that modules report, for `strongroom trace record`.
+//! Buffers the latest calls that PKCS#11 modules report, for `strongroom trace record`, and maintains the
+//! watch page: the shared memory that tells local modules which calls the daemon needs to know about.
 //!
-//! Nobody has to end a recording: it ends when nobody has asked for calls for some seconds.
+//! A recording needs no explicit stop. It expires when no command has fetched calls for a few seconds.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -17,30 +18,32 @@ use strongroom_wire::{
 
 use crate::faults::plan::RunningPlan;
 
-/// The most bytes of calls that are kept.
-const MAX_BYTES: usize = 32 * 1024 * 1024;
-/// A longer line isn't kept, since no module writes one.
-const MAX_LINE: usize = 64 * 1024;
-/// How long the recording goes on after somebody has asked for calls.
-const IDLE: Duration = Duration::from_secs(5);
+/// The maximum total size of the buffered calls, in bytes.
+const MAX_BUFFER_BYTES: usize = 32 * 1024 * 1024;
+/// The maximum length of one call's JSON, in bytes. Longer lines are dropped, because no module writes them.
+const MAX_LINE_BYTES: usize = 64 * 1024;
+/// How long a recording continues after a command last fetched calls.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The latest calls of all clusters.
+/// The recording of the calls of all clusters, together with the daemon's watch page.
 #[derive(Debug, Default)]
 pub struct Recorder {
     page: OnceLock<SharedWords>,
-    calls: Mutex<Calls>,
-    /// Held while the page gets new plans, so that older plans can't overwrite newer ones.
+    buffer: Mutex<CallBuffer>,
+    /// Serializes [`Self::publish_plans`], so that an outdated list of plans can't overwrite a newer list.
     publishing: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
-struct Calls {
+struct CallBuffer {
+    /// The buffered calls, oldest first.
     lines: VecDeque<Line>,
+    /// The total length of the text in `lines`.
     bytes: usize,
-    /// The number of the next call.
+    /// The sequence number that the next call will get.
     next: u64,
-    /// When somebody last asked for calls.
-    asked: Option<Instant>,
+    /// When a command last fetched calls.
+    last_fetch: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -49,18 +52,19 @@ struct Line {
     text: String,
 }
 
-/// Calls of a recording, as lines of JSON.
+/// A batch of calls from a recording.
 #[derive(Debug)]
 pub struct Recorded {
+    /// The calls, each as one line of JSON.
     pub lines: Vec<String>,
-    /// The number to ask for next.
+    /// The sequence number at which the next batch starts.
     pub next: u64,
-    /// How many calls were dropped since the number that was asked for, because there were too many.
+    /// How many of the requested calls had already been evicted because the buffer was full.
     pub lost: u64,
 }
 
 impl Recorder {
-    /// Creates the page in which modules see what the daemon wants to know.
+    /// Creates the watch page, a file beside the nodes' sockets that all local modules map into memory.
     pub fn publish(&self, home: &Home) -> Result<(), HomeError> {
         let path = home.sockets().join(WATCH_FILE);
         let page = SharedWords::create(&path).map_err(|error| HomeError::io("create", &path, error))?;
@@ -69,18 +73,22 @@ impl Recorder {
         Ok(())
     }
 
-    /// Tells modules that there is a new plan.
+    /// Increments the plan counter in the watch page, so that modules notice that a new plan was loaded.
     pub fn count_plan(&self) {
         self.page().get(FLAGS_WORD).fetch_add(NEXT_PLAN, Ordering::Relaxed);
     }
 
-    /// Tells modules which calls to announce. `plans` returns the plans of all clusters.
-    pub fn publish_plans(&self, plans: impl FnOnce() -> Vec<Arc<RunningPlan>>) {
+    /// Lists in the watch page the functions for which modules must send a call notification.
+    ///
+    /// `current_plans` returns the plans of all clusters. It runs under a lock, so that the page always ends
+    /// up with the latest plans.
+    pub fn publish_plans(&self, current_plans: impl FnOnce() -> Vec<Arc<RunningPlan>>) {
         let _publishing = self.publishing.lock();
-        let plans = plans();
+        let plans = current_plans();
+
+        // The result is `None` if any plan must see the calls of all functions.
         let functions: Option<Vec<_>> =
             plans.iter().map(|plan| plan.judge.plan().watched_functions()).collect();
-
         if let Some(functions) = &functions {
             let mut words = [0; FUNCTION_WORDS.end];
             for (index, mask) in functions.iter().flatten().copied().map(function_bit) {
@@ -91,25 +99,25 @@ impl Recorder {
             }
         }
 
-        self.set(LISTS_FUNCTIONS, functions.is_some());
-        self.set(HAS_PLAN, !plans.is_empty());
+        self.set_flag(LISTS_FUNCTIONS, functions.is_some());
+        self.set_flag(HAS_PLAN, !plans.is_empty());
     }
 
-    /// Tells modules that a token has been removed.
+    /// Increments the removal counter in the watch page, so that modules notice that a token was removed.
     pub fn count_removal(&self) {
         self.page().get(REMOVALS_WORD).fetch_add(1, Ordering::Relaxed);
     }
 
-    fn has(&self, flag: u32) -> bool {
-        self.page.get().is_some_and(|page| page.get(FLAGS_WORD).load(Ordering::Relaxed) & flag != 0)
+    fn has_any_flag(&self, flags: u32) -> bool {
+        self.page.get().is_some_and(|page| page.get(FLAGS_WORD).load(Ordering::Relaxed) & flags != 0)
     }
 
-    fn set(&self, flag: u32, on: bool) {
-        let page = self.page();
-        if on {
-            page.get(FLAGS_WORD).fetch_or(flag, Ordering::Relaxed);
+    fn set_flag(&self, flag: u32, enabled: bool) {
+        let flags = self.page().get(FLAGS_WORD);
+        if enabled {
+            flags.fetch_or(flag, Ordering::Relaxed);
         } else {
-            page.get(FLAGS_WORD).fetch_and(!flag, Ordering::Relaxed);
+            flags.fetch_and(!flag, Ordering::Relaxed);
         }
     }
 
@@ -117,52 +125,58 @@ impl Recorder {
         self.page.get().expect("the daemon publishes the page at its start")
     }
 
-    /// Reports whether calls are recorded.
+    /// Returns whether a recording is in progress.
     pub fn is_on(&self) -> bool {
-        self.has(IS_RECORDED)
+        self.has_any_flag(IS_RECORDED)
     }
 
-    /// Reports whether calls are recorded, or any cluster has a plan.
+    /// Returns whether a recording is in progress, or any cluster has a fault plan.
     pub fn is_watching(&self) -> bool {
-        self.has(IS_RECORDED | HAS_PLAN)
+        self.has_any_flag(IS_RECORDED | HAS_PLAN)
     }
 
-    /// Adds a call.
+    /// Appends a call that a module has reported to the recording, if one is in progress.
     pub(crate) fn add(&self, cluster: &str, record: &CallRecord) {
         if let Ok(text) = serde_json::to_string(&CallLine(record, None)) {
             self.add_line(cluster, text);
         }
     }
 
-    /// Adds a call as a line of JSON.
+    /// Appends a call that is already formatted as a line of JSON to the recording, if one is in progress.
+    /// Evicts the oldest calls when the buffer is full.
     pub fn add_line(&self, cluster: &str, text: String) {
-        if text.len() > MAX_LINE || !self.is_on() {
+        if text.len() > MAX_LINE_BYTES || !self.is_on() {
             return;
         }
-        let mut calls = self.calls.lock();
-        calls.bytes += text.len();
-        calls.next += 1;
-        calls.lines.push_back(Line { cluster: cluster.to_owned(), text });
-        while calls.bytes > MAX_BYTES
-            && let Some(oldest) = calls.lines.pop_front()
+
+        let mut buffer = self.buffer.lock();
+        buffer.bytes += text.len();
+        buffer.next += 1;
+        buffer.lines.push_back(Line { cluster: cluster.to_owned(), text });
+
+        while buffer.bytes > MAX_BUFFER_BYTES
+            && let Some(oldest) = buffer.lines.pop_front()
         {
-            calls.bytes -= oldest.text.len();
+            buffer.bytes -= oldest.text.len();
         }
     }
 
-    /// Begins to record, or goes on, and returns at most `most` calls of a cluster from a number on. `None`
-    /// begins with the next call.
-    pub fn follow(&self, cluster: &str, from: Option<u64>, most: usize) -> Recorded {
-        let mut calls = self.calls.lock();
-        calls.asked = Some(Instant::now());
-        self.set(IS_RECORDED, true);
-        let first = calls.next - calls.lines.len() as u64;
-        let from = from.unwrap_or(calls.next).min(calls.next);
-        let start = from.max(first);
+    /// Starts the recording or keeps it alive, and returns up to `max_calls` calls of a cluster.
+    ///
+    /// `from` is the sequence number of the first call to return. `None` skips all buffered calls.
+    pub fn follow(&self, cluster: &str, from: Option<u64>, max_calls: usize) -> Recorded {
+        let mut buffer = self.buffer.lock();
+        buffer.last_fetch = Some(Instant::now());
+        self.set_flag(IS_RECORDED, true);
+
+        let oldest = buffer.next - buffer.lines.len() as u64;
+        let requested = from.unwrap_or(buffer.next).min(buffer.next);
+        let start = requested.max(oldest);
+
         let mut next = start;
         let mut lines = Vec::new();
-        for line in calls.lines.range((start - first) as usize..) {
-            if lines.len() == most {
+        for line in buffer.lines.range((start - oldest) as usize..) {
+            if lines.len() == max_calls {
                 break;
             }
             next += 1;
@@ -170,16 +184,16 @@ impl Recorder {
                 lines.push(line.text.clone());
             }
         }
-        Recorded { lines, next, lost: start - from }
+
+        Recorded { lines, next, lost: start - requested }
     }
 
-    /// Ends the recording if nobody wants it any more.
+    /// Stops the recording and frees its buffer if no command has fetched calls for five seconds.
     pub fn end_if_idle(&self) {
-        let mut calls = self.calls.lock();
-        if calls.asked.is_some_and(|asked| asked.elapsed() > IDLE) {
-            self.set(IS_RECORDED, false);
-            let next = calls.next;
-            *calls = Calls { next, ..Calls::default() };
+        let mut buffer = self.buffer.lock();
+        if buffer.last_fetch.is_some_and(|fetched| fetched.elapsed() > IDLE_TIMEOUT) {
+            self.set_flag(IS_RECORDED, false);
+            *buffer = CallBuffer { next: buffer.next, ..CallBuffer::default() };
         }
     }
 }

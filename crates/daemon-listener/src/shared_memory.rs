@@ -1,4 +1,5 @@
-//! Creates shared memory for messages, and offers it to clients.
+//! Creates the shared memory through which local clients exchange messages with a node, and limits its total
+//! size.
 
 use std::io::{self, Read};
 use std::ops::{Deref, DerefMut};
@@ -10,34 +11,37 @@ use strongroom_wire::{DATA_CAPACITY, SharedMemoryChannel};
 
 use crate::channel::Channel;
 
-/// A data area is this much longer than a request's data, since a cipher may add a tag, an IV or padding.
-const SPARE: usize = 4096;
+/// The number of bytes by which a data area exceeds the request's payload. The reply uses the same area, and
+/// a cipher may add a tag, an IV or padding.
+const DATA_AREA_HEADROOM: usize = 4096;
 
-/// Limits the shared memory of all connections together.
+/// The daemon-wide limits on shared memory.
 #[derive(Debug)]
 pub(crate) struct SharedMemoryPool {
+    /// The limit on the number of channels.
     channels: Arc<Quota>,
+    /// The limit on the total size of the channels' data areas, in bytes.
     data_areas: Arc<Quota>,
 }
 
-/// A shared memory channel that counts against the limits until it's dropped.
+/// A shared memory channel that counts against the pool's limits until the channel is dropped.
 #[derive(Debug)]
 pub(crate) struct PooledChannel {
     memory_channel: SharedMemoryChannel,
-    _counted: Counted,
-    data_area: Counted,
+    _channel_permit: Permit,
+    data_area_permit: Permit,
 }
 
-/// A limit, and how much of it is used.
+/// A limit on a resource, and the amount that is currently in use.
 #[derive(Debug)]
 struct Quota {
     used: AtomicUsize,
     limit: usize,
 }
 
-/// The part of a quota that one channel uses.
+/// The part of a quota that one channel holds. Dropping the permit returns that part to the quota.
 #[derive(Debug)]
-struct Counted {
+struct Permit {
     quota: Arc<Quota>,
     amount: usize,
 }
@@ -49,21 +53,24 @@ impl Default for SharedMemoryPool {
 }
 
 impl SharedMemoryPool {
-    fn with_limits(channels: usize, data_areas: usize) -> Self {
-        let quota = |limit| Arc::new(Quota { used: AtomicUsize::new(0), limit });
-        Self { channels: quota(channels), data_areas: quota(data_areas) }
+    fn with_limits(max_channels: usize, max_data_bytes: usize) -> Self {
+        Self { channels: Quota::new(max_channels), data_areas: Quota::new(max_data_bytes) }
     }
 
-    /// Creates a channel. Returns `None` if the limit is reached or the system has no memory; the connection
-    /// then uses its socket.
-    pub(crate) fn make(&self) -> Option<PooledChannel> {
-        let mut counted = Counted::of(&self.channels);
-        if !counted.grow_to(1) {
+    /// Creates a channel. Returns `None` if the pool is exhausted or the system has no memory, in which case
+    /// the connection keeps using its socket.
+    pub(crate) fn create_channel(&self) -> Option<PooledChannel> {
+        let mut channel_permit = Permit::empty(&self.channels);
+        if !channel_permit.grow_to(1) {
             return None;
         }
-        let data_area = Counted::of(&self.data_areas);
+
         match SharedMemoryChannel::create() {
-            Ok(memory_channel) => Some(PooledChannel { memory_channel, _counted: counted, data_area }),
+            Ok(memory_channel) => Some(PooledChannel {
+                memory_channel,
+                _channel_permit: channel_permit,
+                data_area_permit: Permit::empty(&self.data_areas),
+            }),
             Err(error) => {
                 tracing::debug!("can't create shared memory for a client: {error}");
                 None
@@ -73,28 +80,30 @@ impl SharedMemoryPool {
 }
 
 impl PooledChannel {
-    /// Lets the client send data of this length through the data area from now on, if the limit allows it.
-    pub(crate) fn make_data_room(&mut self, len: usize) {
-        let room = (len + SPARE).min(DATA_CAPACITY);
-        if len <= room && self.data_area.grow_to(room) {
-            self.memory_channel.allow_data(room);
+    /// Enlarges the data area to fit a payload of `len` bytes, if the pool's limit allows that size.
+    pub(crate) fn grow_data_area(&mut self, len: usize) {
+        let capacity = (len + DATA_AREA_HEADROOM).min(DATA_CAPACITY);
+        if len <= capacity && self.data_area_permit.grow_to(capacity) {
+            self.memory_channel.allow_data(capacity);
         }
     }
 
-    /// Sends the reply to the client's first message together with the client's end of the channel. Switches
-    /// to the channel if the client accepts it.
+    /// Sends the encoded `Welcome` to the client, together with the file descriptor of the shared memory.
+    ///
+    /// The client responds with a single byte. If that byte is 1, `channel` switches to the shared memory.
     pub(crate) fn offer(
         self,
         channel: &Channel<'_>,
         welcome: &[u8],
-        mut answer: impl Read,
+        mut reader: impl Read,
     ) -> io::Result<()> {
         let sent = channel.stream().send_with(welcome, self.memory_channel.file())?;
         channel.write_all(&welcome[sent..])?;
-        let mut takes = [0];
-        answer.read_exact(&mut takes)?;
-        if takes == [1] {
-            channel.share(self);
+
+        let mut accepted = [0];
+        reader.read_exact(&mut accepted)?;
+        if accepted == [1] {
+            channel.switch_to_shared_memory(self);
         }
         Ok(())
     }
@@ -114,25 +123,38 @@ impl DerefMut for PooledChannel {
     }
 }
 
-impl Counted {
-    fn of(quota: &Arc<Quota>) -> Self {
-        Self { quota: Arc::clone(quota), amount: 0 }
-    }
-
-    /// Raises the amount, if the limit allows it. Returns whether it has changed.
-    fn grow_to(&mut self, amount: usize) -> bool {
-        let Quota { used, limit } = &*self.quota;
-        let add = |used| Some(used + amount - self.amount).filter(|used| used <= limit);
-        let grows =
-            amount > self.amount && used.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_ok();
-        if grows {
-            self.amount = amount;
-        }
-        grows
+impl Quota {
+    fn new(limit: usize) -> Arc<Self> {
+        Arc::new(Self { used: AtomicUsize::new(0), limit })
     }
 }
 
-impl Drop for Counted {
+impl Permit {
+    fn empty(quota: &Arc<Quota>) -> Self {
+        Self { quota: Arc::clone(quota), amount: 0 }
+    }
+
+    /// Raises the permit to `amount`, if the quota allows that. Returns whether the permit has grown.
+    fn grow_to(&mut self, amount: usize) -> bool {
+        if amount <= self.amount {
+            return false;
+        }
+
+        let additional = amount - self.amount;
+        let update = self.quota.used.try_update(Ordering::Relaxed, Ordering::Relaxed, |used| {
+            let total = used + additional;
+            if total <= self.quota.limit { Some(total) } else { None }
+        });
+        if update.is_err() {
+            return false;
+        }
+
+        self.amount = amount;
+        true
+    }
+}
+
+impl Drop for Permit {
     fn drop(&mut self) {
         self.quota.used.fetch_sub(self.amount, Ordering::Relaxed);
     }
@@ -145,31 +167,31 @@ mod tests {
     #[test]
     fn channels_are_limited() {
         let memory_pool = SharedMemoryPool::with_limits(2, 0);
-        let (one, two) = (memory_pool.make(), memory_pool.make());
+        let (one, two) = (memory_pool.create_channel(), memory_pool.create_channel());
         assert!(one.is_some() && two.is_some());
-        assert!(memory_pool.make().is_none());
-        assert!(memory_pool.make().is_none(), "a refused channel isn't counted");
+        assert!(memory_pool.create_channel().is_none());
+        assert!(memory_pool.create_channel().is_none(), "a refused channel isn't counted");
         drop(one);
-        assert!(memory_pool.make().is_some());
+        assert!(memory_pool.create_channel().is_some());
     }
 
     #[test]
     fn data_areas_grow_until_the_limit_and_end_with_their_channels() {
-        let memory_pool = SharedMemoryPool::with_limits(2, 100_000 + SPARE);
+        let memory_pool = SharedMemoryPool::with_limits(2, 100_000 + DATA_AREA_HEADROOM);
         let connect = || {
-            let node = memory_pool.make().unwrap();
+            let node = memory_pool.create_channel().unwrap();
             let client = SharedMemoryChannel::open(node.file().try_clone().unwrap()).unwrap();
             (node, client)
         };
         let ((mut one, first), (mut two, second)) = (connect(), connect());
         for (len, room) in [(50_000, 50_000), (10_000, 50_000), (100_001, 50_000), (100_000, 100_000)] {
-            one.make_data_room(len);
-            assert_eq!(first.data_room(), room + SPARE);
+            one.grow_data_area(len);
+            assert_eq!(first.data_room(), room + DATA_AREA_HEADROOM);
         }
-        two.make_data_room(10_000);
+        two.grow_data_area(10_000);
         assert_eq!(second.data_room(), 0);
         drop(one);
-        two.make_data_room(10_000);
-        assert_eq!(second.data_room(), 10_000 + SPARE);
+        two.grow_data_area(10_000);
+        assert_eq!(second.data_room(), 10_000 + DATA_AREA_HEADROOM);
     }
 }

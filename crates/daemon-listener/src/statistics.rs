@@ -1,4 +1,4 @@
-//! Counts the requests of a node and measures how long they take, for the console and for metrics.
+//! Counts and times the requests of a node, for the console and the Prometheus metrics.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,11 +10,12 @@ use strongroom_model::{Function, ReturnCode};
 use strongroom_monitor::{OTHER_CODE, OperationFigures};
 use strongroom_wire::Work;
 
-/// The upper limits of the histogram's buckets, in microseconds.
-pub(crate) const BUCKETS: [u64; 14] =
+/// The upper bounds of the latency histogram's buckets, in microseconds.
+const BUCKETS: [u64; 14] =
     [50, 100, 250, 500, 1000, 2500, 5000, 10_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 10_000_000];
 
-/// The kinds of work, by their names in metrics.
+/// Each kind of work, with its value for the metrics' label `operation`. The order matches the variants of
+/// [`Work`], because [`Statistics`] uses a variant's discriminant as an index.
 const OPERATIONS: [(Work, &str); 13] = [
     (Work::Records, "read"),
     (Work::Sign, "sign"),
@@ -31,7 +32,7 @@ const OPERATIONS: [(Work, &str); 13] = [
     (Work::Encapsulate, "encapsulate"),
 ];
 
-/// Returns the kind of work of a PKCS#11 function.
+/// Returns the kind of work under which the statistics count a call of the PKCS#11 function `name`.
 pub(crate) fn work_of(name: &str) -> Work {
     let Some(function) = Function::named(name) else { return Work::Records };
 
@@ -51,54 +52,67 @@ pub(crate) fn work_of(name: &str) -> Work {
     }
 }
 
-/// The statistics of a node.
+/// The request statistics of one node, with separate counters for each kind of work.
 #[derive(Debug, Default)]
 pub struct Statistics([Counters; OPERATIONS.len()]);
 
 #[derive(Debug, Default)]
 struct Counters {
     requests: AtomicU64,
-    /// The failed requests, by the names of their codes.
+    /// The number of failed requests, keyed by the name of the return code.
     errors: Mutex<BTreeMap<&'static str, u64>>,
+    /// The total duration of all requests, in microseconds.
     micros: AtomicU64,
+    /// The number of requests in each of the [`BUCKETS`]. The counts aren't cumulative.
     buckets: [AtomicU64; BUCKETS.len()],
 }
 
 impl Statistics {
-    /// Counts a request that was answered.
-    pub(crate) fn count(&self, work: Work, code: ReturnCode, took: Duration) {
+    /// Counts a completed request, with its return code and duration.
+    pub(crate) fn count(&self, work: Work, code: ReturnCode, duration: Duration) {
         let counters = &self.0[work as usize];
-        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         counters.requests.fetch_add(1, Ordering::Relaxed);
+
+        let micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         counters.micros.fetch_add(micros, Ordering::Relaxed);
-        // A wrong signature is an answer, not an error.
+
+        // `CKR_SIGNATURE_INVALID` is a normal result of a verification, so it doesn't count as an error.
         if !matches!(code, ReturnCode::OK | ReturnCode::SIGNATURE_INVALID) {
-            // A fault plan can return any number, and each name is a series in Prometheus.
+            // A fault plan can inject any number as a code. Codes without a name share one counter, because
+            // each counter becomes a time series in Prometheus.
             *counters.errors.lock().entry(code.name().unwrap_or(OTHER_CODE)).or_default() += 1;
         }
-        if let Some(bucket) = BUCKETS.iter().position(|limit| micros <= *limit) {
+
+        if let Some(bucket) = BUCKETS.iter().position(|bound| micros <= *bound) {
             counters.buckets[bucket].fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Returns the figures of each kind of work that there was, by its name.
+    /// Returns the statistics of each kind of work that has had a request, keyed by the operation's name.
     pub fn read(&self) -> BTreeMap<&'static str, OperationFigures> {
-        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let all = OPERATIONS.iter().map(|(work, name)| {
-            let Counters { requests, errors, micros, buckets } = &self.0[*work as usize];
-            let buckets =
-                BUCKETS.iter().zip(buckets).map(|(limit, count)| (*limit as f64 / 1e6, load(count)));
-            let codes = errors.lock().clone();
-            let figures = OperationFigures {
-                requests: load(requests),
-                errors: codes.values().sum(),
-                codes,
-                seconds: load(micros) as f64 / 1e6,
-                buckets: buckets.collect(),
-            };
-            (*name, figures)
-        });
-        all.filter(|(_, figures)| figures.requests > 0).collect()
+        OPERATIONS
+            .iter()
+            .map(|(work, name)| (*name, self.0[*work as usize].snapshot()))
+            .filter(|(_, snapshot)| snapshot.requests > 0)
+            .collect()
+    }
+}
+
+impl Counters {
+    fn snapshot(&self) -> OperationFigures {
+        let codes = self.errors.lock().clone();
+        let buckets = BUCKETS
+            .iter()
+            .zip(&self.buckets)
+            .map(|(bound, count)| (*bound as f64 / 1e6, count.load(Ordering::Relaxed)));
+
+        OperationFigures {
+            requests: self.requests.load(Ordering::Relaxed),
+            errors: codes.values().sum(),
+            codes,
+            seconds: self.micros.load(Ordering::Relaxed) as f64 / 1e6,
+            buckets: buckets.collect(),
+        }
     }
 }
 

@@ -1,10 +1,9 @@
-//! A node's TCP address, which accepts clients over TLS.
+//! Accepts clients at a node's TCP address, and performs their TLS handshakes.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Shutdown, SocketAddrV4};
 use std::sync::Arc;
-use std::thread::{Builder, sleep};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -12,147 +11,156 @@ use strongroom_model::limits;
 use strongroom_os::socket::{Listener, Listening, Stream};
 use strongroom_tls::{HandshakeError, ServerTls, Session, TlsError};
 
-use crate::channel::Channel;
+use crate::ListenerContext;
+use crate::channel::{Channel, WRITE_TIMEOUT};
 use crate::connections::ConnectionGuard;
-use crate::handler::WRITE_TIMEOUT;
 use crate::peer::Peer;
-use crate::{EXHAUSTION_DELAY, ListenerContext, STACK};
 
-/// How long a client may take for its handshake.
+/// How long a client may take to complete the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the node reads from a rejected client, so that the client can read the reason before the
-/// connection is reset.
-const LINGER: Duration = Duration::from_millis(500);
+/// How long the node keeps reading from a client whose handshake has failed, so that the client can read the
+/// reason before the connection is reset.
+const LINGER_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Returns the cluster's certificate and its rules for clients' certificates, or why there is no certificate.
+/// A callback that returns the cluster's current certificate and its rules for client certificates. The node
+/// calls it for each handshake, and rejects the client if it returns an error.
 pub type TlsPolicy = dyn Fn() -> Result<ServerTls, AcceptError> + Send + Sync;
 
-/// Why a node doesn't accept a client.
+/// The reason why a node can't establish a TLS session with a client.
 #[derive(Debug, thiserror::Error)]
 pub enum AcceptError {
-    /// The cluster isn't initialized.
+    /// The cluster has no certificate, because it hasn't been initialized.
     #[error("cluster {cluster} has no certificate yet: run `strongroom cluster initialize`")]
     NoCertificate {
         /// The cluster's name.
         cluster: String,
     },
-    /// The cluster's certificate or key is invalid.
+    /// The cluster's certificate or private key is invalid.
     #[error("cluster {cluster} can't accept clients over TLS: {error}")]
     UnusableCertificate {
         /// The cluster's name.
         cluster: String,
-        /// The cause.
+        /// The problem with the certificate or the key.
         error: TlsError,
     },
-    /// The socket failed.
+    /// The socket's timeout can't be set.
     #[error(transparent)]
     Socket(#[from] io::Error),
     /// The TLS session can't be created.
     #[error(transparent)]
     Session(#[from] TlsError),
-    /// The handshake failed.
+    /// The TLS handshake failed or timed out.
     #[error(transparent)]
     Handshake(#[from] HandshakeError),
 }
 
-/// The handshakes that aren't complete.
+/// The TLS handshakes that are in progress on one node.
 #[derive(Debug, Default)]
-pub(crate) struct Handshakes(Mutex<Open>);
+pub(crate) struct Handshakes(Mutex<PendingHandshakes>);
 
 #[derive(Debug, Default)]
-struct Open {
-    next: u64,
-    /// By number, so the oldest is first.
-    guards: BTreeMap<u64, Arc<ConnectionGuard>>,
+struct PendingHandshakes {
+    next_id: u64,
+    /// The connection of each handshake. IDs only increase, so the first entry is the oldest handshake.
+    connections: BTreeMap<u64, Arc<ConnectionGuard>>,
 }
 
-/// A handshake. Dropping this removes it.
-struct Handshake<'a> {
-    all: &'a Handshakes,
-    number: u64,
+/// A guard that keeps a handshake registered in [`Handshakes`] until the guard is dropped.
+struct HandshakeGuard<'a> {
+    handshakes: &'a Handshakes,
+    id: u64,
 }
 
-/// Starts listening.
+/// Binds `address`, and starts the thread that accepts TLS clients there.
 pub(crate) fn listen(
     address: SocketAddrV4,
     context: &Arc<ListenerContext>,
     tls_policy: &Arc<TlsPolicy>,
 ) -> io::Result<Listening> {
-    let ((listener, _), tls_policy) = (Listener::tcp(address)?, Arc::clone(tls_policy));
-    let name = format!("{}-tls", context.name);
-    context.accept(listener, name, move |context, client| take_in(client, context, &tls_policy))
+    let (listener, _) = Listener::tcp(address)?;
+    let tls_policy = Arc::clone(tls_policy);
+    let thread_name = format!("{}-tls", context.name);
+    context.spawn_acceptor(listener, thread_name, move |context, stream| accept(stream, context, &tls_policy))
 }
 
-fn take_in(stream: Stream, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
-    let peer = Peer::of(&stream);
-    let Ok(guard) = context.connections.admit(stream, limits::MAX_CONNECTIONS) else {
-        return context.refuse_surplus(&peer);
+/// Starts a thread for a new client, unless the node has its maximum number of connections.
+fn accept(stream: Stream, context: &Arc<ListenerContext>, tls_policy: &Arc<TlsPolicy>) {
+    let peer = Peer::identify(&stream);
+    let Ok(guard) = context.connections.try_add(stream, limits::MAX_CONNECTIONS) else {
+        return context.report_connection_limit(&peer);
     };
-    let with = Arc::clone(context);
+
+    let thread_context = Arc::clone(context);
     let tls_policy = Arc::clone(tls_policy);
-    let thread = Builder::new().name(context.name.clone()).stack_size(STACK);
-    if let Err(error) = thread.spawn(move || serve(&with, Arc::new(guard), peer, tls_policy)) {
-        context.refuse(&format!("the system can't start a thread: {error}"));
-        sleep(EXHAUSTION_DELAY);
-    }
+    context.spawn_connection_thread(move || serve(&thread_context, Arc::new(guard), peer, tls_policy));
 }
 
 fn serve(context: &ListenerContext, guard: Arc<ConnectionGuard>, peer: Peer, tls_policy: Arc<TlsPolicy>) {
-    let shaken = shake_hands(context, &guard, &peer, &*tls_policy);
-    // The policy holds the cluster, which a long connection must not keep open.
+    let session = handshake(context, &guard, &peer, &*tls_policy);
+    // The policy holds a reference to the cluster. A long-lived connection must not keep the cluster open.
     drop(tls_policy);
-    match shaken {
+
+    match session {
         Ok(session) => {
-            let channel = Channel::secured(guard.stream(), session);
+            let channel = Channel::with_tls(guard.stream(), session);
             context.serve(&guard, &channel, &Arc::new(peer));
         }
         Err(error) => context.log_disconnect(&peer, &error.to_string()),
     }
 }
 
-fn shake_hands(
+/// Performs the TLS handshake, and records a rejected client for the operator.
+fn handshake(
     context: &ListenerContext,
     guard: &Arc<ConnectionGuard>,
     peer: &Peer,
     tls_policy: &TlsPolicy,
 ) -> Result<Session, AcceptError> {
+    let _in_progress = context.handshakes.register(guard);
     let stream = guard.stream();
-    let under_way = context.handshakes.begin(guard);
     stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
+
     let clients = &context.interceptor.cluster.clients;
-    let mut session =
-        tls_policy().inspect_err(|error| clients.note_refusal(peer, &error.to_string()))?.session()?;
-    let done = session.handshake(stream, HANDSHAKE_TIMEOUT);
-    // A health check that only connects ends with an error of the socket, and is no refused client.
-    if let Err(HandshakeError::Refused(why) | HandshakeError::RefusedByPeer(why)) = &done {
-        clients.note_refusal(peer, &format!("the client {why}"));
+    let mut session = match tls_policy() {
+        Ok(server_tls) => server_tls.session()?,
+        Err(error) => {
+            clients.record_rejection(peer, &error.to_string());
+            return Err(error);
+        }
+    };
+
+    if let Err(error) = session.handshake(stream, HANDSHAKE_TIMEOUT) {
+        // Socket errors don't count as rejections, because a health check that only connects causes them.
+        if let HandshakeError::Refused(reason) | HandshakeError::RefusedByPeer(reason) = &error {
+            clients.record_rejection(peer, &format!("the client {reason}"));
+        }
+        stream.linger(LINGER_TIMEOUT);
+        return Err(error.into());
     }
-    if done.is_err() {
-        stream.linger(LINGER);
-    }
-    drop(under_way);
-    done?;
+
     Ok(session)
 }
 
 impl Handshakes {
-    /// Adds a handshake. If there are too many, closes the oldest: an honest client needs milliseconds.
-    fn begin(&self, guard: &Arc<ConnectionGuard>) -> Handshake<'_> {
-        let mut open = self.0.lock();
-        if open.guards.len() >= limits::MAX_HANDSHAKES
-            && let Some((_, oldest)) = open.guards.pop_first()
+    /// Registers a handshake. If too many are in progress, closes the connection of the oldest handshake,
+    /// because a well-behaved client needs only milliseconds.
+    fn register(&self, guard: &Arc<ConnectionGuard>) -> HandshakeGuard<'_> {
+        let mut pending = self.0.lock();
+        if pending.connections.len() >= limits::MAX_HANDSHAKES
+            && let Some((_, oldest)) = pending.connections.pop_first()
         {
             oldest.stream().shutdown(Shutdown::Both);
         }
-        let number = open.next;
-        open.next += 1;
-        open.guards.insert(number, Arc::clone(guard));
-        Handshake { all: self, number }
+
+        let id = pending.next_id;
+        pending.next_id += 1;
+        pending.connections.insert(id, Arc::clone(guard));
+        HandshakeGuard { handshakes: self, id }
     }
 }
 
-impl Drop for Handshake<'_> {
+impl Drop for HandshakeGuard<'_> {
     fn drop(&mut self) {
-        self.all.0.lock().guards.remove(&self.number);
+        self.handshakes.0.lock().connections.remove(&self.id);
     }
 }

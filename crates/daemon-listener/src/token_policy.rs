@@ -1,4 +1,4 @@
-//! What differs for the nodes of a token in SoftHSM's place.
+//! Decides which users may connect to the nodes of a daemon in SoftHSM mode.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,30 +9,35 @@ use strongroom_node::TokenHost;
 
 use crate::peer::Peer;
 
-/// Who may connect to a token's nodes. Their sockets are open to all users, but the token's directory isn't.
+/// The users who may connect to a token's nodes in SoftHSM mode.
+///
+/// The permissions of the token's directory decide who may use the token, but the nodes' sockets are open to
+/// all users. The listener therefore checks each connection against this list.
 pub struct TokenPolicy {
-    users: Mutex<BTreeSet<u32>>,
+    authorized_uids: Mutex<BTreeSet<u32>>,
+    /// The daemon's callbacks for the token, such as for unlocking it. The listener passes them to each node.
     pub(crate) host: Arc<dyn TokenHost>,
 }
 
 impl TokenPolicy {
-    /// Creates a policy that admits nobody.
+    /// Creates a policy that authorizes no user yet.
     pub fn new(host: Arc<dyn TokenHost>) -> Self {
-        Self { users: Mutex::default(), host }
+        Self { authorized_uids: Mutex::default(), host }
     }
 
-    /// Admits the processes of a user from now on.
-    pub fn admit(&self, user: u32) {
-        self.users.lock().insert(user);
+    /// Allows all processes of the user `uid` to connect.
+    pub fn admit(&self, uid: u32) {
+        self.authorized_uids.lock().insert(uid);
     }
 
-    pub(crate) fn admits(&self, peer: &Peer) -> bool {
-        matches!(peer, Peer::Unix { uid, .. } if self.users.lock().contains(uid))
+    /// Returns whether `peer` is a local process of an authorized user.
+    pub(crate) fn is_authorized(&self, peer: &Peer) -> bool {
+        matches!(peer, Peer::Unix { uid, .. } if self.authorized_uids.lock().contains(uid))
     }
 }
 
 impl fmt::Debug for TokenPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TokenPolicy").field("users", &self.users).finish_non_exhaustive()
+        f.debug_struct("TokenPolicy").field("users", &self.authorized_uids).finish_non_exhaustive()
     }
 }

@@ -1,106 +1,117 @@
-//! Faults injected into a node: slow, busy or missing answers, and broken connections.
+//! The faults that can be injected into a node: delayed replies, "busy" replies, hangs and broken
+//! connections.
 //!
-//! All faults of a node are in one 64-bit word, so that a request to a node without faults costs one load.
+//! All faults of a node are packed into one 64-bit word, so that checking for faults costs each request a
+//! single atomic load.
 
-use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use strongroom_crypto::random;
 
-/// The longest delay of an answer, in milliseconds.
+/// The maximum delay that can be injected into a node's replies, in milliseconds.
 pub const MAX_DELAY_MS: u32 = 60_000;
-/// How often a thread that a fault delays checks whether its connection was closed.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How often a thread that a fault blocks checks whether its connection was closed.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A node's faults. They end when the daemon stops. They have their own cache lines, because every request
-/// reads them.
+/// The current faults of a node, shared by all its threads. Faults aren't persisted, so they end with the
+/// daemon. The alignment gives the value its own cache lines, because every request reads it.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub struct Faults {
-    /// The result of [`InjectedFaults::pack`], which is 0 without faults.
-    word: AtomicU64,
-    changing: Mutex<()>,
+    /// The faults as encoded by [`InjectedFaults::pack`]. The value is 0 if there are none.
+    packed: AtomicU64,
+    /// Serializes changes of `packed`, and is the mutex for `changed`.
+    change_lock: Mutex<()>,
     changed: Condvar,
 }
 
-/// The faults of a node.
+/// A snapshot of the faults that are injected into a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InjectedFaults {
-    /// The delay of each answer, in milliseconds.
+    /// The delay before each reply, in milliseconds.
     pub delay_ms: u32,
-    /// The percentage of calls that lose their connection.
+    /// The percentage of requests whose connection breaks.
     pub drop_percent: u8,
-    /// The percentage of calls that are answered with "busy".
+    /// The percentage of requests that get a "busy" reply.
     pub throttle_percent: u8,
-    /// Whether the node never answers.
+    /// Whether the node accepts requests but never replies.
     pub hangs: bool,
-    /// Whether something else must look at each request (`interceptor`). That's no
-    /// fault.
+    /// Whether requests must be intercepted for another reason, such as a fault plan. The flag isn't a fault,
+    /// but is stored with the faults so that one atomic load covers both.
     pub is_watched: bool,
 }
 
-/// The fault that one call gets.
+/// The fault that hits one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestFault {
-    /// The node carries it out and answers.
+    /// The node executes the request and replies normally.
     None,
-    /// The node answers "busy" and doesn't carry it out.
+    /// The node replies "busy" without executing the request.
     Busy,
-    /// The connection breaks before the node carries it out.
-    LostBefore,
-    /// The connection breaks after the node has carried it out, before the answer.
-    LostAfter,
+    /// The connection breaks before the node executes the request.
+    DropBefore,
+    /// The connection breaks after the node has executed the request, but before the reply is sent.
+    DropAfter,
 }
 
 impl Faults {
-    /// Returns the faults, if there are any.
+    /// Returns the current faults, or `None` if requests can go straight to the node.
     pub fn now(&self) -> Option<InjectedFaults> {
-        match self.word.load(Ordering::Relaxed) {
+        match self.packed.load(Ordering::Relaxed) {
             0 => None,
-            word => Some(InjectedFaults::unpack(word)),
+            packed => Some(InjectedFaults::unpack(packed)),
         }
     }
 
-    /// Changes the faults, and wakes the threads that they delay.
+    /// Applies `change` to the faults, and wakes the threads that a hang or a delay is blocking.
     pub fn change(&self, change: impl FnOnce(&mut InjectedFaults)) {
-        let _changing = self.changing.lock();
+        let _guard = self.change_lock.lock();
         let mut injected = self.now().unwrap_or_default();
         change(&mut injected);
-        self.word.store(injected.pack(), Ordering::Relaxed);
+        self.packed.store(injected.pack(), Ordering::Relaxed);
         self.changed.notify_all();
     }
 
-    /// Blocks while the node hangs, until `has_ended` returns true. Returns whether it has blocked.
-    pub(crate) fn hang(&self, has_ended: impl Fn() -> bool) -> bool {
-        let mut guard = self.changing.lock();
+    /// Blocks for as long as the node hangs, or until `should_stop` returns true. Returns whether the thread
+    /// was blocked at all.
+    pub(crate) fn hang(&self, should_stop: impl Fn() -> bool) -> bool {
+        let mut guard = self.change_lock.lock();
         let mut has_blocked = false;
-        while self.now().is_some_and(|injected| injected.hangs) && !has_ended() {
+        while self.now().is_some_and(|injected| injected.hangs) && !should_stop() {
             self.changed.wait_for(&mut guard, POLL_INTERVAL);
             has_blocked = true;
         }
         has_blocked
     }
 
-    /// Blocks for the delay of an answer, until the fault ends or `has_ended` returns true.
-    pub(crate) fn delay(&self, has_ended: impl Fn() -> bool) {
-        let begun = Instant::now();
-        let mut guard = self.changing.lock();
-        while let Some(injected) = self.now().filter(|injected| injected.delay_ms > 0)
-            && !has_ended()
+    /// Blocks for the injected delay of a reply. Returns early if the delay is cleared or `should_stop`
+    /// returns true.
+    pub(crate) fn delay(&self, should_stop: impl Fn() -> bool) {
+        let started = Instant::now();
+        let mut guard = self.change_lock.lock();
+
+        while let Some(InjectedFaults { delay_ms, .. }) = self.now()
+            && delay_ms > 0
+            && !should_stop()
         {
-            let left = Duration::from_millis(injected.delay_ms.into()).saturating_sub(begun.elapsed());
-            if left.is_zero() {
+            let remaining = Duration::from_millis(delay_ms.into()).saturating_sub(started.elapsed());
+            if remaining.is_zero() {
                 break;
             }
-            self.changed.wait_for(&mut guard, left.min(POLL_INTERVAL));
+            self.changed.wait_for(&mut guard, remaining.min(POLL_INTERVAL));
         }
     }
 }
 
 impl InjectedFaults {
-    /// Chooses the fault of a call at random.
+    /// Returns whether any actual fault is injected, as opposed to the node only being watched.
+    pub(crate) fn has_fault(self) -> bool {
+        Self { is_watched: false, ..self } != Self::default()
+    }
+
+    /// Chooses the fault for one request at random, according to the percentages.
     pub(crate) fn request_fault(self) -> RequestFault {
         if self.drop_percent == 0 && self.throttle_percent == 0 {
             return RequestFault::None;
@@ -108,54 +119,55 @@ impl InjectedFaults {
         self.fault_for(random::bytes())
     }
 
-    fn fault_for(self, [throttle, lost, after]: [u8; 3]) -> RequestFault {
-        // A byte has 256 equally likely values.
-        let hits = |byte: u8, percent: u8| u32::from(byte) * 100 < u32::from(percent) * 256;
-        if hits(throttle, self.throttle_percent) {
+    /// Maps three random bytes to a fault. Half of the broken connections break before the execution.
+    fn fault_for(self, [throttle_roll, drop_roll, timing_roll]: [u8; 3]) -> RequestFault {
+        if is_hit(throttle_roll, self.throttle_percent) {
             RequestFault::Busy
-        } else if !hits(lost, self.drop_percent) {
+        } else if !is_hit(drop_roll, self.drop_percent) {
             RequestFault::None
-        } else if after % 2 == 0 {
-            RequestFault::LostBefore
+        } else if timing_roll % 2 == 0 {
+            RequestFault::DropBefore
         } else {
-            RequestFault::LostAfter
+            RequestFault::DropAfter
         }
     }
 
     fn pack(self) -> u64 {
         let [a, b, c, d] = self.delay_ms.to_le_bytes();
-        u64::from_le_bytes([
-            a,
-            b,
-            c,
-            d,
-            self.drop_percent,
-            self.throttle_percent,
-            self.hangs.into(),
-            self.is_watched.into(),
-        ])
+        let Self { drop_percent, throttle_percent, hangs, is_watched, .. } = self;
+        u64::from_le_bytes([a, b, c, d, drop_percent, throttle_percent, hangs.into(), is_watched.into()])
     }
 
-    fn unpack(word: u64) -> Self {
-        let [a, b, c, d, drop_percent, throttle_percent, hangs, is_watched] = word.to_le_bytes();
+    fn unpack(packed: u64) -> Self {
+        let [a, b, c, d, drop_percent, throttle_percent, hangs, is_watched] = packed.to_le_bytes();
         let delay_ms = u32::from_le_bytes([a, b, c, d]);
         Self { delay_ms, drop_percent, throttle_percent, hangs: hangs != 0, is_watched: is_watched != 0 }
     }
 
-    /// Describes each fault, for the status and the log.
+    /// Returns a phrase for each active fault, such as "delays answers by 50 ms", for the status and the log.
     pub fn describe(self) -> Vec<String> {
-        let say = |on: bool, text: fmt::Arguments<'_>| on.then(|| text.to_string());
         let Self { delay_ms, drop_percent, throttle_percent, hangs, is_watched: _ } = self;
-        [
-            say(delay_ms > 0, format_args!("delays answers by {delay_ms} ms")),
-            say(drop_percent > 0, format_args!("breaks the connections of {drop_percent} % of calls")),
-            say(throttle_percent > 0, format_args!("answers {throttle_percent} % of calls by busy")),
-            say(hangs, format_args!("answers nothing")),
-        ]
-        .into_iter()
-        .flatten()
-        .collect()
+
+        let mut phrases = Vec::new();
+        if delay_ms > 0 {
+            phrases.push(format!("delays answers by {delay_ms} ms"));
+        }
+        if drop_percent > 0 {
+            phrases.push(format!("breaks the connections of {drop_percent} % of calls"));
+        }
+        if throttle_percent > 0 {
+            phrases.push(format!("answers {throttle_percent} % of calls by busy"));
+        }
+        if hangs {
+            phrases.push("answers nothing".to_owned());
+        }
+        phrases
     }
+}
+
+/// Returns true for `percent` percent of the 256 equally likely values of the random byte `roll`.
+fn is_hit(roll: u8, percent: u8) -> bool {
+    u32::from(roll) * 100 < u32::from(percent) * 256
 }
 
 #[cfg(test)]
@@ -197,8 +209,8 @@ mod tests {
             (0..=255u8).filter(|byte| injected.fault_for([*byte, *byte, *byte]) == request_fault).count()
         };
         assert_eq!(
-            count(injected(100, 0), RequestFault::LostBefore)
-                + count(injected(100, 0), RequestFault::LostAfter),
+            count(injected(100, 0), RequestFault::DropBefore)
+                + count(injected(100, 0), RequestFault::DropAfter),
             256
         );
         assert_eq!(count(injected(0, 100), RequestFault::Busy), 256);

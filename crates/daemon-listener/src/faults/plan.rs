@@ -1,4 +1,4 @@
-//! Fault plans of clusters: a plan that is loaded, and the events that it causes.
+//! Runs the fault plan of a cluster: starts and ends its events on time, and blocks the calls that it delays.
 
 use std::fs::File;
 use std::sync::{Arc, OnceLock};
@@ -10,39 +10,50 @@ use strongroom_faults::{DueEvent, Event, Fault, Judge, Outcome, Plan};
 use strongroom_monitor::{Moment, short};
 use tokio::sync::Notify;
 
+use super::node::POLL_INTERVAL;
 use super::shared_counts;
 
-/// How often a thread that a plan delays checks whether its connection was closed.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The source of a plan that the console has loaded.
+/// The value of [`RunningPlan::source`] for a plan that was loaded through the console.
 pub const CONSOLE_PLAN: &str = "the console's plan";
 
-/// Begins or ends an event, or says why that is impossible. Ending one that has ended does nothing.
-pub(crate) type Act = Box<dyn Fn(&RunningPlan, &DueEvent, bool) -> Result<(), String> + Send + Sync>;
+/// The daemon's callback that starts an event if its last argument is true, and ends the event otherwise.
+///
+/// The callback returns an error if the action is impossible. Ending an event that isn't active must do
+/// nothing.
+pub(crate) type EventHandler = Box<dyn Fn(&RunningPlan, &DueEvent, bool) -> Result<(), String> + Send + Sync>;
 
-/// A plan that is loaded.
+/// A fault plan that has been loaded into a cluster.
 pub struct RunningPlan {
-    /// Decides which calls the plan fails.
+    /// The evaluator that counts calls and decides which of them the plan hits.
     pub judge: Judge,
-    /// The file or other source of the plan.
+    /// Where the plan came from: a file name, `-` for standard input, or [`CONSOLE_PLAN`].
     pub source: String,
-    /// The plan as it was written.
+    /// The plan's TOML text, as the user wrote it.
     pub text: String,
     loaded: Instant,
-    act: Act,
+    event_handler: EventHandler,
     state: Mutex<State>,
+    /// Notified when an event starts or the plan ends.
     changed: Condvar,
-    /// Wakes the AWS calls that hang, which have no thread.
-    ending: Notify,
+    /// Notified when the plan ends. AWS calls that hang wait here, because they have no thread to block.
+    end_signal: Notify,
+    /// The file through which several daemons share the plan's counts, if they do.
     shared_counts: OnceLock<Mutex<File>>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    is_ended: bool,
-    /// The events that last, with their beginnings and ends.
-    lasting: Vec<(DueEvent, Moment, Option<Duration>)>,
+    has_ended: bool,
+    active_events: Vec<ActiveEvent>,
+}
+
+/// An event that has started and hasn't ended yet.
+#[derive(Debug)]
+struct ActiveEvent {
+    due: DueEvent,
+    started: Moment,
+    /// When the event ends, measured from the loading of the plan. `None` means that it ends with the plan.
+    end: Option<Duration>,
 }
 
 impl fmt::Debug for RunningPlan {
@@ -52,175 +63,209 @@ impl fmt::Debug for RunningPlan {
 }
 
 impl RunningPlan {
-    /// Starts a plan, and the thread for its events.
-    pub fn start(plan: Plan, source: String, text: String, act: Act) -> io::Result<Arc<Self>> {
+    /// Activates a plan, and spawns the thread that starts and ends its timed events.
+    pub fn start(
+        plan: Plan,
+        source: String,
+        text: String,
+        event_handler: EventHandler,
+    ) -> io::Result<Arc<Self>> {
         let running = Arc::new(Self {
             judge: Judge::new(plan),
             source,
             text,
             loaded: Instant::now(),
-            act,
+            event_handler,
             state: Mutex::default(),
             changed: Condvar::new(),
-            ending: Notify::new(),
+            end_signal: Notify::new(),
             shared_counts: OnceLock::new(),
         });
-        // What is due at once has happened when the command returns.
-        running.cause_due();
-        let of_thread = Arc::clone(&running);
-        std::thread::Builder::new().name("fault-plan".to_owned()).spawn(move || of_thread.run())?;
+
+        // Events without a start time must have taken effect by the time `strongroom fault load` returns.
+        running.start_due_events();
+
+        let plan = Arc::clone(&running);
+        std::thread::Builder::new().name("fault-plan".to_owned()).spawn(move || plan.run_events())?;
         Ok(running)
     }
 
-    /// Counts calls together with the other daemons that have this plan and this file.
+    /// Makes the plan share its call counts with all other daemons that run the same plan and use `file`.
     pub fn share_counts(&self, file: File) {
         self.shared_counts.get_or_init(|| Mutex::new(file));
-        self.counting(|| ());
+        // Synchronize once, to pick up the calls that the other daemons have counted so far.
+        self.with_shared_counts(|| ());
     }
 
-    /// Calls a function that lets the judge count a call.
-    pub(crate) fn counting<T>(&self, decide: impl FnOnce() -> T) -> T {
+    /// Runs `decide`, which may count a call in the evaluator. If the plan shares its counts with other
+    /// daemons, the counts are loaded before `decide` and saved afterward.
+    pub(crate) fn with_shared_counts<T>(&self, decide: impl FnOnce() -> T) -> T {
         match self.shared_counts.get() {
-            Some(file) => shared_counts::with(&file.lock(), &self.judge, decide),
+            Some(file) => shared_counts::synchronize(&file.lock(), &self.judge, decide),
             None => decide(),
         }
     }
 
-    /// Returns the time since the plan was loaded.
+    /// Returns the time that has passed since the plan was loaded.
     pub fn now(&self) -> Duration {
         self.loaded.elapsed()
     }
 
-    /// Returns when the plan was loaded.
+    /// Returns the moment at which the plan was loaded.
     pub fn loaded(&self) -> Moment {
         Moment::of(self.loaded)
     }
 
-    /// Returns where the plan comes from, for a sentence.
+    /// Returns the plan's source in a form that fits into a message after "the plan from".
     pub fn origin(&self) -> String {
         match self.source.as_str() {
             "-" => "standard input".to_owned(),
             CONSOLE_PLAN => "the console".to_owned(),
-            // The console shows text in backticks as a command to run, and a client chooses the file's name.
+            // A client chooses the file name, and the console presents text in backticks as a command to run.
             file => short(file).replace('`', "\""),
         }
     }
 
-    /// Returns the fault that has caused an outcome.
+    /// Returns the fault that produced an outcome, or `None` if no fault fired.
     pub fn fired(&self, outcome: &Outcome) -> Option<&Fault> {
-        // A call may have waited while another plan was loaded.
+        // The index can be out of range: another plan may have been loaded while the call was waiting.
         self.judge.plan().faults.get(outcome.fault?)
     }
 
-    /// Returns the events that last, with their beginnings and causes.
+    /// Returns the events that are currently active, each with its start and the message that explains it.
     pub fn lasting(&self) -> Vec<(Event, Moment, String)> {
         let state = self.state.lock();
-        state.lasting.iter().map(|(due, begun, _)| (due.event.clone(), *begun, self.cause_of(due))).collect()
+        state
+            .active_events
+            .iter()
+            .map(|active| (active.due.event.clone(), active.started, self.cause_of(&active.due)))
+            .collect()
     }
 
-    /// Returns the fault that causes an event.
-    pub fn fault_of(&self, due: &DueEvent) -> &Fault {
-        &self.judge.plan().faults[due.fault]
+    /// Returns the fault that defines an event of this plan.
+    pub fn fault_of(&self, event: &DueEvent) -> &Fault {
+        &self.judge.plan().faults[event.fault]
     }
 
-    /// Returns the sentence that explains an event in the console.
-    pub fn cause_of(&self, due: &DueEvent) -> String {
-        format!("Line {} of the fault plan from {} says so", self.fault_of(due).line, self.origin())
+    /// Returns the message with which the console attributes an event to its line in the plan.
+    pub fn cause_of(&self, event: &DueEvent) -> String {
+        format!("Line {} of the fault plan from {} says so", self.fault_of(event).line, self.origin())
     }
 
-    /// Returns how the log names an event.
-    fn name_of(&self, due: &DueEvent) -> String {
-        format!("the fault {{ {} }} of the plan from {}", short(&self.fault_of(due).text), self.origin())
+    /// Returns the phrase that identifies an event in the daemon's log.
+    fn log_name(&self, event: &DueEvent) -> String {
+        format!("the fault {{ {} }} of the plan from {}", short(&self.fault_of(event).text), self.origin())
     }
 
-    /// Causes events at their times until the plan ends.
-    fn run(&self) {
+    /// Starts and ends events at their scheduled times. Returns when the plan has ended.
+    fn run_events(&self) {
         loop {
-            self.cause_due();
-            self.end_due();
+            self.start_due_events();
+            self.end_expired_events();
+
             let mut state = self.state.lock();
-            if state.is_ended {
+            if state.has_ended {
                 return;
             }
-            let ends = state.lasting.iter().filter_map(|(.., end)| *end);
-            match ends.chain(self.judge.next_due()).min() {
-                Some(next) => _ = self.changed.wait_for(&mut state, next.saturating_sub(self.now())),
-                None => self.changed.wait(&mut state),
+
+            let ends = state.active_events.iter().filter_map(|active| active.end);
+            if let Some(next_change) = ends.chain(self.judge.next_due()).min() {
+                self.changed.wait_for(&mut state, next_change.saturating_sub(self.now()));
+            } else {
+                self.changed.wait(&mut state);
             }
         }
     }
 
-    fn cause_due(&self) {
-        self.judge.due(self.now()).iter().for_each(|due| _ = self.cause(due));
+    fn start_due_events(&self) {
+        for event in self.judge.due(self.now()) {
+            self.cause(&event);
+        }
     }
 
-    fn end_due(&self) {
+    fn end_expired_events(&self) {
         let now = self.now();
-        let is_due = |(.., end): &mut (DueEvent, Moment, Option<Duration>)| end.is_some_and(|end| end <= now);
-        let due: Vec<_> = self.state.lock().lasting.extract_if(.., is_due).collect();
-        due.into_iter().for_each(|(due, ..)| self.finish(&due));
+        let expired: Vec<_> = {
+            let mut state = self.state.lock();
+            state.active_events.extract_if(.., |active| active.end.is_some_and(|end| end <= now)).collect()
+        };
+
+        for active in expired {
+            self.end_event(&active.due);
+        }
     }
 
-    /// Causes an event, and returns when it has happened. Returns false if it's impossible.
-    pub fn cause(&self, due: &DueEvent) -> bool {
-        if let Err(problem) = (self.act)(self, due, true) {
-            // It may have happened in part.
-            let _ = (self.act)(self, due, false);
-            if self.judge.note_impossible(due, problem.clone(), self.now()) {
-                tracing::error!("{} is impossible: {problem}", self.name_of(due));
+    /// Starts an event, and blocks until it has taken effect. Returns false if the event is impossible, for
+    /// example because its node has been removed.
+    pub fn cause(&self, event: &DueEvent) -> bool {
+        if let Err(problem) = (self.event_handler)(self, event, true) {
+            // The event may have taken effect in part, so it's rolled back.
+            let _ = (self.event_handler)(self, event, false);
+            if self.judge.note_impossible(event, problem.to_string(), self.now()) {
+                tracing::error!("{} is impossible: {problem}", self.log_name(event));
             }
             return false;
         }
-        tracing::warn!("{} has fired", self.name_of(due));
+        tracing::warn!("{} has fired", self.log_name(event));
+
+        // If another thread has ended the plan in the meantime, nothing else would ever end this event.
         let mut state = self.state.lock();
-        // Another thread may have cleared the plan since.
-        if state.is_ended {
+        if state.has_ended {
             drop(state);
-            self.finish(due);
+            self.end_event(event);
             return true;
         }
-        state.lasting.push((due.clone(), Moment::now(), due.lasts.map(|lasts| self.now() + lasts)));
+
+        state.active_events.push(ActiveEvent {
+            due: event.clone(),
+            started: Moment::now(),
+            end: event.lasts.map(|duration| self.now() + duration),
+        });
         self.changed.notify_all();
         true
     }
 
-    fn finish(&self, due: &DueEvent) {
-        if let Err(problem) = (self.act)(self, due, false) {
-            tracing::error!("{} can't be ended: {problem}", self.name_of(due));
+    fn end_event(&self, event: &DueEvent) {
+        if let Err(problem) = (self.event_handler)(self, event, false) {
+            tracing::error!("{} can't be ended: {problem}", self.log_name(event));
         }
     }
 
-    /// Ends the plan, its events, and the calls that hang.
+    /// Ends the plan: releases the calls that it blocks, and ends its active events.
     pub fn end(&self) {
-        let lasting = {
+        let active_events = {
             let mut state = self.state.lock();
-            state.is_ended = true;
-            std::mem::take(&mut state.lasting)
+            state.has_ended = true;
+            std::mem::take(&mut state.active_events)
         };
         self.changed.notify_all();
-        self.ending.notify_waiters();
-        lasting.into_iter().for_each(|(due, ..)| self.finish(&due));
-    }
+        self.end_signal.notify_waiters();
 
-    /// Waits for the end of the plan.
-    pub async fn ended(self: Arc<Self>) {
-        // It's created first, so that it misses no end after the check.
-        let ending = self.ending.notified();
-        if !self.state.lock().is_ended {
-            ending.await;
+        for active in active_events {
+            self.end_event(&active.due);
         }
     }
 
-    /// Blocks for a time, until the plan ends or `has_ended` returns true.
-    pub(crate) fn delay(&self, delay: Duration, has_ended: impl Fn() -> bool) {
-        let until = Instant::now() + delay;
+    /// Completes when the plan has ended.
+    pub async fn ended(self: Arc<Self>) {
+        // The future is created before the check, so that a plan that ends in between still wakes it.
+        let notified = self.end_signal.notified();
+        if !self.state.lock().has_ended {
+            notified.await;
+        }
+    }
+
+    /// Blocks for `delay`. Returns early if the plan ends or `should_stop` returns true.
+    pub(crate) fn delay(&self, delay: Duration, should_stop: impl Fn() -> bool) {
+        let deadline = Instant::now() + delay;
         let mut state = self.state.lock();
-        while !state.is_ended && !has_ended() {
-            let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+
+        while !state.has_ended && !should_stop() {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 break;
             }
-            self.changed.wait_for(&mut state, left.min(POLL_INTERVAL));
+            self.changed.wait_for(&mut state, remaining.min(POLL_INTERVAL));
         }
     }
 }

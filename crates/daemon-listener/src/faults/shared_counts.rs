@@ -1,34 +1,49 @@
-//! A file in which the daemons of a token and of its copies count the calls of one plan together.
+//! Shares the call counts of a fault plan between daemons through a file.
+//!
+//! In SoftHSM mode, a token and each of its copies have their own daemon. These daemons run the same plan,
+//! whose conditions must count the calls to all of them together.
 
 use std::fs::File;
 use std::io;
 
-use strongroom_faults::Judge;
+use strongroom_faults::{Judge, Progress};
 use strongroom_os::files;
 
-/// The most bytes that are read.
-const MAX_LEN: u64 = 1024 * 1024;
+/// The maximum number of bytes that are read from the file.
+const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
-/// Lets a judge decide with the counts in the file, and writes the new ones. If the file fails, the judge
-/// goes on with its own.
-pub(super) fn with<T>(file: &File, judge: &Judge, decide: impl FnOnce() -> T) -> T {
-    if let Ok(content) = file.lock().and_then(|()| read(file))
-        && let Some(Ok(progress)) = serde_json::Deserializer::from_slice(&content).into_iter().next()
+/// Locks the file, loads its counts into `evaluator`, runs `decide`, and writes the updated counts back.
+///
+/// If the file can't be read, the evaluator continues with its own counts.
+pub(super) fn synchronize<T>(file: &File, evaluator: &Judge, decide: impl FnOnce() -> T) -> T {
+    if file.lock().is_ok()
+        && let Some(progress) = read_progress(file)
     {
-        judge.resume(&progress);
+        evaluator.resume(&progress);
     }
 
     let result = decide();
 
-    // One write can't be torn by a kill. The reader ignores what is left of a longer value.
-    let content = serde_json::to_vec(&judge.progress()).expect("it has only numbers and names");
-    if let Err(error) = files::write_at(file, &content, 0).and(file.unlock()) {
+    if let Err(error) = write_progress_and_unlock(file, &evaluator.progress()) {
         tracing::warn!("the plan's counts can't be shared with the token's other daemons: {error}");
     }
     result
 }
 
-fn read(file: &File) -> io::Result<Vec<u8>> {
-    let mut content = vec![0; file.metadata()?.len().min(MAX_LEN) as usize];
-    files::read_at(file, &mut content, 0).map(|()| content)
+fn read_progress(file: &File) -> Option<Progress> {
+    let len = file.metadata().ok()?.len().min(MAX_FILE_BYTES);
+    let mut content = vec![0; len as usize];
+    files::read_at(file, &mut content, 0).ok()?;
+
+    // Only the first JSON value counts. The tail of a longer, earlier value may follow it.
+    serde_json::Deserializer::from_slice(&content).into_iter().next()?.ok()
+}
+
+fn write_progress_and_unlock(file: &File, progress: &Progress) -> io::Result<()> {
+    let content = serde_json::to_vec(progress).expect("it has only numbers and names");
+
+    // The file is overwritten without being truncated, because killing the daemon can't tear a single write.
+    let written = files::write_at(file, &content, 0);
+    let unlocked = file.unlock();
+    written.and(unlocked)
 }

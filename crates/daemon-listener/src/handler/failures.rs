@@ -1,4 +1,4 @@
-//! Lists the failed calls that clients report, and explains why a call has failed.
+//! Adds the failed calls that clients report to the timeline, and explains each failure for the operator.
 
 use std::time::{Duration, Instant};
 
@@ -7,28 +7,31 @@ use strongroom_monitor::{ListedCall, Moment, short, short_reason};
 use strongroom_node::{Connection, StoredObject};
 use strongroom_wire::{FailureReport, REPORTS_FAILURES};
 
-use super::Conversation;
+use super::ConnectionHandler;
 
-/// More bytes of a label than a list shows.
-const LABEL_BYTES: usize = 1024;
-/// The longest ID that names a key, in bytes.
+/// The maximum number of bytes that are read from a key's label. The console shows fewer than that.
+const MAX_LABEL_BYTES: usize = 1024;
+/// The maximum length of a `CKA_ID` that is used as the name of a key, in bytes.
 pub(super) const MAX_ID_BYTES: usize = 256;
-/// The most characters of a function's name.
-const MAX_FUNCTION: usize = 40;
-/// The greatest age of a report. The timeline keeps no older calls.
-const MAX_AGE: Duration = Duration::from_secs(3600);
+/// The maximum length of a function name that a client supplies, in characters.
+const MAX_FUNCTION_CHARS: usize = 40;
+/// The maximum age of a failure report. Older reports are ignored, because the timeline covers only an hour.
+const MAX_REPORT_AGE: Duration = Duration::from_secs(3600);
 
-impl Conversation<'_> {
-    /// Adds a client's report to the list of failed calls. If no node has counted a failed request for the
-    /// call, this also counts the call and adds it to the console's list.
-    pub(super) fn list_report(&self, connection: &Connection, report: FailureReport) {
+impl ConnectionHandler<'_> {
+    /// Adds a client's failure report to the list of failed calls.
+    ///
+    /// If no node has counted a failed request for the call, the call is also added to the console's list of
+    /// calls and to its totals.
+    pub(super) fn record_failure_report(&self, connection: &Connection, report: FailureReport) {
         let age = Duration::from_millis(report.age_ms);
-        if age > MAX_AGE {
+        if age > MAX_REPORT_AGE {
             return;
         }
 
         let user = match report.user {
             Some((role, name)) => name.or_else(|| connection.default_user(role)),
+            // The reports of older clients never name the user.
             None if self.protocol < REPORTS_FAILURES => connection.user(),
             None => None,
         };
@@ -39,9 +42,9 @@ impl Conversation<'_> {
             user: user.map(|user| user.as_str().to_owned()),
             program: report.program.as_deref().map(short),
             process: Some(report.process),
-            ..named(&report.function, report.node)
+            ..reported_call(&report.function, report.node)
         };
-        let call = self.explained(connection, call, Some(&report.error));
+        let call = self.add_details(connection, call, Some(&report.error));
 
         let timeline = &self.interceptor.cluster.timeline;
         let now = Instant::now();
@@ -51,46 +54,43 @@ impl Conversation<'_> {
         timeline.add_failed(call, Moment::of(now.checked_sub(age).unwrap_or(now)));
     }
 
-    /// Adds the key's name and the error to a call. Its operator also learns why a handle is invalid, which
-    /// clients mustn't.
-    pub(super) fn explained(
+    /// Adds the name of the key to a call, and the return code and reason if the call has failed.
+    pub(super) fn add_details(
         &self,
         connection: &Connection,
         mut call: ListedCall,
         error: Option<&Error>,
     ) -> ListedCall {
         let object = call.handle.and_then(|handle| connection.named_object(handle));
-        call.key = call.key.or_else(|| object.as_deref().map(name_of));
+        call.key = call.key.or_else(|| object.as_deref().map(display_name));
 
         let Some(error) = error else { return call };
         call.result = error.code;
         call.message = Some(short_reason(&error.message)).filter(|message| !message.is_empty());
 
         let is_injected = call.fault.is_some() && call.message.is_some();
-        let Some(handle) = call.handle.filter(|_| error.is_missing_object() && !is_injected) else {
-            return call;
-        };
-
-        match (object, self.interceptor.cluster.destroyed(handle)) {
-            (Some(object), _) if connection.sees(&object) => {}
-            (Some(_), _) if call.user.is_none() => call.message = Some("nobody is logged in".to_owned()),
-            (Some(_), _) => {
-                call.message =
-                    Some("the user doesn't own the key, and it isn't shared with this user".to_owned());
+        if let Some(handle) = call.handle
+            && error.is_missing_object()
+            && !is_injected
+        {
+            match object {
+                Some(object) => explain_hidden_object(&mut call, connection, &object),
+                None => self.explain_missing_object(&mut call, handle),
             }
-            (None, Some((name, user))) => {
-                let user = user.as_ref().map_or("a client", UserName::as_str);
-                call.key = Some(name);
-                call.message = Some(format!("{user} has deleted the key"));
-            }
-            (None, None) => _ = call.message.get_or_insert_with(|| self.why_missing(handle)),
         }
         call
     }
 
-    /// Explains the handle of an object that doesn't exist, as far as this node knows.
-    fn why_missing(&self, handle: Handle) -> String {
-        match handle.location() {
+    /// Explains to the operator why the object that a call names doesn't exist.
+    fn explain_missing_object(&self, call: &mut ListedCall, handle: Handle) {
+        if let Some(deleted) = self.interceptor.cluster.deleted_object(handle) {
+            let user = deleted.user.as_ref().map_or("a client", UserName::as_str);
+            call.message = Some(format!("{user} has deleted the key"));
+            call.key = Some(deleted.name);
+            return;
+        }
+
+        call.message.get_or_insert_with(|| match handle.location() {
             ObjectLocation::Cluster => "the node has no such key".to_owned(),
             ObjectLocation::Node(NodeId(node)) if self.node.has_lost(handle) => format!(
                 "the session key was on node {node}, which has lost its session keys in a restart or a fault"
@@ -99,18 +99,34 @@ impl Conversation<'_> {
                 "node {node} has no such session key: it may have been destroyed, or have ended with its \
                  session or login"
             ),
-        }
+        });
     }
 }
 
-/// Returns a call whose function a client has named.
-pub(super) fn named(function: &str, node: Option<NodeId>) -> ListedCall {
-    ListedCall::of(function.chars().take(MAX_FUNCTION).collect::<String>(), node)
+/// Explains to the operator why a client can't see an object that exists.
+///
+/// The client itself must not learn the reason: it gets the same error as for an invalid handle.
+fn explain_hidden_object(call: &mut ListedCall, connection: &Connection, object: &StoredObject) {
+    if connection.sees(object) {
+        return;
+    }
+
+    let reason = match call.user {
+        None => "nobody is logged in",
+        Some(_) => "the user doesn't own the key, and it isn't shared with this user",
+    };
+    call.message = Some(reason.to_owned());
 }
 
-/// Returns an object's label, or its ID if it has no label.
-pub(super) fn name_of(object: &StoredObject) -> String {
-    let label = object.label(LABEL_BYTES);
+/// Creates a timeline entry for a function name that came from a client. The name is untrusted, so its length
+/// is limited.
+pub(super) fn reported_call(function: &str, node: Option<NodeId>) -> ListedCall {
+    ListedCall::of(function.chars().take(MAX_FUNCTION_CHARS).collect::<String>(), node)
+}
+
+/// Returns the name under which the console shows an object: its label, or its ID if the label is empty.
+pub(super) fn display_name(object: &StoredObject) -> String {
+    let label = object.label(MAX_LABEL_BYTES);
     if label.is_empty()
         && let Some(id) = object.id_name(MAX_ID_BYTES)
     {

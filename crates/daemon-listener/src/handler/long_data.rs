@@ -1,50 +1,52 @@
-//! Sends the long data at the end of a reply without copying it into the frame.
+//! Sends the long payload at the end of a reply without copying the payload into the frame buffer.
 
 use std::io;
 
 use strongroom_model::Blob;
-use strongroom_wire::{
-    LONG, Numbered, Reply, Response, {self as wire},
-};
+use strongroom_wire::{self as wire, LONG, Numbered, Reply, Response};
 
 use crate::channel::Channel;
 
-/// The data that was taken out of a reply.
+/// A payload that was moved out of a reply, and the way in which it will reach the client.
 pub(super) enum LongData {
-    /// It's the rest of the frame.
+    /// The payload is written directly after the reply's frame, whose length already includes the payload.
     EndOfFrame(Blob),
-    /// It goes through the data area of the shared memory.
+    /// The payload is passed through the data area of the connection's shared memory.
     InDataArea(Blob),
 }
 
-/// Appends the frame of a reply to `out`, without its long data, and returns that data.
+/// Appends the frame of a reply to `out`. If the reply ends with a payload of at least [`LONG`] bytes, the
+/// payload is moved out of the reply and returned, and the caller must send it with [`LongData::send_after`].
 ///
 /// # Errors
 ///
-/// As [`wire::encode`].
+/// Fails like [`wire::encode`] if the reply is too long for a frame.
 pub(super) fn encode(
-    answer: &mut Numbered<Reply>,
+    reply: &mut Numbered<Reply>,
     channel: &Channel<'_>,
     out: &mut Vec<u8>,
 ) -> io::Result<Option<LongData>> {
-    let data = answer.message.result.as_mut().ok().and_then(Response::last_data);
-    match data.filter(|data| data.len() >= LONG).map(std::mem::take) {
-        None => wire::encode(answer, out).map(|()| None),
-        Some(data) if channel.has_data_room(data.len()) => {
-            wire::encode(answer, out).map(|()| Some(LongData::InDataArea(data)))
-        }
-        Some(data) => {
-            wire::encode_before_data(answer, data.len(), out).map(|()| Some(LongData::EndOfFrame(data)))
-        }
+    let payload = reply.message.result.as_mut().ok().and_then(Response::last_data);
+    let Some(payload) = payload.filter(|payload| payload.len() >= LONG).map(std::mem::take) else {
+        wire::encode(reply, out)?;
+        return Ok(None);
+    };
+
+    if channel.fits_data_area(payload.len()) {
+        wire::encode(reply, out)?;
+        return Ok(Some(LongData::InDataArea(payload)));
     }
+
+    wire::encode_before_data(reply, payload.len(), out)?;
+    Ok(Some(LongData::EndOfFrame(payload)))
 }
 
 impl LongData {
-    /// Sends the frames, of which the last one is the reply's, and the data.
+    /// Sends `frames`, followed by this payload. The last of the frames must be the payload's reply.
     pub(super) fn send_after(self, frames: &[u8], channel: &Channel<'_>) -> io::Result<()> {
         match self {
-            Self::EndOfFrame(data) => channel.write_both(frames, &data),
-            Self::InDataArea(data) => channel.write_with_data(frames, &data),
+            Self::EndOfFrame(payload) => channel.write_both(frames, &payload),
+            Self::InDataArea(payload) => channel.write_with_data(frames, &payload),
         }
     }
 }

@@ -1,4 +1,8 @@
-//! Serves one client's connection from its first message to its last.
+//! Serves one client's connection, from its `Hello` message until the connection closes.
+//!
+//! This file has the loop that reads requests and sends replies. The submodules extend [`ConnectionHandler`]:
+//! `interception` and `notification` apply faults, and `timeline` and `failures` record calls for the
+//! console.
 
 mod failures;
 mod interception;
@@ -19,350 +23,419 @@ use strongroom_wire::{
 };
 
 use self::long_data::LongData;
-use self::timeline::{Asked, Done};
-use crate::SharedState;
-use crate::budget::Share;
+use self::timeline::{CompletedCall, RequestSummary};
+use crate::budget::Reservation;
 use crate::busy_wait::InFlight;
-use crate::channel::Channel;
+use crate::channel::{Channel, WRITE_TIMEOUT};
 use crate::connections::ConnectionGuard;
-use crate::faults::interceptor::{Interceptor, is_observers};
+use crate::faults::interceptor::{Interceptor, is_observer_request};
 use crate::peer::Peer;
 use crate::reader::Reader;
-use crate::shared_memory::SharedMemoryPool;
+use crate::shared_state::SharedState;
 
-/// How long a client may take to send its first message after it has connected.
-pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
-/// The greatest length of the first message, in bytes.
-pub(crate) const MAX_HELLO: usize = 4 * 1024;
-/// How long a write may wait for a client that doesn't read its replies.
-pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The greatest length of replies that are collected before they are sent, in bytes.
-const MAX_DUE: usize = 64 * 1024;
+/// How long a client may take to send its `Hello` after it has connected.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum length of a `Hello`, in bytes.
+const MAX_HELLO_BYTES: usize = 4 * 1024;
+/// The size of the buffered replies, in bytes, above which they are sent without waiting for the rest of the
+/// batch.
+const MAX_BUFFERED_REPLY_BYTES: usize = 64 * 1024;
 
-/// Why a connection ended before the client closed it.
+/// The reason why a connection ended without an orderly close.
 #[derive(Debug)]
-pub(crate) enum Ended {
-    /// The connection broke.
-    Gone(io::Error),
-    /// The client was too slow.
-    Slow,
-    /// There is no memory left for the client's message.
-    Full(io::Error),
-    /// The client sent something that isn't a valid message.
-    Garbage(io::Error),
-    /// The node rejected the client.
-    Refused(Error),
-    /// The node panicked during a request.
+pub(crate) enum ConnectionError {
+    /// Reading from or writing to the client failed.
+    Io(io::Error),
+    /// The client took too long to send a message or to read a reply.
+    TimedOut,
+    /// The daemon's memory budget has no capacity for the client's message.
+    OutOfMemory(io::Error),
+    /// The client sent data that isn't a valid message.
+    InvalidMessage(io::Error),
+    /// The node rejected the client's `Hello`.
+    Rejected(Error),
+    /// The node panicked while it executed a request.
     Panicked,
     /// An injected fault broke the connection.
-    Broken,
+    InjectedFault,
 }
 
-/// Serves a client until it closes the connection.
-pub(crate) fn converse(
+/// Serves a client until the client closes the connection or the node stops.
+pub(crate) fn handle_connection(
     guard: &ConnectionGuard,
     channel: &Channel<'_>,
     peer: &Arc<Peer>,
     node: &Arc<Node>,
     interceptor: &Interceptor,
-    common: &SharedState,
-) -> Result<(), Ended> {
-    let SharedState { activity, budget, memory_pool, .. } = common;
-    channel.stream().set_write_timeout(Some(WRITE_TIMEOUT)).map_err(Ended::Gone)?;
-    let mut conversation = Conversation {
+    shared: &SharedState,
+) -> Result<(), ConnectionError> {
+    channel.stream().set_write_timeout(Some(WRITE_TIMEOUT)).map_err(ConnectionError::Io)?;
+
+    let mut handler = ConnectionHandler {
         guard,
         channel,
         peer,
         node,
         interceptor,
-        common,
+        shared,
         instance: InstanceId([0; 16]),
         protocol: PROTOCOL,
-        reader: Reader::new(channel, activity.join()),
+        reader: Reader::new(channel, shared.activity.waiter()),
         in_flight: None,
         frames: Frames::new(),
         out: Vec::new(),
         long_data: None,
-        delayed: Vec::new(),
-        share: budget.join(),
+        delayed_calls: Vec::new(),
+        reservation: shared.budget.reservation(),
     };
-    let Some(mut connection) = conversation.connect(memory_pool)? else { return Ok(()) };
+
+    let Some(mut connection) = handler.accept_hello()? else { return Ok(()) };
     connection.set_peer(Arc::<Peer>::clone(peer));
-    let _counted = interceptor.cluster.clients.count(conversation.instance, conversation.protocol);
-    let outcome = conversation.serve(&mut connection);
-    conversation.in_flight = None;
-    if guard.is_closed() || matches!(outcome, Err(Ended::Broken)) {
-        conversation.note_lost();
+    let _registration = interceptor.cluster.clients.register(handler.instance, handler.protocol);
+
+    let result = handler.serve(&mut connection);
+    handler.in_flight = None;
+    if guard.is_closed() || matches!(result, Err(ConnectionError::InjectedFault)) {
+        handler.record_lost_node();
     }
-    // The client's session objects last as long as its connection, which it may still keep open after a
-    // timeout.
-    channel.wait_for_close(|| guard.is_closed());
-    outcome
+
+    // Dropping `connection` destroys the client's session objects. A client whose request has timed out may
+    // keep its socket open because it still needs those objects.
+    channel.wait_closed_if_given_up(|| guard.is_closed());
+    result
 }
 
-struct Conversation<'a> {
+/// The state of the thread that serves one connection.
+struct ConnectionHandler<'a> {
     guard: &'a ConnectionGuard,
     channel: &'a Channel<'a>,
     peer: &'a Peer,
     node: &'a Arc<Node>,
     interceptor: &'a Interceptor,
-    common: &'a SharedState,
-    /// The client.
+    shared: &'a SharedState,
+    /// The ID of the client's process, from its `Hello`.
     instance: InstanceId,
-    /// The highest protocol that both ends speak.
+    /// The highest protocol version that both the client and the node support.
     protocol: u16,
     reader: Reader<'a>,
-    /// Exists while the node carries out requests.
+    /// Set while the node executes a batch of requests, which keeps other connections from busy-waiting.
     in_flight: Option<InFlight<'a>>,
     frames: Frames,
-    /// Replies that aren't sent yet.
+    /// The encoded replies that haven't been sent yet.
     out: Vec<u8>,
-    /// The data at the end of the last one, if it's long.
+    /// The payload of the last reply in `out`, if the payload was too long to be copied there.
     long_data: Option<LongData>,
-    /// The requests among them that are counted when they are sent.
-    delayed: Vec<Done>,
-    /// The buffers' share of the daemon's memory for messages.
-    share: Share<'a>,
+    /// The calls whose replies a `delay` fault holds back. They are counted after the delay, so that their
+    /// measured duration includes it.
+    delayed_calls: Vec<CompletedCall>,
+    /// The part of the daemon's memory budget that `frames` and `out` occupy.
+    reservation: Reservation<'a>,
 }
 
-impl Conversation<'_> {
-    /// Reads the client's first message and registers it with the node. Returns `None` if the client sends
-    /// nothing.
-    fn connect(&mut self, memory_pool: &SharedMemoryPool) -> Result<Option<Connection>, Ended> {
+impl ConnectionHandler<'_> {
+    /// Reads the client's `Hello`, registers the client with the node, and responds with a `Welcome`. Returns
+    /// `None` if the client closes the connection without sending anything.
+    fn accept_hello(&mut self) -> Result<Option<Connection>, ConnectionError> {
         self.reader.expect_message(HELLO_TIMEOUT);
-        let Some(body) = self.frames.next(&mut self.reader, MAX_HELLO)? else { return Ok(None) };
-        let (offered, hello) = (offered_protocol(body), decode::<Hello>(body));
+        let Some(body) = self.frames.next(&mut self.reader, MAX_HELLO_BYTES)? else { return Ok(None) };
+        let offered = offered_protocol(body);
+        let hello = decode::<Hello>(body);
         self.frames.wipe();
+
+        // The protocol version is checked before the result of decoding, so that a client with an unsupported
+        // version gets a rejection that explains the problem.
         if let Some(offered) = offered {
-            self.protocol = common_protocol(offered).map_err(|error| self.refuse(error))?;
+            self.protocol = common_protocol(offered).map_err(|error| self.reject(error))?;
         }
         let hello = Hello { protocol: self.protocol, ..hello? };
         self.instance = hello.instance;
-        let (connection, mut welcome) = self.node.connect(&hello).map_err(|error| self.refuse(error))?;
-        if self.channel.is_remote() {
-            hide_sockets(&mut welcome.cluster);
-        }
-        let memory_channel =
-            if hello.memory_channel && self.channel.is_unix() { memory_pool.make() } else { None };
-        welcome.memory_channel = memory_channel.is_some();
-        encode_welcome(&welcome, self.protocol, &mut self.out)?;
-        if self.interceptor.faults.now().is_some() {
-            self.interceptor.faults.hang(|| self.guard.is_closed());
-        }
-        match memory_channel {
-            Some(memory_channel) => {
-                if self.interceptor.faults.now().is_some() {
-                    self.interceptor.faults.delay(|| self.guard.is_closed());
-                }
-                self.reader.expect_message(HELLO_TIMEOUT);
-                memory_channel.offer(self.channel, &self.out, &mut self.reader)?;
-                self.out.clear();
-            }
-            None => self.flush()?,
-        }
+
+        let (connection, welcome) = self.node.connect(&hello).map_err(|error| self.reject(error))?;
+        self.send_welcome(welcome, hello.memory_channel)?;
         Ok(Some(connection))
     }
 
-    /// Tells the client why it's refused. Notes that first, while its process still exists.
-    fn refuse(&self, error: Error) -> Ended {
-        self.interceptor.cluster.clients.note_refusal(self.peer, &error.message);
-        reject(self.channel, &error);
-        Ended::Refused(error)
+    /// Sends the `Welcome`, and offers shared memory with it if the client wants that and the pool has some.
+    fn send_welcome(&mut self, mut welcome: Welcome, wants_shared_memory: bool) -> io::Result<()> {
+        if self.channel.is_remote() {
+            hide_sockets(&mut welcome.cluster);
+        }
+
+        let can_share_memory = wants_shared_memory && self.channel.is_unix();
+        let memory_channel = if can_share_memory { self.shared.memory_pool.create_channel() } else { None };
+        welcome.memory_channel = memory_channel.is_some();
+        encode_welcome(&welcome, self.protocol, &mut self.out)?;
+
+        if self.interceptor.faults.now().is_some() {
+            self.interceptor.faults.hang(|| self.guard.is_closed());
+        }
+        let Some(memory_channel) = memory_channel else { return self.flush() };
+
+        self.wait_for_injected_delay();
+        self.reader.expect_message(HELLO_TIMEOUT);
+        memory_channel.offer(self.channel, &self.out, &mut self.reader)?;
+        self.out.clear();
+        Ok(())
     }
 
-    /// Answers requests. The replies to requests that came together are sent together.
-    fn serve(&mut self, connection: &mut Connection) -> Result<(), Ended> {
+    /// Records the rejection of the client, and sends the reason to the client.
+    fn reject(&self, error: Error) -> ConnectionError {
+        // Recording looks up the client's program name. It comes first, because the client's process may exit
+        // as soon as it has read the rejection.
+        self.interceptor.cluster.clients.record_rejection(self.peer, &error.message);
+        send_rejection(self.channel, &error);
+        ConnectionError::Rejected(error)
+    }
+
+    /// Handles requests until the connection closes. Requests that arrive together form a batch, whose
+    /// replies are sent together.
+    fn serve(&mut self, connection: &mut Connection) -> Result<(), ConnectionError> {
         loop {
-            if !self.frames.has_next() {
+            let is_batch_complete = !self.frames.has_next();
+            if is_batch_complete {
                 self.in_flight = None;
                 self.flush()?;
-                // The client knows that messages which nobody has begun to read weren't carried out.
-                if self.channel.is_shared() && self.guard.is_closed() {
+                // A stopping node can leave messages in shared memory unread. The client can see that the
+                // node never started to read them, and so knows that they weren't executed.
+                if self.channel.uses_shared_memory() && self.guard.is_closed() {
                     return Ok(());
                 }
             }
+
             let Some(request) = self.next_request(connection.is_authenticated())? else { return Ok(()) };
-            let is_observers = is_observers(&request.message);
-            let is_full = self.out.len() > MAX_DUE || self.long_data.is_some();
-            if is_full || is_observers || !request.message.request.may_be_batched() {
+            let is_observer = is_observer_request(&request.message);
+            let is_buffer_full = self.out.len() > MAX_BUFFERED_REPLY_BYTES || self.long_data.is_some();
+            if is_buffer_full || is_observer || !request.message.request.may_be_batched() {
                 self.flush()?;
             }
-            if is_observers {
-                if !self.answer_observer(connection, request)? {
+
+            if is_observer {
+                if self.handle_observer_request(connection, request)?.is_break() {
                     return Ok(());
                 }
                 continue;
             }
+
             self.guard.count_request();
-            match self.interceptor.faults.now() {
-                None => {
-                    let begun = self.common.is_measured().then(Instant::now);
-                    let asked = Asked::new(connection, &request.message, begun);
-                    if let Some(done) = self.answer(connection, request, Some(asked))? {
-                        self.count(done);
-                    }
+            if let Some(faults) = self.interceptor.faults.now() {
+                if self.handle_intercepted_request(connection, request, faults)?.is_break() {
+                    return Ok(());
                 }
-                Some(injected) if self.answer_intercepted(connection, request, injected)? => {}
-                Some(_) => return Ok(()),
+                continue;
+            }
+
+            let started = self.shared.is_measured().then(Instant::now);
+            let summary = RequestSummary::new(connection, &request.message, started);
+            if let Some(call) = self.execute(connection, request, Some(summary))? {
+                self.record_call(call);
             }
         }
     }
 
-    /// Waits for a request. Returns `None` if the client has closed the connection.
-    fn next_request(&mut self, is_authenticated: bool) -> Result<Option<Numbered<Envelope>>, Ended> {
-        // When memory for messages is short, large buffers are freed, except those with unsent replies.
-        if self.share.note(self.frames.size() + self.out.capacity()) && self.out.is_empty() {
-            self.frames.shrink();
-            self.out = Vec::new();
-            self.share.note(self.frames.size());
-        }
+    /// Waits for the next request. Returns `None` if the client has closed the connection.
+    fn next_request(
+        &mut self,
+        is_authenticated: bool,
+    ) -> Result<Option<Numbered<Envelope>>, ConnectionError> {
+        self.free_buffers_under_pressure();
+
         self.reader.await_message();
-        let kept = self.out.capacity();
-        let ask = |size| self.share.ask(size + kept, is_authenticated, || self.guard.is_closed());
-        let Some(body) = self.frames.next_asking(&mut self.reader, limits::MAX_FRAME, ask)? else {
-            return Ok(None);
-        };
+        let out_capacity = self.out.capacity();
+        let frame = self.frames.next_asking(&mut self.reader, limits::MAX_FRAME, |size| {
+            self.reservation.reserve(size + out_capacity, is_authenticated, || self.guard.is_closed())
+        })?;
+        let Some(body) = frame else { return Ok(None) };
+
+        // An empty frame on a loopback connection means that the client has given up on a request, which the
+        // node has executed in the meantime. The client's session objects must last until the socket closes.
         if body.is_empty() && self.channel.is_loopback() {
-            // The client has given up too late. Its session objects last until it closes the connection.
             self.in_flight = None;
-            self.discard();
+            self.discard_replies();
             self.channel.wait_closed(|| self.guard.is_closed());
             return Ok(None);
         }
+
         match &self.in_flight {
-            Some(_) => self.reader.goes_on(),
-            None => self.in_flight = Some(self.reader.begin()),
+            Some(_) => self.reader.record_batched_request(),
+            None => self.in_flight = Some(self.reader.start_request()),
         }
         let request = decode_request(self.protocol, body);
         self.frames.wipe();
-        // After its socket is closed, a client assumes that the node begins no further request.
+
+        // Once a client has seen its socket close, it assumes that the node starts no further request.
         if self.guard.is_severed() {
-            return Err(Ended::Broken);
+            return Err(ConnectionError::InjectedFault);
         }
+
         let mut request = request?;
-        self.channel.add_data(&mut request.message.request, is_authenticated)?;
+        self.channel.attach_payload(&mut request.message.request, is_authenticated)?;
         Ok(Some(request))
     }
 
-    /// Lets the node carry out a request, and adds its reply to the unsent ones. Returns what to count, if
-    /// anything.
-    fn answer(
+    /// Reports the size of the connection's buffers to the memory budget. If memory is scarce and all replies
+    /// have been sent, frees the buffers.
+    fn free_buffers_under_pressure(&mut self) {
+        let is_under_pressure = self.reservation.record_usage(self.frames.size() + self.out.capacity());
+        if is_under_pressure && self.out.is_empty() {
+            self.frames.shrink();
+            self.out = Vec::new();
+            self.reservation.record_usage(self.frames.size());
+        }
+    }
+
+    /// Has the node execute a request, and appends the reply to the unsent replies.
+    ///
+    /// Returns the call to record. There is none if `summary` is `None`, or if neither the statistics nor the
+    /// timeline need the call.
+    fn execute(
         &mut self,
         connection: &mut Connection,
         request: Numbered<Envelope>,
-        asked: Option<Asked>,
-    ) -> Result<Option<Done>, Ended> {
+        summary: Option<RequestSummary>,
+    ) -> Result<Option<CompletedCall>, ConnectionError> {
         let Numbered { number, message: envelope } = request;
-        // A panic must end only this client's connection, together with what the request left unfinished.
-        // After a panic during a commit, the cluster accepts no more changes until the daemon is restarted.
+
+        // A panic must close only this client's connection, which discards any state that the request left
+        // unfinished. After a panic during a commit, the cluster rejects changes until the daemon restarts.
         let Ok(reply) = catch_unwind(AssertUnwindSafe(|| connection.handle(envelope))) else {
             self.flush()?;
-            return Err(Ended::Panicked);
+            return Err(ConnectionError::Panicked);
         };
-        let done = asked.and_then(|asked| self.answered(connection, asked, &reply));
-        let mut answer = Numbered { number, message: reply };
+        let call = summary.and_then(|summary| self.observe_reply(connection, summary, &reply));
+
+        let mut reply = Numbered { number, message: reply };
         if self.channel.is_remote() {
-            self.prepare_for_remote(&mut answer.message);
+            self.adapt_for_remote_client(&mut reply.message);
         }
-        if let Ok(response) = &mut answer.message.result {
+        if let Ok(response) = &mut reply.message.result {
             response.adapt_to(self.protocol);
         }
-        match long_data::encode(&mut answer, self.channel, &mut self.out) {
+
+        match long_data::encode(&mut reply, self.channel, &mut self.out) {
             Ok(long_data) => self.long_data = long_data,
-            Err(_) => encode(&Numbered { number, message: too_long(&answer.message) }, &mut self.out)?,
+            Err(_) => encode(&Numbered { number, message: too_long_reply(&reply.message) }, &mut self.out)?,
         }
-        Ok(done)
+        Ok(call)
     }
 
-    /// Adapts a reply for a client that may be on another machine.
-    fn prepare_for_remote(&self, reply: &mut Reply) {
+    /// Adapts a reply for a TLS client, which may be on another machine.
+    fn adapt_for_remote_client(&self, reply: &mut Reply) {
         if let Ok(Response::Cluster(info)) = &mut reply.result {
             hide_sockets(info);
         }
-        let wants_calls = || self.interceptor.cluster.plan.read().is_some() || self.common.recorder.is_on();
-        if reply.readiness == Readiness::Ready && self.interceptor.faults.now().is_some() && wants_calls() {
+
+        // A remote client can't map the watch page, so the reply tells the client to report its calls.
+        if reply.readiness == Readiness::Ready
+            && self.interceptor.faults.now().is_some()
+            && (self.interceptor.cluster.plan.read().is_some() || self.shared.recorder.is_on())
+        {
             reply.readiness = Readiness::Watched;
         }
     }
 
-    /// Sends the unsent replies, after the delay that a fault may require.
+    /// Builds a reply that the handler sends in place of a reply from the node.
+    fn reply(&self, result: Result<Response, Error>) -> Reply {
+        let revision = self.node.revision();
+        Reply { revision, epoch: 0, detached: false, readiness: Readiness::Ready, result }
+    }
+
+    /// Builds the reply of a node that is too busy to execute a request. The client may retry the request.
+    fn busy_reply(&self) -> Reply {
+        Reply { readiness: Readiness::Busy, ..self.reply(Err(self.busy_error())) }
+    }
+
+    /// Returns the error of an overloaded node. CloudHSM reports this condition with the response code 187.
+    fn busy_error(&self) -> Error {
+        let node = self.node.id().0;
+        let message =
+            format!("node {node} is overloaded and couldn't queue the request (response code: 187)");
+        Error::new(ReturnCode::FUNCTION_FAILED, message)
+    }
+
+    /// Sends the buffered replies, after the delay that an injected fault may impose.
     fn flush(&mut self) -> io::Result<()> {
         if self.out.is_empty() {
             return Ok(());
         }
+
+        self.wait_for_injected_delay();
+        for call in std::mem::take(&mut self.delayed_calls) {
+            self.record_call(call);
+        }
+        self.send_replies()
+    }
+
+    fn wait_for_injected_delay(&self) {
+        // `delay` takes a lock, which a node without faults shouldn't pay for.
         if self.interceptor.faults.now().is_some() {
             self.interceptor.faults.delay(|| self.guard.is_closed());
         }
-        self.count_delayed();
-        self.send()
     }
 
-    /// Sends the unsent replies at once.
-    fn send(&mut self) -> io::Result<()> {
-        // A closed socket would return the same error.
+    /// Sends the buffered replies immediately, regardless of injected delays.
+    fn send_replies(&mut self) -> io::Result<()> {
+        // A severed connection must deliver nothing more. Writing to its socket would fail with this error.
         if self.guard.is_severed() {
-            self.discard();
+            self.discard_replies();
             return Err(io::ErrorKind::BrokenPipe.into());
         }
-        send_all(self.channel, &mut self.out, self.long_data.take())
+
+        send_and_wipe(self.channel, &mut self.out, self.long_data.take())
     }
 
-    /// Forgets the unsent replies.
-    fn discard(&mut self) {
+    /// Wipes the buffered replies without sending them.
+    fn discard_replies(&mut self) {
         wipe(&mut self.out);
         self.out.clear();
         self.long_data = None;
     }
 }
 
-/// Sends a client the reason for its rejection.
-pub(crate) fn reject(channel: &Channel<'_>, why: &Error) {
+/// Sends a client the reason why the node rejects its connection.
+pub(crate) fn send_rejection(channel: &Channel<'_>, reason: &Error) {
+    let rejection: Result<Welcome, _> = Err(Rejection::from(reason.clone()));
     let mut out = Vec::new();
-    // The client may have closed the connection itself.
-    let _ = encode(&Err::<Welcome, _>(Rejection::from(why.clone())), &mut out)
-        .and_then(|()| send_all(channel, &mut out, None));
+    if encode(&rejection, &mut out).is_ok() {
+        // A failed write is ignored, because the client may already have closed the connection.
+        let _ = send_and_wipe(channel, &mut out, None);
+    }
 }
 
-/// Sends what is in the buffer, and then `long_data`. Wipes the buffer.
-fn send_all(channel: &Channel<'_>, out: &mut Vec<u8>, long_data: Option<LongData>) -> io::Result<()> {
-    let sent = match long_data {
+/// Sends `out` followed by `long_data`. Wipes `out` even if sending fails, because replies contain secrets.
+fn send_and_wipe(channel: &Channel<'_>, out: &mut Vec<u8>, long_data: Option<LongData>) -> io::Result<()> {
+    let result = match long_data {
         None => channel.write_all(out),
         Some(long_data) => long_data.send_after(out, channel),
     };
+
     wipe(out);
     out.clear();
     if out.capacity() > limits::MAX_KEPT_BUFFER {
         *out = Vec::new();
     }
-    sent
+    result
 }
 
-fn too_long(reply: &Reply) -> Reply {
+/// Builds the error reply that replaces a reply that doesn't fit into a frame.
+fn too_long_reply(reply: &Reply) -> Reply {
     let message = "the reply is too long for a message: request less data at a time";
     Reply { result: Err(Error::new(ReturnCode::DEVICE_MEMORY, message)), ..*reply }
 }
 
-/// Returns the reply of a node that is too busy to carry out a request. CloudHSM reports this by the response
-/// code 187.
-fn busy(node: &Node) -> Reply {
-    let message =
-        format!("node {} is overloaded and couldn't queue the request (response code: 187)", node.id().0);
-    let result = Err(Error::new(ReturnCode::FUNCTION_FAILED, message));
-    Reply { revision: node.revision(), epoch: 0, detached: false, readiness: Readiness::Busy, result }
-}
-
-/// Removes the paths of sockets, which are useful on this machine only.
+/// Removes the paths of the nodes' sockets, which are of no use on another machine.
 fn hide_sockets(info: &mut ClusterInfo) {
-    info.members.iter_mut().for_each(|member| member.socket.clear());
+    for member in &mut info.members {
+        member.socket.clear();
+    }
 }
 
-impl From<io::Error> for Ended {
+impl From<io::Error> for ConnectionError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput => Self::Garbage(error),
-            io::ErrorKind::OutOfMemory => Self::Full(error),
-            io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => Self::Slow,
-            _ => Self::Gone(error),
+            io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput => Self::InvalidMessage(error),
+            io::ErrorKind::OutOfMemory => Self::OutOfMemory(error),
+            io::ErrorKind::TimedOut | io::ErrorKind::WouldBlock => Self::TimedOut,
+            _ => Self::Io(error),
         }
     }
 }

@@ -1,258 +1,338 @@
-//! Answers the announcement of a call: numbers the call, and does what the fault plan says about it.
+//! Handles call notifications, and applies the fault plan to the notified calls.
+//!
+//! While a cluster has a fault plan or is being recorded, a module sends [`Request::Announce`] before a
+//! PKCS#11 call starts. The reply tells the module whether the call proceeds or fails, and carries the
+//! numbers by which plans and recordings identify the call.
 
+use std::io;
 use std::time::{Duration, Instant};
 
-use strongroom_faults::{Forgotten, InterceptedCall, Outcome, Verdict, can_fail, is_of_module};
+use strongroom_faults::{Forgotten, InterceptedCall, Numbers, Outcome, Verdict, can_fail, is_of_module};
 use strongroom_model::{Error, Handle, ReturnCode};
 use strongroom_monitor::ListedCall;
 use strongroom_node::Connection;
 use strongroom_wire::{
-    AnnouncedCall, CallFacts, CallQuery, CallVerdict, Envelope, Judgement, Numbered, Reply, Request,
-    Response, encode,
+    CallFacts, CallQuery, CallVerdict, Envelope, Judgement, Numbered, Reply, Request, Response, encode,
 };
 
-use super::failures::{MAX_ID_BYTES, named};
-use super::{Conversation, Ended, busy};
-use crate::faults::interceptor::{Announced, removal_error};
+use super::ConnectionHandler;
+use super::failures::{MAX_ID_BYTES, reported_call};
+use crate::faults::interceptor::{ClientSession, PendingFault, removal_error};
 use crate::faults::plan::RunningPlan;
 use crate::statistics::work_of;
 
-/// The longest label in a recording, in bytes. A longer one is left out, since a plan with a part of it would
-/// meet no call.
-const MAX_LABEL: usize = 1024;
-/// The most characters of a plan's source in a recording.
-const MAX_SOURCE: usize = 4096;
+/// The maximum length of a key's label in a recording, in bytes. A longer label is omitted instead of
+/// truncated, because a plan with the truncated label would match no call.
+const MAX_LABEL_BYTES: usize = 1024;
+/// The maximum length of a plan's source name in a recording, in characters.
+const MAX_SOURCE_CHARS: usize = 4096;
 
-impl Conversation<'_> {
-    /// Answers an announcement.
-    pub(super) fn answer_announcement(
+/// A call that a client is about to start, with the context that is needed to decide about it.
+struct NotifiedCall<'a> {
+    connection: &'a Connection,
+    /// The cluster's plan at the time of the notification.
+    plan: Option<&'a RunningPlan>,
+    call: InterceptedCall<'a>,
+    /// The handle of the key or object that the call uses.
+    key: Option<Handle>,
+    session: ClientSession,
+}
+
+/// The daemon's decision about a notified call.
+struct Decision {
+    verdict: CallVerdict,
+    /// The line in the plan of the fault that fired on the call.
+    fault_line: Option<usize>,
+    numbers: Numbers,
+}
+
+/// What remains to be done for a call after the immediate actions of its fault have been performed.
+struct Effects {
+    /// The verdict for the client, unless the call fails.
+    verdict: CallVerdict,
+    /// The error with which the fault fails the call.
+    failure: Option<Error>,
+    /// The part of the fault that applies to the call's request.
+    pending: PendingFault,
+}
+
+impl ConnectionHandler<'_> {
+    /// Evaluates a call notification, and appends the reply to the unsent replies.
+    pub(super) fn handle_notification(
         &mut self,
         connection: &mut Connection,
         request: Numbered<Envelope>,
-    ) -> Result<(), Ended> {
+    ) -> io::Result<()> {
         let Numbered { number, message: envelope } = request;
         let session = envelope.session;
-        let Request::Announce(announced) = envelope.request.clone() else { return Ok(()) };
+        let Request::Announce(notification) = envelope.request.clone() else { return Ok(()) };
 
-        let mut reply = connection.handle(envelope);
-        if let Ok(Response::CallNames { user, key }) = &reply.result {
-            let (key, key_names) = names_of_key(connection, announced.key, key.clone());
-            let idle = match announced.question {
-                CallQuery::VerdictAfterIdle(ms) => Some(Duration::from_millis(ms)),
-                _ => None,
-            };
-            let call = InterceptedCall {
-                function: &announced.function,
-                mechanism: announced.mechanism,
-                user: user.as_ref().map(|user| user.as_str()),
-                key: key.as_deref(),
-                key_names: &key_names,
-                node: self.node.id(),
-                process: self.instance.0,
-                session,
-                idle,
-            };
+        // The node responds with the names of the user and the key, which the plan's conditions refer to.
+        let node_reply = connection.handle(envelope);
+        let Ok(Response::CallNames { user, key }) = &node_reply.result else {
+            return encode(&Numbered { number, message: node_reply }, &mut self.out);
+        };
 
-            let answer = match self.judge(connection, &call, &announced) {
-                Some(judgement) => self.reply(Ok(Response::Verdict(Box::new(judgement)))),
-                None => busy(self.node),
-            };
-            reply = Reply { detached: reply.detached, ..answer };
-        }
+        let (key, key_names) = key_names(connection, notification.key, key.clone());
+        let idle = match notification.question {
+            CallQuery::VerdictAfterIdle(ms) => Some(Duration::from_millis(ms)),
+            _ => None,
+        };
+        let call = InterceptedCall {
+            function: &notification.function,
+            mechanism: notification.mechanism,
+            user: user.as_ref().map(|user| user.as_str()),
+            key: key.as_deref(),
+            key_names: &key_names,
+            node: self.node.id(),
+            process: self.instance.0,
+            session,
+            idle,
+        };
 
-        Ok(encode(&Numbered { number, message: reply }, &mut self.out)?)
+        let plan = self.interceptor.cluster.plan.read().clone();
+        let notified = NotifiedCall {
+            connection,
+            plan: plan.as_deref(),
+            call,
+            key: notification.key,
+            session: (self.instance, session),
+        };
+        let reply = match self.evaluate(&notified, notification.question) {
+            Some(judgement) => self.reply(Ok(Response::Verdict(Box::new(judgement)))),
+            None => self.busy_reply(),
+        };
+
+        let reply = Reply { detached: node_reply.detached, ..reply };
+        encode(&Numbered { number, message: reply }, &mut self.out)
     }
 
-    /// Answers a question about a call. Returns `None` if the node is busy.
-    fn judge(
-        &self,
-        connection: &Connection,
-        call: &InterceptedCall<'_>,
-        announced: &AnnouncedCall,
-    ) -> Option<Judgement> {
-        let cluster = &self.interceptor.cluster;
-        let plan = cluster.plan.read().clone();
-        let plan = plan.as_deref();
-        let session = (self.instance, call.session);
-
-        let (numbers, line, verdict) = match announced.question {
+    /// Responds to a client's query about a call. Returns `None` if a `rate` fault makes the node busy.
+    fn evaluate(&self, notified: &NotifiedCall<'_>, query: CallQuery) -> Option<Judgement> {
+        let NotifiedCall { plan, call, .. } = notified;
+        let Decision { verdict, fault_line, numbers } = match query {
             CallQuery::Verdict | CallQuery::VerdictAfterIdle(_) if can_fail(call.function) => {
-                let outcome = cluster.with_judge(plan, |judge, now| judge.decide(call, now));
-                if let (Verdict::Busy, Some(line)) = (&outcome.verdict, outcome.line) {
-                    cluster.note_throttled(session, line);
-                    if self.removed_token(call).is_none() {
-                        self.note_happened(plan, &outcome);
-                        let error = busy(self.node).result.err()?;
-                        let listed = listed(call, announced.key, Some(line));
-                        self.count_failure(connection, call.session, listed, &error, Duration::ZERO);
-                        return None;
-                    }
-                }
-
-                let (numbers, throttled) = (outcome.numbers, cluster.take_throttled(session));
-                // The answer may come too late, or be lost with the node.
-                let is_lengthy = waits(&outcome) || matches!(outcome.verdict, Verdict::Event(_));
-                let (line, verdict) = match is_lengthy.then(|| cluster.keep_waiting(self.instance, &outcome))
-                {
-                    Some(Some(number)) => (outcome.line, CallVerdict::Waits(number)),
-                    _ => self.carry_out(connection, plan, call, announced.key, outcome),
-                };
-                (numbers, line.or(throttled), verdict)
+                self.decide_counted_call(notified)?
             }
             CallQuery::Verdict | CallQuery::VerdictAfterIdle(_) | CallQuery::Facts => {
-                let outcome = cluster.with_judge(plan, |judge, now| judge.look_up(call, now));
-                if let Verdict::Answer(answer) = outcome.verdict
-                    && let Some(verdict) = CallVerdict::answers(answer, self.protocol)
-                {
-                    (outcome.numbers, outcome.line, verdict)
-                } else {
-                    (outcome.numbers, cluster.take_throttled(session), CallVerdict::Begins)
-                }
+                self.decide_uncounted_call(notified)
             }
-            CallQuery::Rest(number) => {
-                let (line, verdict) = match cluster.take_waiting(self.instance, number) {
-                    Some(outcome) => self.carry_out(connection, plan, call, announced.key, outcome),
-                    None => (None, CallVerdict::Begins),
-                };
-                (Default::default(), line, verdict)
-            }
+            CallQuery::Rest(id) => self.resume_deferred_call(notified, id),
         };
 
         let facts = CallFacts {
             nth: numbers.nth,
             process: numbers.process,
             session: numbers.session,
-            key: call.key.filter(|label| label.len() <= MAX_LABEL).map(str::to_owned),
-            fault: line.map(|line| line as u64),
-            plan: plan.map(|plan| plan.source.chars().take(MAX_SOURCE).collect()),
+            key: call.key.filter(|label| label.len() <= MAX_LABEL_BYTES).map(str::to_owned),
+            fault: fault_line.map(|line| line as u64),
+            plan: plan.map(|plan| plan.source.chars().take(MAX_SOURCE_CHARS).collect()),
         };
-        Some(Judgement { verdict, facts, is_watched: plan.is_some() || self.common.recorder.is_on() })
+        Some(Judgement { verdict, facts, is_watched: plan.is_some() || self.shared.recorder.is_on() })
     }
 
-    /// Does what a plan has decided about a call. Returns the line of the fault that has happened, and how
-    /// the call goes on.
-    fn carry_out(
-        &self,
-        connection: &Connection,
-        plan: Option<&RunningPlan>,
-        call: &InterceptedCall<'_>,
-        key: Option<Handle>,
-        outcome: Outcome,
-    ) -> (Option<usize>, CallVerdict) {
-        let Some(plan) = plan else { return (None, CallVerdict::Begins) };
-        // The plan notes its events itself.
+    /// Counts a call in the plan, and applies the fault that fires on the call. Returns `None` if a `rate`
+    /// fault rejects the call as busy.
+    fn decide_counted_call(&self, notified: &NotifiedCall<'_>) -> Option<Decision> {
+        let cluster = &self.interceptor.cluster;
+        let outcome =
+            cluster.with_judge(notified.plan, |evaluator, now| evaluator.decide(&notified.call, now));
+
+        if outcome.verdict == Verdict::Busy
+            && let Some(line) = outcome.line
+        {
+            cluster.record_throttled(notified.session, line);
+            if self.removed_token_error(&notified.call).is_none() {
+                self.record_fired_fault(notified.plan, &outcome);
+                self.record_failed_call(notified, Some(line), &self.busy_error(), Duration::ZERO);
+                return None;
+            }
+        }
+
+        let throttled_line = cluster.take_throttled(notified.session);
+
+        // After a delay, the reply may arrive too late, and an event may stop this node before it replies. In
+        // both cases the client gets the call's numbers first, and then sends `CallQuery::Rest` for the
+        // fault.
+        let is_deferred = blocks_call(&outcome) || matches!(outcome.verdict, Verdict::Event(_));
+        let decision = if is_deferred && let Some(id) = cluster.defer_outcome(self.instance, &outcome) {
+            Decision { verdict: CallVerdict::Waits(id), fault_line: outcome.line, numbers: outcome.numbers }
+        } else {
+            self.apply_outcome(notified, outcome)
+        };
+        Some(Decision { fault_line: decision.fault_line.or(throttled_line), ..decision })
+    }
+
+    /// Decides about a call that the plan doesn't count, such as a query for an output length. The only fault
+    /// that can apply to such a call is an unusual answer.
+    fn decide_uncounted_call(&self, notified: &NotifiedCall<'_>) -> Decision {
+        let cluster = &self.interceptor.cluster;
+        let outcome =
+            cluster.with_judge(notified.plan, |evaluator, now| evaluator.look_up(&notified.call, now));
+        let numbers = outcome.numbers;
+
+        if let Verdict::Answer(answer) = outcome.verdict
+            && let Some(verdict) = CallVerdict::answers(answer, self.protocol)
+        {
+            return Decision { verdict, fault_line: outcome.line, numbers };
+        }
+        Decision {
+            verdict: CallVerdict::Begins,
+            fault_line: cluster.take_throttled(notified.session),
+            numbers,
+        }
+    }
+
+    /// Applies the outcome that was deferred under `id`, unless its plan has ended in the meantime.
+    fn resume_deferred_call(&self, notified: &NotifiedCall<'_>, id: u64) -> Decision {
+        // The client already has the call's numbers from the first reply.
+        let numbers = Numbers::default();
+        match self.interceptor.cluster.take_deferred_outcome(self.instance, id) {
+            Some(outcome) => Decision { numbers, ..self.apply_outcome(notified, outcome) },
+            None => Decision { verdict: CallVerdict::Begins, fault_line: None, numbers },
+        }
+    }
+
+    /// Performs what the plan has decided for a call: first the delay, and then the fault's action.
+    fn apply_outcome(&self, notified: &NotifiedCall<'_>, outcome: Outcome) -> Decision {
+        let numbers = outcome.numbers;
+        let Some(plan) = notified.plan else {
+            return Decision { verdict: CallVerdict::Begins, fault_line: None, numbers };
+        };
+
+        // An event is recorded by the plan's event handler, once the event has taken effect.
         if !matches!(outcome.verdict, Verdict::Event(_)) {
-            self.note_happened(Some(plan), &outcome);
+            self.record_fired_fault(Some(plan), &outcome);
         }
 
-        let begun = waits(&outcome).then(Instant::now);
-        let has_gone = || self.guard.is_closed() || self.channel.has_given_up();
+        let blocked_since = blocks_call(&outcome).then(Instant::now);
         if !outcome.delay.is_zero() {
-            plan.delay(outcome.delay, has_gone);
+            plan.delay(outcome.delay, || self.is_abandoned());
+        }
+        let Effects { verdict, failure, mut pending } = self.perform_action(notified, plan, outcome);
+
+        // The token is checked after the action, because the action may have removed it.
+        let failure = self.removed_token_error(&notified.call).or(failure);
+        pending.delay = blocked_since.map_or(Duration::ZERO, |since| since.elapsed());
+
+        if let Some(error) = &failure {
+            self.record_failed_call(notified, pending.line, error, pending.delay);
+        } else if self.channel.has_given_up() {
+            self.record_failed_call(notified, pending.line, &self.abandoned_error(), pending.delay);
+        } else if sends_request(notified.call.function) {
+            // A call that proceeds is recorded when its request arrives.
+            self.interceptor.cluster.set_pending_fault(notified.session, pending);
         }
 
-        let (mut line, mut point, mut failure) = (outcome.line, None, None);
-        let mut verdict = CallVerdict::Begins;
-        let mut signature = None;
+        Decision { verdict: failure.map_or(verdict, CallVerdict::Fails), fault_line: pending.line, numbers }
+    }
+
+    /// Performs the part of a fault's action that happens before the call starts, and returns the rest.
+    fn perform_action(&self, notified: &NotifiedCall<'_>, plan: &RunningPlan, outcome: Outcome) -> Effects {
+        let pending = PendingFault { line: outcome.line, ..PendingFault::default() };
+        let mut effects = Effects { verdict: CallVerdict::Begins, failure: None, pending };
+
         match outcome.verdict {
             Verdict::GoOn | Verdict::Busy | Verdict::Throw(_) => {}
-            // Its request loses the connection.
-            Verdict::Drop(at) => point = Some(at),
-            Verdict::Fail(error) => failure = Some(error),
-            Verdict::Hang(limit) => plan.delay(limit, has_gone),
+            Verdict::Drop(point) => effects.pending.drop_point = Some(point),
+            Verdict::Fail(error) => effects.failure = Some(error),
+            Verdict::Hang(timeout) => plan.delay(timeout, || self.is_abandoned()),
             Verdict::Forget(Forgotten::SessionKeys) => self.node.lose_session_state(),
-            Verdict::Forget(what) => {
-                // It fails if nobody is logged in.
-                let _ = connection.end_login();
-                if what == Forgotten::Sessions {
-                    verdict = CallVerdict::restarted();
+            Verdict::Forget(forgotten) => {
+                // `end_login` fails only if no user is logged in, and then there is no login to end.
+                let _ = notified.connection.end_login();
+                if forgotten == Forgotten::Sessions {
+                    effects.verdict = CallVerdict::restarted();
                 }
             }
-            Verdict::Event(due) if plan.cause(&due) => {}
-            Verdict::Event(_) => line = None,
-            Verdict::Answer(answer) if answer.is_signature() => signature = Some(answer),
+            Verdict::Event(event) => {
+                let has_fired = plan.cause(&event);
+                if !has_fired {
+                    effects.pending.line = None;
+                }
+            }
+            Verdict::Answer(answer) if answer.is_signature() => effects.pending.signature = Some(answer),
             Verdict::Answer(answer) => match CallVerdict::answers(answer, self.protocol) {
-                Some(answers) => verdict = answers,
-                None => line = None,
+                Some(verdict) => effects.verdict = verdict,
+                // The client's protocol version is too old for unusual answers.
+                None => effects.pending.line = None,
             },
         }
-
-        // The plan may have removed the token just now.
-        let failure = self.removed_token(call).or(failure);
-        let delay = begun.map_or(Duration::ZERO, |begun| begun.elapsed());
-        let mut counted = failure.clone();
-        if counted.is_none() && self.channel.has_given_up() {
-            counted = Some(self.cut_off());
-        }
-
-        // A call that goes on is counted with its request.
-        match counted {
-            Some(error) => {
-                self.count_failure(connection, call.session, listed(call, key, line), &error, delay)
-            }
-            // These send no request, and that of a later call must not get their fault.
-            None if matches!(call.function, "C_Initialize" | "C_GetInfo") => {}
-            None => self
-                .interceptor
-                .cluster
-                .announce((self.instance, call.session), Announced { point, delay, line, signature }),
-        }
-        (line, failure.map_or(verdict, CallVerdict::Fails))
+        effects
     }
 
-    /// Returns the error of a call that needs the token, if that isn't in its slot.
-    fn removed_token(&self, call: &InterceptedCall<'_>) -> Option<Error> {
+    /// Returns whether a blocked call can stop waiting, because the node is stopping or the client has given
+    /// up.
+    fn is_abandoned(&self) -> bool {
+        self.guard.is_closed() || self.channel.has_given_up()
+    }
+
+    /// Returns the error for a call that needs the token while a fault has removed the token from its slot.
+    fn removed_token_error(&self, call: &InterceptedCall<'_>) -> Option<Error> {
         if !self.interceptor.cluster.token.is_removed() || is_of_module(call.function) {
             return None;
         }
+
         let code = if call.session == 0 { ReturnCode::TOKEN_NOT_PRESENT } else { ReturnCode::DEVICE_REMOVED };
         Some(removal_error(code))
     }
 
-    fn note_happened(&self, plan: Option<&RunningPlan>, outcome: &Outcome) {
+    fn record_fired_fault(&self, plan: Option<&RunningPlan>, outcome: &Outcome) {
         if let Some(fault) = plan.and_then(|plan| plan.fired(outcome)) {
             self.interceptor.cluster.note_happened(fault);
         }
     }
 
-    /// Counts a call that fails at its announcement, and so sends no request.
-    fn count_failure(
+    /// Adds a call that fails at its notification to the statistics and the timeline. Such a call sends no
+    /// request, so it wouldn't be recorded anywhere else.
+    fn record_failed_call(
         &self,
-        connection: &Connection,
-        session: u64,
-        call: ListedCall,
+        notified: &NotifiedCall<'_>,
+        fault_line: Option<usize>,
         error: &Error,
         delay: Duration,
     ) {
+        let call = ListedCall {
+            handle: notified.key,
+            fault: fault_line,
+            mechanism: notified.call.mechanism,
+            ..reported_call(notified.call.function, Some(notified.call.node))
+        };
+
         self.guard.count_request();
         self.interceptor.statistics.count(work_of(&call.function), error.code, delay);
-        self.list_failure(connection, call, error, Some(delay));
-        self.interceptor.cluster.announce((self.instance, session), Announced::default());
+        self.add_failure_to_timeline(notified.connection, call, error, Some(delay));
+
+        // A fault that an earlier call left pending must not hit the session's next request.
+        self.interceptor.cluster.set_pending_fault(notified.session, PendingFault::default());
     }
 }
 
-/// Returns the name of a call's key for a recording, and all names by which a plan can match the key.
-fn names_of_key(
+/// Returns the name under which a recording shows a call's key, and all names by which a plan can match the
+/// key. A recording shows the label, or the ID if the key has no label.
+fn key_names(
     connection: &Connection,
     handle: Option<Handle>,
     label: Option<String>,
 ) -> (Option<String>, Vec<String>) {
-    // The client gets the name, so it must be allowed to see the key.
+    // The name is sent to the client, so the ID is used only if the client is allowed to see the key.
     let object = handle.and_then(|handle| connection.named_object(handle));
     let id = object.filter(|object| connection.sees(object)).and_then(|object| object.id_name(MAX_ID_BYTES));
-    let all = label.iter().chain(&id).cloned().collect();
+    let all_names = label.iter().chain(&id).cloned().collect();
 
     if label.as_ref().is_none_or(String::is_empty) && id.is_some() {
-        return (id, all);
+        return (id, all_names);
     }
-    (label, all)
+    (label, all_names)
 }
 
-/// Returns a call as the timeline lists it.
-fn listed(call: &InterceptedCall<'_>, handle: Option<Handle>, fault: Option<usize>) -> ListedCall {
-    ListedCall { handle, fault, mechanism: call.mechanism, ..named(call.function, Some(call.node)) }
-}
-
-fn waits(outcome: &Outcome) -> bool {
+/// Returns whether an outcome makes its call wait, through a delay or a hang.
+fn blocks_call(outcome: &Outcome) -> bool {
     !outcome.delay.is_zero() || matches!(outcome.verdict, Verdict::Hang(_))
+}
+
+/// Returns false for the functions that send no request after their notification. A pending fault for such a
+/// function would wrongly hit the request of a later call.
+fn sends_request(function: &str) -> bool {
+    !matches!(function, "C_Initialize" | "C_GetInfo")
 }

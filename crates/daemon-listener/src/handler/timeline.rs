@@ -1,5 +1,7 @@
-//! Adds calls to the cluster's timeline: all of them while the daemon measures, and otherwise those that
-//! fail.
+//! Records completed requests in the node's statistics and in the cluster's timeline.
+//!
+//! While the console or the metrics are running, every request is recorded. Otherwise, only calls that fail
+//! or have a warning reach the timeline.
 
 use std::time::{Duration, Instant};
 
@@ -9,196 +11,240 @@ use strongroom_node::Connection;
 use strongroom_node::audit::is_failed_login;
 use strongroom_wire::{Attach, Envelope, REPORTS_FAILURES, Readiness, Reply, Request, Response, Work};
 
-use super::Conversation;
-use super::failures::name_of;
+use super::ConnectionHandler;
+use super::failures::display_name;
 
-const AMBIGUOUS_SEARCH: &str =
+const AMBIGUOUS_SEARCH_WARNING: &str =
     "objects were left out, because several users have this label or ID: log in before the search";
 
-/// What the timeline needs of a request, which the node consumes.
+/// The properties of a request that the timeline needs. They are copied before the request is executed,
+/// because the node consumes the request.
 #[derive(Clone, Debug)]
-pub(super) struct Asked {
+pub(super) struct RequestSummary {
     function: &'static str,
     handle: Option<Handle>,
     mechanism: Option<MechanismType>,
     work: Work,
+    /// Whether the request only prepares or continues a call. The timeline omits such a request if it
+    /// succeeds without a fault.
     is_auxiliary: bool,
-    /// Whether the module looks a key up for one of its functions.
+    /// Whether the PKCS#11 module sent the request to look up the key for another function.
     is_lookup: bool,
-    /// Whether it's a search that hides objects unless a user is logged in.
+    /// Whether the request is a search that omits objects because no user is logged in.
     is_ambiguous_search: bool,
-    /// The user who logs in or out: by name, or as the default user of a role.
-    login: Option<Result<UserName, Role>>,
-    /// The name of an object that the request is about to destroy.
-    doomed: Option<String>,
-    /// When the call began, if the daemon measures it.
-    pub(super) begun: Option<Instant>,
-    /// The line of the plan whose fault has happened to it.
-    pub(super) fault: Option<usize>,
+    /// The user whom the request logs in or out.
+    login: Option<LoginUser>,
+    /// The name of the object that the request deletes, which can't be looked up afterward.
+    deleted_name: Option<String>,
+    /// When the call started, or `None` if the daemon isn't timing it.
+    started: Option<Instant>,
+    /// The line in the plan of the fault that fired on the call.
+    pub(super) fault_line: Option<usize>,
 }
 
-/// A call that has been carried out or refused.
+#[derive(Clone, Debug)]
+enum LoginUser {
+    Named(UserName),
+    /// The default user of a role, for a login without a user name.
+    Default(Role),
+}
+
+/// A request that has been executed or rejected, and is ready to be recorded.
 #[derive(Debug)]
-pub(super) struct Done {
+pub(super) struct CompletedCall {
     work: Work,
     code: ReturnCode,
-    begun: Option<Instant>,
-    /// `None` if the timeline doesn't list it.
-    call: Option<ListedCall>,
+    started: Option<Instant>,
+    /// The entry for the timeline, or `None` if the request counts only in the statistics.
+    entry: Option<ListedCall>,
 }
 
-impl Asked {
-    pub(super) fn new(connection: &Connection, envelope: &Envelope, begun: Option<Instant>) -> Self {
+impl RequestSummary {
+    pub(super) fn new(connection: &Connection, envelope: &Envelope, started: Option<Instant>) -> Self {
         let request = &envelope.request;
-        let (subject, properties) = (request.subject(), request.properties());
-        let (mut login, mut doomed, mut is_lookup) = (subject.login.cloned().map(Ok), None, false);
-        let mut is_ambiguous_search = false;
-
-        match request {
-            Request::Find { template, .. } => {
-                is_ambiguous_search =
-                    !will_have_login(connection, envelope) && connection.is_ambiguous_search(template);
-            }
-            Request::Login(given) if login.is_none() => login = Some(Err(given.role)),
-            Request::Logout => login = connection.user().map(Ok),
-            Request::Destroy { handle } => {
-                doomed = connection.named_object(*handle).map(|object| name_of(&object))
-            }
-            Request::Object { .. } => {
-                is_lookup = envelope.extras.as_ref().is_none_or(|extras| extras.library == Library::Pkcs11);
-            }
-            _ => {}
-        }
-
-        Self {
+        let subject = request.subject();
+        let properties = request.properties();
+        let mut summary = Self {
             function: subject.function,
             handle: subject.handle,
             mechanism: properties.mechanism,
             work: properties.work,
             is_auxiliary: subject.is_auxiliary,
-            is_lookup,
-            is_ambiguous_search,
-            login,
-            doomed,
-            begun,
-            fault: None,
+            is_lookup: false,
+            is_ambiguous_search: false,
+            login: subject.login.cloned().map(LoginUser::Named),
+            deleted_name: None,
+            started,
+            fault_line: None,
+        };
+
+        match request {
+            Request::Find { template, .. } => {
+                summary.is_ambiguous_search =
+                    !will_be_logged_in(connection, envelope) && connection.is_ambiguous_search(template);
+            }
+            Request::Login(login) if summary.login.is_none() => {
+                summary.login = Some(LoginUser::Default(login.role));
+            }
+            Request::Logout => summary.login = connection.user().map(LoginUser::Named),
+            Request::Destroy { handle } => {
+                summary.deleted_name = connection.named_object(*handle).map(|object| display_name(&object));
+            }
+            Request::Object { .. } => {
+                summary.is_lookup =
+                    envelope.extras.as_ref().is_none_or(|extras| extras.library == Library::Pkcs11);
+            }
+            _ => {}
         }
+        summary
     }
 }
 
-impl Conversation<'_> {
-    /// Describes a request by its reply. Returns `None` if nobody needs to know of it.
-    pub(super) fn answered(&self, connection: &Connection, mut asked: Asked, reply: &Reply) -> Option<Done> {
-        if let (Some(handle), Some(label), Ok(_)) = (asked.handle, &asked.doomed, &reply.result) {
-            self.interceptor.cluster.note_destroyed(handle, label.clone(), connection.user());
+impl ConnectionHandler<'_> {
+    /// Records the deletions, failovers and failed logins that a node's reply reveals, and returns the
+    /// completed call. Returns `None` for an ordinary success while the daemon isn't timing requests.
+    pub(super) fn observe_reply(
+        &self,
+        connection: &Connection,
+        mut summary: RequestSummary,
+        reply: &Reply,
+    ) -> Option<CompletedCall> {
+        let cluster = &self.interceptor.cluster;
+        if let Some(name) = &summary.deleted_name
+            && let Some(handle) = summary.handle
+            && reply.result.is_ok()
+        {
+            cluster.record_deletion(handle, name.clone(), connection.user());
         }
-        if asked.begun.is_none() && reply.result.is_ok() && !asked.is_ambiguous_search {
+
+        if summary.started.is_none() && reply.result.is_ok() && !summary.is_ambiguous_search {
             return None;
         }
 
+        let error = reply.result.as_ref().err();
         match reply.readiness {
-            Readiness::Disconnected => self.note_lost(),
+            Readiness::Disconnected => self.record_lost_node(),
             Readiness::Busy => {}
             _ => {
-                self.interceptor.cluster.note_served(self.instance, self.node.id());
-                // The module reports the function that needed the key, with the code that the application
-                // gets. An older module can't do that over TCP.
-                let code = ReturnCode::OBJECT_HANDLE_INVALID;
-                let is_missing =
-                    asked.is_lookup && reply.result.as_ref().is_err_and(|error| error.code == code);
-                if is_missing && (self.protocol >= REPORTS_FAILURES || !self.channel.is_remote()) {
-                    return Some(Done { work: asked.work, code, begun: asked.begun, call: None });
+                cluster.record_served(self.instance, self.node.id());
+                if let Some(Error { code, .. }) = error
+                    && self.is_reported_by_module(&summary, *code)
+                {
+                    let RequestSummary { work, started, .. } = summary;
+                    return Some(CompletedCall { work, code: *code, started, entry: None });
                 }
             }
         }
 
         let created = reply.result.as_ref().ok().and_then(|response| Response::objects(response).last());
-        asked.handle = asked.handle.or(created.map(|object| object.handle));
-        let done = self.ended(connection, asked, reply.result.as_ref().err());
+        summary.handle = summary.handle.or(created.map(|object| object.handle));
+        let call = self.complete_call(connection, summary, error);
 
-        if done.work == Work::Password && is_failed_login(done.code) {
-            let user = done.call.as_ref().and_then(|call| call.user.as_deref()).unwrap_or("an unnamed user");
-            let cluster = &self.interceptor.cluster;
-            cluster.clients.note_failed_login(&cluster.name, self.peer, user);
+        if call.work == Work::Password && is_failed_login(call.code) {
+            let user = call.entry.as_ref().and_then(|entry| entry.user.as_deref());
+            cluster.clients.record_failed_login(&cluster.name, self.peer, user.unwrap_or("an unnamed user"));
         }
-        Some(done)
+        Some(call)
     }
 
-    /// Describes a request that has ended.
-    pub(super) fn ended(&self, connection: &Connection, asked: Asked, error: Option<&Error>) -> Done {
-        let Asked { function, handle, mechanism, work, is_auxiliary, login, doomed, begun, fault, .. } =
-            asked;
-        let call = (error.is_some() || fault.is_some() || !is_auxiliary).then(|| {
-            let user = match login {
-                Some(login) => login.map_or_else(|role| connection.default_user(role), Some),
-                None => connection.user(),
-            };
-            let user = user.map(|user| user.as_str().to_owned());
-            let call = ListedCall {
-                handle,
-                mechanism,
-                fault,
-                user,
-                key: doomed,
-                message: if asked.is_ambiguous_search { Some(AMBIGUOUS_SEARCH.to_owned()) } else { None },
-                ..ListedCall::of(function, Some(self.node.id()))
-            };
-            self.explained(connection, call, error)
-        });
-        Done { work, code: error.map_or(ReturnCode::OK, |error| error.code), begun, call }
+    /// Returns whether a failed request is a key lookup that the timeline should omit.
+    ///
+    /// The module reports such a failure itself, with the function that needed the key and the code that the
+    /// application gets. Only an older module that connects over TCP can't send that report.
+    fn is_reported_by_module(&self, summary: &RequestSummary, code: ReturnCode) -> bool {
+        let is_failed_lookup = summary.is_lookup && code == ReturnCode::OBJECT_HANDLE_INVALID;
+        is_failed_lookup && (self.protocol >= REPORTS_FAILURES || !self.channel.is_remote())
     }
 
-    /// Counts a call, and lists it.
-    pub(super) fn count(&self, Done { work, code, begun, call }: Done) {
+    /// Combines the summary of a request with the request's error, if it had one.
+    pub(super) fn complete_call(
+        &self,
+        connection: &Connection,
+        summary: RequestSummary,
+        error: Option<&Error>,
+    ) -> CompletedCall {
+        let RequestSummary { work, started, .. } = summary;
+        let code = error.map_or(ReturnCode::OK, |error| error.code);
+        if summary.is_auxiliary && error.is_none() && summary.fault_line.is_none() {
+            return CompletedCall { work, code, started, entry: None };
+        }
+
+        let user = match summary.login {
+            Some(LoginUser::Named(name)) => Some(name),
+            Some(LoginUser::Default(role)) => connection.default_user(role),
+            None => connection.user(),
+        };
+        let mut entry = ListedCall {
+            handle: summary.handle,
+            mechanism: summary.mechanism,
+            fault: summary.fault_line,
+            user: user.map(|user| user.as_str().to_owned()),
+            key: summary.deleted_name,
+            ..ListedCall::of(summary.function, Some(self.node.id()))
+        };
+        if summary.is_ambiguous_search {
+            entry.message = Some(AMBIGUOUS_SEARCH_WARNING.to_owned());
+        }
+
+        CompletedCall { work, code, started, entry: Some(self.add_details(connection, entry, error)) }
+    }
+
+    /// Adds a call to the statistics if it was timed, and to the timeline if it has an entry.
+    pub(super) fn record_call(&self, call: CompletedCall) {
         let now = Instant::now();
-        let took = begun.map(|begun| now.saturating_duration_since(begun));
-        if let Some(took) = took {
-            self.interceptor.statistics.count(work, code, took);
+        let duration = call.started.map(|started| now.saturating_duration_since(started));
+
+        if let Some(duration) = duration {
+            self.interceptor.statistics.count(call.work, call.code, duration);
         }
-        if let Some(call) = call {
-            self.list(call, now, took);
+        if let Some(entry) = call.entry {
+            self.add_to_timeline(entry, now, duration);
         }
     }
 
-    /// Lists a call that has failed without a request.
-    pub(super) fn list_failure(
+    /// Adds a call to the timeline that failed before it sent a request.
+    pub(super) fn add_failure_to_timeline(
         &self,
         connection: &Connection,
         call: ListedCall,
         error: &Error,
-        took: Option<Duration>,
+        duration: Option<Duration>,
     ) {
         let user = connection.user().map(|user| user.as_str().to_owned());
-        self.list(self.explained(connection, ListedCall { user, ..call }, Some(error)), Instant::now(), took);
+        let call = self.add_details(connection, ListedCall { user, ..call }, Some(error));
+        self.add_to_timeline(call, Instant::now(), duration);
     }
 
-    /// Notes that the client can't use this node any more, or has lost a request on it.
-    pub(super) fn note_lost(&self) {
-        if self.common.is_measured() {
-            self.interceptor.cluster.note_lost(self.instance, self.node.id());
+    /// Records that the client can no longer use this node, or has lost a request on it. If another node then
+    /// serves the client, the console shows a failover.
+    pub(super) fn record_lost_node(&self) {
+        if self.shared.is_measured() {
+            self.interceptor.cluster.record_lost_node(self.instance, self.node.id());
         }
     }
 
-    fn list(&self, mut call: ListedCall, now: Instant, took: Option<Duration>) {
+    fn add_to_timeline(&self, mut call: ListedCall, now: Instant, duration: Option<Duration>) {
         let timeline = &self.interceptor.cluster.timeline;
         if call.needs_attention() {
             call.process = self.peer.process();
             call.program = Some(self.peer.program().to_owned()).filter(|name| !name.is_empty());
 
-            // No client reports the warning about a call that has succeeded.
+            // Current clients report their failed calls themselves. The node has to list the errors of older
+            // clients, and the warnings about successful calls, which no client reports.
             if self.protocol < REPORTS_FAILURES || !call.is_error() {
                 timeline.add_failed(call.clone(), Moment::of(now));
             }
         }
 
-        if call.needs_attention() || self.common.is_measured() {
-            timeline.add(call, Moment::of(now), took);
+        if call.needs_attention() || self.shared.is_measured() {
+            timeline.add(call, Moment::of(now), duration);
         }
     }
 }
 
-/// Returns whether the node will carry out a request for a user. The request itself can change the login.
-fn will_have_login(connection: &Connection, envelope: &Envelope) -> bool {
+/// Returns whether the node will execute a request for a logged-in user. The request's envelope can change
+/// the connection's login before the request runs.
+fn will_be_logged_in(connection: &Connection, envelope: &Envelope) -> bool {
     match envelope.attach {
         Some(Attach::Ticket(_)) => true,
         Some(Attach::Nobody) => false,

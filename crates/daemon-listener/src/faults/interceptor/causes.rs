@@ -1,4 +1,4 @@
-//! Remembers what explains later calls: deleted keys, lost nodes, and the faults that happened.
+//! Keeps the history from which the console explains calls: deleted keys, lost nodes and fired faults.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,87 +10,100 @@ use strongroom_model::{Handle, NodeId, ObjectLocation, UserName};
 use strongroom_monitor::{Mark, MarkKind, Moment, short};
 use strongroom_wire::InstanceId;
 
-use super::{ClusterInterceptor, MAX_ANNOUNCED};
+use super::{ClusterInterceptor, MAX_MAP_ENTRIES};
 
-/// The most deleted token objects that are remembered.
-const MAX_DESTROYED: usize = 1000;
-/// A client that comes to another node later than this hasn't failed over, but was idle.
-const FAILS_OVER_WITHIN: Duration = Duration::from_secs(30);
+/// The maximum number of deleted token objects that the history keeps.
+const MAX_DELETED_OBJECTS: usize = 1000;
+/// How soon after losing a node a client must reach another node for the switch to count as a failover. A
+/// client that takes longer was merely idle.
+const FAILOVER_WINDOW: Duration = Duration::from_secs(30);
 
-/// What explains the calls of a cluster.
+/// The past events of a cluster that can explain the results of later calls.
 #[derive(Debug, Default)]
 pub(super) struct Causes {
-    /// The latest token objects that were deleted, with their labels and the users who did that.
-    destroyed: Mutex<VecDeque<(Handle, String, Option<UserName>)>>,
-    /// The clients that have lost a node, and haven't been served since.
-    lost: Mutex<HashMap<InstanceId, (NodeId, Moment)>>,
-    /// Whether `lost` may have any, so that other calls need no lock.
-    has_lost: AtomicBool,
-    /// How often faults of each kind have happened.
-    happened: Mutex<BTreeMap<&'static str, u64>>,
+    /// The most recently deleted token objects, newest first.
+    deleted_objects: Mutex<VecDeque<DeletedObject>>,
+    /// For each client that has lost a node and hasn't been served since, that node and the time of the loss.
+    lost_nodes: Mutex<HashMap<InstanceId, (NodeId, Moment)>>,
+    /// Whether `lost_nodes` may have entries. While the flag is false, requests skip the map's lock.
+    has_lost_nodes: AtomicBool,
+    /// How often each kind of fault has fired.
+    fault_counts: Mutex<BTreeMap<&'static str, u64>>,
+}
+
+/// A token object that a client has deleted.
+#[derive(Clone, Debug)]
+pub(crate) struct DeletedObject {
+    handle: Handle,
+    /// The object's label, or its ID if it had no label.
+    pub(crate) name: String,
+    /// The user who deleted the object, if one was logged in.
+    pub(crate) user: Option<UserName>,
 }
 
 impl ClusterInterceptor {
-    pub(crate) fn note_destroyed(&self, handle: Handle, label: String, user: Option<UserName>) {
-        // Applications destroy session objects by the thousand.
+    /// Records the deletion of a token object, so that the console can explain later uses of its handle.
+    pub(crate) fn record_deletion(&self, handle: Handle, name: String, user: Option<UserName>) {
+        // Session objects aren't recorded, because applications delete thousands of them.
         if handle.location() == ObjectLocation::Cluster {
-            let mut destroyed = self.causes.destroyed.lock();
-            destroyed.truncate(MAX_DESTROYED - 1);
-            destroyed.push_front((handle, label, user));
+            let mut deleted_objects = self.causes.deleted_objects.lock();
+            deleted_objects.truncate(MAX_DELETED_OBJECTS - 1);
+            deleted_objects.push_front(DeletedObject { handle, name, user });
         }
     }
 
-    /// Returns the label of a deleted object, and the user who deleted it.
-    pub(crate) fn destroyed(&self, handle: Handle) -> Option<(String, Option<UserName>)> {
-        let destroyed = self.causes.destroyed.lock();
-        let (_, label, user) = destroyed.iter().find(|(known, ..)| *known == handle)?;
-        Some((label.clone(), user.clone()))
+    /// Returns the record of the token object that had `handle`, if the object was deleted recently.
+    pub(crate) fn deleted_object(&self, handle: Handle) -> Option<DeletedObject> {
+        self.causes.deleted_objects.lock().iter().find(|object| object.handle == handle).cloned()
     }
 
-    /// Notes that a client has lost a node.
-    pub(crate) fn note_lost(&self, client: InstanceId, node: NodeId) {
-        let mut lost = self.causes.lost.lock();
-        if lost.len() < MAX_ANNOUNCED {
-            lost.insert(client, (node, Moment::now()));
-            self.causes.has_lost.store(true, Ordering::Relaxed);
+    /// Records that a client has lost its connection to `node`, or was rejected there because the node is
+    /// disconnected from the cluster.
+    pub(crate) fn record_lost_node(&self, client: InstanceId, node: NodeId) {
+        let mut lost_nodes = self.causes.lost_nodes.lock();
+        if lost_nodes.len() < MAX_MAP_ENTRIES {
+            lost_nodes.insert(client, (node, Moment::now()));
+            self.causes.has_lost_nodes.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Notes that a node has served a client, which is a failover if the client has just lost another one.
-    pub(crate) fn note_served(&self, client: InstanceId, node: NodeId) {
-        if !self.causes.has_lost.load(Ordering::Relaxed) {
+    /// Records that `node` has served a client. If the client has just lost another node, the timeline gets a
+    /// mark for the failover.
+    pub(crate) fn record_served(&self, client: InstanceId, node: NodeId) {
+        if !self.causes.has_lost_nodes.load(Ordering::Relaxed) {
             return;
         }
-        let lost = self.causes.lost.lock().remove(&client);
-        if let Some((from, _)) = lost.filter(|(from, _)| *from != node) {
-            let text = format!("A client lost node {} and failed over to another node", from.0);
-            let mark = Mark { node: Some(from), ..Mark::new(MarkKind::Failover, text) };
+
+        let Some((lost_node, _)) = self.causes.lost_nodes.lock().remove(&client) else { return };
+        if lost_node != node {
+            let text = format!("A client lost node {} and failed over to another node", lost_node.0);
+            let mark = Mark { node: Some(lost_node), ..Mark::new(MarkKind::Failover, text) };
             self.timeline.mark_again(mark, Moment::now());
         }
     }
 
-    /// Forgets the clients that lost a node long ago.
+    /// Evicts the records of lost nodes that are too old to lead to a failover mark.
     pub fn forget_lost(&self, now: Moment) {
-        let mut lost = self.causes.lost.lock();
-        lost.retain(|_, (_, moment)| now.since(*moment) < FAILS_OVER_WITHIN);
-        self.causes.has_lost.store(!lost.is_empty(), Ordering::Relaxed);
+        let mut lost_nodes = self.causes.lost_nodes.lock();
+        lost_nodes.retain(|_, (_, lost_at)| now.since(*lost_at) < FAILOVER_WINDOW);
+        self.causes.has_lost_nodes.store(!lost_nodes.is_empty(), Ordering::Relaxed);
     }
 
-    /// Counts a fault of one of [`FAULT_KINDS`].
+    /// Counts a fired fault for the metrics. `kind` is one of [`FAULT_KINDS`].
     pub fn count_fault(&self, kind: &'static str) {
-        *self.causes.happened.lock().entry(kind).or_default() += 1;
+        *self.causes.fault_counts.lock().entry(kind).or_default() += 1;
     }
 
-    /// Counts a fault of the plan, and marks it.
+    /// Counts a fault of the plan that has fired, and adds a mark for it to the timeline.
     pub fn note_happened(&self, fault: &Fault) {
         self.count_fault(fault.kind());
         let mark = Mark::new(MarkKind::Fault, format!("The fault in line {} of the plan fired", fault.line));
         self.timeline.mark_again(mark.because(short(&fault.text)), Moment::now());
     }
 
-    /// Returns how often faults of each kind have happened.
+    /// Returns how often each of the [`FAULT_KINDS`] has fired, including the kinds that have never fired.
     pub fn faults_happened(&self) -> BTreeMap<&'static str, u64> {
-        let happened = self.causes.happened.lock();
-        FAULT_KINDS.iter().map(|kind| (*kind, happened.get(kind).copied().unwrap_or(0))).collect()
+        let counts = self.causes.fault_counts.lock();
+        FAULT_KINDS.iter().map(|kind| (*kind, counts.get(kind).copied().unwrap_or(0))).collect()
     }
 }

@@ -1,7 +1,7 @@
-//! What happens to the requests of a node besides being carried out: faults, a fault plan, the capacity of an
-//! HSM, statistics.
+//! The state that applies to requests on their way to a node: injected faults, the fault plan, the simulated
+//! capacity of an HSM, and statistics.
 //!
-//! [`Faults::now`] tells in one load whether there is anything of that but statistics.
+//! A single atomic load, [`Faults::now`], tells a connection whether anything other than statistics applies.
 
 mod causes;
 mod token_presence;
@@ -25,160 +25,179 @@ use crate::faults::node::Faults;
 use crate::faults::plan::RunningPlan;
 use crate::statistics::Statistics;
 
-/// The most announced calls with a fault that are remembered. A client can have no more calls at a time.
-const MAX_ANNOUNCED: usize = 10_000;
+/// The maximum number of entries in each map that clients can fill, such as the map of pending faults. A
+/// client can't have more calls than this in progress at the same time.
+const MAX_MAP_ENTRIES: usize = 10_000;
 
-/// The interceptor of a node.
+/// A session of a client: the ID of the client's process, and that process's number for the session.
+pub(crate) type ClientSession = (InstanceId, u64);
+
+/// The faults, statistics and capacity queue of one node.
 #[derive(Debug)]
 pub struct Interceptor {
     /// The faults that are injected into the node.
     pub faults: Faults,
     /// The counts and durations of the node's requests.
     pub statistics: Statistics,
-    /// The work that waits for the HSM, if its capacity is limited.
+    /// The requests that wait for the simulated HSM while the cluster's capacity is limited.
     pub(crate) queue: Queue,
-    /// The time from which `queue` counts.
-    pub(crate) began: Instant,
+    /// The instant from which the times in `queue` are measured.
+    pub(crate) queue_epoch: Instant,
     pub(crate) cluster: Arc<ClusterInterceptor>,
 }
 
-/// What the nodes of a cluster share.
+/// The fault plan and the monitoring state that all nodes of a cluster share.
 #[derive(Debug, Default)]
 pub struct ClusterInterceptor {
     pub(crate) name: String,
     /// The calls and events that the console shows.
     pub timeline: Timeline,
-    /// Failed logins, refused clients, and the protocols of the others.
+    /// The cluster's failed logins, rejected connections and connected processes.
     pub clients: Clients,
     causes: Causes,
-    /// The fault plan, if one is loaded.
+    /// The active fault plan, if one is loaded.
     pub plan: RwLock<Option<Arc<RunningPlan>>>,
-    /// What nested plans have replaced, the innermost last. These plans see no calls, but their events go on.
+    /// The stack of plans that nested plans have suspended, innermost last. An entry is `None` if no plan was
+    /// active. A suspended plan sees no calls, but its events continue.
     pub suspended_plans: Mutex<Vec<Option<Arc<RunningPlan>>>>,
-    /// The capacity of each node, if it is limited.
+    /// The simulated capacity of each node, or `None` if the capacity is unlimited.
     pub capacity: RwLock<Option<Capacity>>,
-    /// Whether the token is in its slot.
+    /// Whether a fault has removed the token from its slot.
     pub token: TokenPresence,
-    /// What the fault plan has for the next requests of sessions.
-    announced: Mutex<HashMap<(InstanceId, u64), Announced>>,
-    /// Numbers the calls of recordings while there is no plan.
-    without_plan: RwLock<Judge>,
-    /// What the plan has decided about calls whose clients haven't asked for the rest yet, by their numbers.
-    waiting: Mutex<HashMap<(InstanceId, u64), Outcome>>,
-    next_waiting: AtomicU64,
-    /// The lines of the rates that have refused the present calls of sessions. Their clients announce these
-    /// calls again.
-    throttled: Mutex<HashMap<(InstanceId, u64), usize>>,
+    /// The faults that the plan has assigned to the next request of each session.
+    pending_faults: Mutex<HashMap<ClientSession, PendingFault>>,
+    /// An evaluator without faults, which numbers the calls of a recording while no plan is loaded.
+    default_evaluator: RwLock<Judge>,
+    /// The outcomes that wait for their clients to send `CallQuery::Rest`, keyed by client and outcome ID.
+    deferred_outcomes: Mutex<HashMap<(InstanceId, u64), Outcome>>,
+    next_deferred_id: AtomicU64,
+    /// For each session whose current call a `rate` fault has rejected, the line of that fault in the plan.
+    /// The client retries the call's notification, and the recording then attributes the call to that fault.
+    throttled_calls: Mutex<HashMap<ClientSession, usize>>,
 }
 
-/// What a fault plan has for the request of an announced call.
+/// The part of a fault that is decided at a call's notification, but applies to the call's request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Announced {
-    /// When its connection breaks.
-    pub(crate) point: Option<Break>,
-    /// How long the call has waited already.
+pub(crate) struct PendingFault {
+    /// Whether the connection breaks before or after the node executes the request, if it breaks at all.
+    pub(crate) drop_point: Option<Break>,
+    /// How long the fault has already delayed the call.
     pub(crate) delay: Duration,
-    /// The line of the fault.
+    /// The line of the fault in the plan.
     pub(crate) line: Option<usize>,
-    /// The signature that the node must choose.
+    /// The unusual kind of signature that the node must produce.
     pub(crate) signature: Option<UnusualAnswer>,
 }
 
-/// Reports whether a request isn't the application's, but announces or reports one of its calls, checks the
-/// client's caches, or asks what AWS CloudHSM would answer. Such requests meet no faults and aren't counted,
-/// so that applications and figures are the same with and without an observer.
-pub(crate) fn is_observers(envelope: &Envelope) -> bool {
+/// Returns whether a library has sent a request for its own purposes, and not on behalf of the application.
+///
+/// Such a request notifies or reports a call, checks the client's caches, or queries how AWS CloudHSM would
+/// respond. It meets no faults and isn't counted, so that observing an application changes neither the
+/// application's behavior nor the metrics.
+pub(crate) fn is_observer_request(envelope: &Envelope) -> bool {
     matches!(envelope.request, Request::Announce(_))
         || envelope.request.is_beside_call(envelope.extras.as_deref())
 }
 
 impl Interceptor {
-    /// Creates the interceptor of a node without faults.
+    /// Creates the interceptor for a node of `cluster`. The node starts without faults.
     pub fn new(cluster: &Arc<ClusterInterceptor>) -> Self {
         Self {
             faults: Faults::default(),
             statistics: Statistics::default(),
             queue: Queue::default(),
-            began: Instant::now(),
+            queue_epoch: Instant::now(),
             cluster: Arc::clone(cluster),
         }
     }
 }
 
 impl ClusterInterceptor {
-    /// Creates the interceptor of a cluster without a fault plan.
+    /// Creates the interceptor for the cluster `name`. The cluster starts without a fault plan.
     pub fn new(name: &str) -> Self {
         Self { name: name.to_owned(), ..Self::default() }
     }
 
-    /// Reports whether there is something that all requests must be checked for.
+    /// Returns whether every request must be intercepted, because the cluster has a fault plan or a capacity
+    /// limit, or its token has ever been removed.
     pub fn is_active(&self) -> bool {
         self.plan.read().is_some() || self.capacity.read().is_some() || self.token.removed_at() != 0
     }
 
-    /// Reports whether a plan is loaded or suspended.
+    /// Returns whether `plan` is the cluster's active plan, or one of its suspended plans.
     pub fn has_plan(&self, plan: &Arc<RunningPlan>) -> bool {
         let suspended = self.suspended_plans.lock();
-        suspended.iter().chain([&*self.plan.read()]).flatten().any(|own| Arc::ptr_eq(own, plan))
+        let active = self.plan.read();
+        suspended.iter().chain([&*active]).flatten().any(|loaded| Arc::ptr_eq(loaded, plan))
     }
 
-    /// Passes on the judge that numbers the cluster's calls, and its time.
-    pub fn with_judge<T>(&self, plan: Option<&RunningPlan>, ask: impl FnOnce(&Judge, Duration) -> T) -> T {
+    /// Calls `evaluate` with the evaluator of `plan` and the time since the plan was loaded. Without a plan,
+    /// `evaluate` gets an evaluator that only numbers calls.
+    pub fn with_judge<T>(
+        &self,
+        plan: Option<&RunningPlan>,
+        evaluate: impl FnOnce(&Judge, Duration) -> T,
+    ) -> T {
         match plan {
-            Some(plan) => plan.counting(|| ask(&plan.judge, plan.now())),
-            None => ask(&self.without_plan.read(), Duration::ZERO),
+            Some(plan) => plan.with_shared_counts(|| evaluate(&plan.judge, plan.now())),
+            None => evaluate(&self.default_evaluator.read(), Duration::ZERO),
         }
     }
 
-    /// Notes what the plan has for the next request of a session, in place of what it had for an earlier call
-    /// without a request.
-    pub(crate) fn announce(&self, session: (InstanceId, u64), call: Announced) {
-        let mut announced = self.announced.lock();
-        if call != Announced::default() && announced.len() < MAX_ANNOUNCED {
-            announced.insert(session, call);
+    /// Assigns a fault to the next request of a session. The fault replaces any fault that is still pending
+    /// because an earlier call sent no request.
+    pub(crate) fn set_pending_fault(&self, session: ClientSession, fault: PendingFault) {
+        let mut pending_faults = self.pending_faults.lock();
+        if fault != PendingFault::default() && pending_faults.len() < MAX_MAP_ENTRIES {
+            pending_faults.insert(session, fault);
         } else {
-            announced.remove(&session);
+            pending_faults.remove(&session);
         }
     }
 
-    /// Returns what the plan has for the present request of a session.
-    pub(crate) fn take_announced(&self, session: (InstanceId, u64)) -> Announced {
-        self.announced.lock().remove(&session).unwrap_or_default()
+    /// Removes and returns the fault for a session's current request. The default value means no fault.
+    pub(crate) fn take_pending_fault(&self, session: ClientSession) -> PendingFault {
+        self.pending_faults.lock().remove(&session).unwrap_or_default()
     }
 
-    /// Keeps a decision until the client asks for the rest, and returns its number; `None` if too many wait.
-    pub(crate) fn keep_waiting(&self, instance: InstanceId, outcome: &Outcome) -> Option<u64> {
-        let mut waiting = self.waiting.lock();
-        (waiting.len() < MAX_ANNOUNCED).then(|| {
-            let number = self.next_waiting.fetch_add(1, Ordering::Relaxed);
-            waiting.insert((instance, number), outcome.clone());
-            number
-        })
+    /// Stores an outcome until the client sends `CallQuery::Rest`. Returns the ID for that query, or `None`
+    /// if too many outcomes are stored already.
+    pub(crate) fn defer_outcome(&self, instance: InstanceId, outcome: &Outcome) -> Option<u64> {
+        let mut deferred_outcomes = self.deferred_outcomes.lock();
+        if deferred_outcomes.len() >= MAX_MAP_ENTRIES {
+            return None;
+        }
+
+        let id = self.next_deferred_id.fetch_add(1, Ordering::Relaxed);
+        deferred_outcomes.insert((instance, id), outcome.clone());
+        Some(id)
     }
 
-    /// Returns a decision that was kept, unless its plan has ended.
-    pub(crate) fn take_waiting(&self, instance: InstanceId, number: u64) -> Option<Outcome> {
-        self.waiting.lock().remove(&(instance, number))
+    /// Removes and returns an outcome that [`Self::defer_outcome`] has stored. Returns `None` if the
+    /// outcome's plan has ended in the meantime.
+    pub(crate) fn take_deferred_outcome(&self, instance: InstanceId, id: u64) -> Option<Outcome> {
+        self.deferred_outcomes.lock().remove(&(instance, id))
     }
 
-    /// Notes the line of the rate that has refused the call of a session.
-    pub(crate) fn note_throttled(&self, session: (InstanceId, u64), line: usize) {
-        let mut throttled = self.throttled.lock();
-        if throttled.len() < MAX_ANNOUNCED {
-            throttled.insert(session, line);
+    /// Records that the `rate` fault in `line` of the plan has rejected the current call of a session.
+    pub(crate) fn record_throttled(&self, session: ClientSession, line: usize) {
+        let mut throttled_calls = self.throttled_calls.lock();
+        if throttled_calls.len() < MAX_MAP_ENTRIES {
+            throttled_calls.insert(session, line);
         }
     }
 
-    /// Returns the line of the rate that has refused the present call of a session before.
-    pub(crate) fn take_throttled(&self, session: (InstanceId, u64)) -> Option<usize> {
-        self.throttled.lock().remove(&session)
+    /// Removes and returns the line of the `rate` fault that rejected an earlier attempt of a session's call.
+    pub(crate) fn take_throttled(&self, session: ClientSession) -> Option<usize> {
+        self.throttled_calls.lock().remove(&session)
     }
 
-    /// Forgets what an ended plan had for calls, and the numbers of calls.
+    /// Discards the decisions that an ended plan has left for calls in progress, and restarts the numbering
+    /// of calls.
     pub fn forget_calls(&self) {
-        self.announced.lock().clear();
-        self.waiting.lock().clear();
-        self.throttled.lock().clear();
-        *self.without_plan.write() = Judge::default();
+        self.pending_faults.lock().clear();
+        self.deferred_outcomes.lock().clear();
+        self.throttled_calls.lock().clear();
+        *self.default_evaluator.write() = Judge::default();
     }
 }

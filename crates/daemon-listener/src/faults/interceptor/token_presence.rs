@@ -1,4 +1,4 @@
-//! Whether a cluster's token is in its slot, and when a fault plan last removed it.
+//! Tracks whether a cluster's token is in its slot, and when a fault plan last removed the token.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::SystemTime;
@@ -7,26 +7,27 @@ use parking_lot::Mutex;
 use strongroom_model::{Error, ReturnCode};
 use strongroom_wire::LastRemoval;
 
-/// The presence of a cluster's token. The time of a removal outlasts the plan, because idle processes learn
-/// of the removal only at their next call.
+/// The removal state of a cluster's token. The time of the last removal is kept after the plan has ended,
+/// because an idle process learns of the removal only at its next call.
 #[derive(Debug, Default)]
 pub struct TokenPresence {
     is_removed: AtomicBool,
-    /// In microseconds since 1970; 0 if the token was never removed.
+    /// The time of the last removal in microseconds since 1970, or 0 if the token was never removed.
     removed_at: AtomicU64,
-    /// The last time that was given out. Each later time is higher, even if the system's clock goes back.
+    /// The latest timestamp that was handed out. Timestamps strictly increase, even if the system clock is
+    /// set back, so that a removal is always ordered unambiguously against a client's query.
     latest_time: Mutex<u64>,
 }
 
 impl TokenPresence {
-    /// Removes the token from its slot.
+    /// Removes the token from its slot, which ends the sessions of all processes.
     pub fn remove(&self) {
         let mut latest_time = self.latest_time.lock();
         self.is_removed.store(true, Ordering::Relaxed);
-        self.removed_at.store(advance(&mut latest_time), Ordering::Relaxed);
+        self.removed_at.store(next_timestamp(&mut latest_time), Ordering::Relaxed);
     }
 
-    /// Puts the token back.
+    /// Puts the token back into its slot.
     pub fn insert(&self) {
         self.is_removed.store(false, Ordering::Relaxed);
     }
@@ -35,24 +36,26 @@ impl TokenPresence {
         self.is_removed.load(Ordering::Relaxed)
     }
 
-    /// Returns the time of the last removal, as [`LastRemoval::removed_at`] has it.
+    /// Returns the time of the last removal in microseconds since 1970, or 0 if there was none.
     pub(crate) fn removed_at(&self) -> u64 {
         self.removed_at.load(Ordering::Relaxed)
     }
 
+    /// Returns the response to a client's query about the last removal.
     pub(crate) fn last_removal(&self) -> LastRemoval {
         let mut latest_time = self.latest_time.lock();
-        let now = advance(&mut latest_time);
+        let now = next_timestamp(&mut latest_time);
         LastRemoval { removed_at: self.removed_at(), now, is_removed: self.is_removed() }
     }
 }
 
-/// Returns the error of a call that a removal fails.
+/// Returns the error for a call that fails because a fault plan has removed the token.
 pub(crate) fn removal_error(code: ReturnCode) -> Error {
     Error::new(code, "the token was removed from its slot (fault plan)")
 }
 
-fn advance(latest_time: &mut u64) -> u64 {
+/// Returns a new timestamp in microseconds since 1970: the system time, but always later than `latest_time`.
+fn next_timestamp(latest_time: &mut u64) -> u64 {
     let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now = u64::try_from(since_1970.as_micros()).unwrap_or_default();
     *latest_time = now.max(*latest_time + 1);
@@ -65,7 +68,7 @@ mod tests {
 
     #[test]
     fn removal_is_later_than_each_earlier_response_and_no_later_one() {
-        // The system's clock is far behind the last time.
+        // The system clock is far behind the latest timestamp.
         let presence = TokenPresence { latest_time: Mutex::new(u64::MAX / 2), ..TokenPresence::default() };
         let before = presence.last_removal();
         presence.remove();

@@ -37,7 +37,7 @@ pub enum Load {
 
 impl Capacity {
     /// Returns how long a request may wait in the HSM's queue before the HSM counts as busy.
-    pub const fn patience(self) -> Duration {
+    pub const fn max_queue_wait(self) -> Duration {
         MAX_QUEUE_WAIT
     }
 

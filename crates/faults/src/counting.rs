@@ -14,7 +14,7 @@ const MAX_NUMBERED: usize = 100_000;
 
 /// The ordinal numbers that identify a call. Each number starts at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Numbers {
+pub struct CallNumbers {
     /// The number of the call among all calls of its function, or `None` if the call isn't counted.
     pub nth: Option<u64>,
     /// The number of the calling process. Processes are numbered in the order of their first calls.
@@ -45,17 +45,17 @@ struct Process {
 
 impl Counter {
     /// Returns the existing numbers of a call's process and session, without assigning new numbers.
-    pub(crate) fn look_up(&self, call: &InterceptedCall<'_>) -> Numbers {
+    pub(crate) fn look_up(&self, call: &InterceptedCall<'_>) -> CallNumbers {
         let process = self.processes.get(&call.process).map(|process| process.number);
         let session = process.and_then(|process| self.sessions.get(&(process, call.session)).copied());
-        Numbers { nth: None, process, session }
+        CallNumbers { nth: None, process, session }
     }
 
     /// Returns the numbers of a call's process and session, and first assigns those that are missing.
-    pub(crate) fn number(&mut self, call: &InterceptedCall<'_>) -> Numbers {
+    pub(crate) fn number(&mut self, call: &InterceptedCall<'_>) -> CallNumbers {
         // AWS calls have neither a process nor a session.
         if call.service().is_some() {
-            return Numbers::default();
+            return CallNumbers::default();
         }
 
         if self.process_count < MAX_NUMBERED {
@@ -133,7 +133,7 @@ mod tests {
         for process in 0..MAX_NUMBERED as u128 {
             counter.number(&call(process));
         }
-        assert_eq!(counter.number(&call(u128::MAX)), Numbers::default());
+        assert_eq!(counter.number(&call(u128::MAX)), CallNumbers::default());
         let late = counter.number(&InterceptedCall { session: 8, ..call(1) });
         assert_eq!((late.process, late.session), (Some(2), None));
         assert_eq!(counter.number(&call(1)).session, Some(1));

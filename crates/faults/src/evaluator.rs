@@ -11,12 +11,12 @@ use serde::{Deserialize, Serialize};
 use strongroom_model::{NodeId, UnusualAnswer};
 
 use crate::call::InterceptedCall;
-use crate::counting::{Counter, Numbers};
+use crate::counting::{CallNumbers, Counter};
 use crate::hiding::HiddenFault;
-use crate::names::is_of_module;
+use crate::names::is_module_function;
 use crate::outcome::{DueEvent, Outcome, Verdict};
 use crate::plan::{Action, Conditions, Fault, Forgotten, MAX_DELAY, Plan};
-use crate::queue::{Queue, Turn};
+use crate::queue::{Queue, QueueDecision};
 
 /// The window over which a `rate` fault averages. A client can catch up on unused calls for this long.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
@@ -103,7 +103,7 @@ struct FailedEvent {
 #[derive(Clone, Copy)]
 struct NumberedCall<'a> {
     call: &'a InterceptedCall<'a>,
-    numbers: Numbers,
+    numbers: CallNumbers,
     now: Duration,
 }
 
@@ -215,7 +215,7 @@ impl Judge {
     ///
     /// The only fault that hits such a call is `answer = "other-slot"`, because the number of slots has to
     /// agree with the list of slots.
-    pub fn look_up(&self, call: &InterceptedCall<'_>, now: Duration) -> Outcome {
+    pub fn decide_uncounted(&self, call: &InterceptedCall<'_>, now: Duration) -> Outcome {
         let mut state = self.state.lock();
         let numbers = state.counter.look_up(call);
 
@@ -249,7 +249,7 @@ impl Judge {
     }
 
     /// Returns the start time of the next timed event, if any is left.
-    pub fn next_due(&self) -> Option<Duration> {
+    pub fn next_event_time(&self) -> Option<Duration> {
         let state = self.state.lock();
         self.plan
             .faults
@@ -402,7 +402,7 @@ impl State {
         let NumberedCall { call, numbers, .. } = numbered;
         let Some(process) = numbers.process else { return outcome };
         let Some(&index) = self.restarted_processes.get(&process) else { return outcome };
-        if is_of_module(call.function) {
+        if is_module_function(call.function) {
             return outcome;
         }
 
@@ -444,7 +444,7 @@ impl FaultState {
         let cost = Duration::from_secs_f64((1.0 / rate).min(MAX_DELAY.as_secs_f64()));
         let burst = RATE_WINDOW.saturating_sub(cost);
         let limiter = self.rate_limiters.entry(node).or_default();
-        let is_exceeded = limiter.enter(now, cost, Duration::ZERO, burst) == Turn::Never;
+        let is_exceeded = limiter.try_enqueue(now, cost, Duration::ZERO, burst) == QueueDecision::Rejected;
 
         self.fired += u64::from(is_exceeded);
         is_exceeded
@@ -480,7 +480,7 @@ impl FaultState {
         index: usize,
         fault: &Fault,
         call: &InterceptedCall<'_>,
-        numbers: Numbers,
+        numbers: CallNumbers,
     ) -> Outcome {
         Outcome {
             delay: fault.delay.map_or(Duration::ZERO, |delay| delay.quantile(self.rng.random())),

@@ -88,7 +88,7 @@ impl Fault {
 
     /// Returns whether the fault's event starts as soon as the plan is loaded.
     fn starts_immediately(&self) -> bool {
-        self.when.is_timed() && self.when.from.is_none_or(|from| from == Duration::ZERO)
+        self.when.is_time_only() && self.when.from.is_none_or(|from| from == Duration::ZERO)
     }
 
     fn check_nodes(&self, member: &str, nodes: &Nodes, resources: &Inventory) -> Result<(), InvalidPlan> {

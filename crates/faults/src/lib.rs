@@ -27,17 +27,17 @@ mod source;
 
 pub use call::InterceptedCall;
 pub use capacity::{Capacity, Load};
-pub use counting::Numbers;
+pub use counting::CallNumbers;
 pub use evaluator::{FaultStatus, Judge, Progress};
 pub use exceptions::{AwsException, FailedCall};
 pub use feasibility::Inventory;
 pub use members::ACTIONS as FAULT_KINDS;
-pub use names::{can_fail, is_of_module};
+pub use names::{can_fail, is_module_function};
 pub use outcome::{DueEvent, Outcome, Verdict};
 pub use plan::{
     Action, Break, Conditions, Delay, Event, Fault, Forgotten, MAX_DELAY, MAX_FAULTS, MAX_PLAN, Nodes, Place,
     Plan, Resource,
 };
-pub use queue::{Queue, Turn};
+pub use queue::{Queue, QueueDecision};
 pub use reach::Neighbors;
 pub use source::{InvalidPlan, duration};

@@ -6,8 +6,8 @@ use strongroom_model::function::Scope;
 use strongroom_model::{AwsService, Function};
 
 use crate::call::InterceptedCall;
-use crate::counting::Numbers;
-use crate::names::is_of_module;
+use crate::counting::CallNumbers;
+use crate::names::is_module_function;
 use crate::plan::{Action, Break, Conditions, Fault, Forgotten, Plan, Resource};
 
 /// A property that only the calls of some functions have. A condition on the property never matches a call of
@@ -89,7 +89,7 @@ impl Fault {
     }
 
     /// Returns whether a call matches the fault, so that the fault counts the call and may fire on it.
-    pub(crate) fn matches(&self, call: &InterceptedCall<'_>, numbers: Numbers, now: Duration) -> bool {
+    pub(crate) fn matches(&self, call: &InterceptedCall<'_>, numbers: CallNumbers, now: Duration) -> bool {
         self.is_possible_for(call) && self.when.are_met_by(call, numbers, now)
     }
 
@@ -126,7 +126,7 @@ impl Fault {
 
 impl Conditions {
     /// Returns whether a call meets the conditions, except for `nth`, `every`, `probability` and `times`.
-    pub(crate) fn are_met_by(&self, call: &InterceptedCall<'_>, numbers: Numbers, now: Duration) -> bool {
+    pub(crate) fn are_met_by(&self, call: &InterceptedCall<'_>, numbers: CallNumbers, now: Duration) -> bool {
         let Self { mechanisms, user, key, node, process, session, idle, from, until, .. } = self;
 
         // Modules track the time of a session's last call only while a plan is loaded, so idle time from
@@ -149,7 +149,7 @@ impl Conditions {
     /// the PKCS#11 functions that have a slot or a session.
     pub(crate) fn include_function(&self, function: &str) -> bool {
         if self.functions.is_empty() {
-            return !is_of_module(function) && AwsService::of(function).is_none();
+            return !is_module_function(function) && AwsService::of(function).is_none();
         }
         self.functions.contains(&function)
     }

@@ -59,7 +59,7 @@ impl fmt::Display for NameError {
             Self::Unknown { kind, name, suggestion: None } => write!(f, "there is no {kind} {name:?}"),
             Self::LocalFunction(name) => {
                 let allowed: Vec<_> =
-                    fallible_functions().filter(|function| is_of_module(function)).collect();
+                    fallible_functions().filter(|function| is_module_function(function)).collect();
                 write!(
                     f,
                     "{name} can't be failed by a plan: it has neither a slot nor a session, and isn't one of {}",
@@ -80,7 +80,7 @@ pub fn can_fail(function: &str) -> bool {
 
 /// Returns whether a PKCS#11 function has neither a slot nor a session, like `C_Initialize`. A fault matches
 /// such a function only if the fault names it.
-pub fn is_of_module(function: &str) -> bool {
+pub fn is_module_function(function: &str) -> bool {
     Function::named(function).is_some_and(|function| function.scope() == Scope::Module)
 }
 

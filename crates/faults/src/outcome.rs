@@ -7,7 +7,7 @@ use strongroom_model::{
 };
 
 use crate::call::InterceptedCall;
-use crate::counting::Numbers;
+use crate::counting::CallNumbers;
 use crate::exceptions::AwsException;
 use crate::plan::{Action, Break, Event, Fault, Forgotten, Resource};
 
@@ -21,7 +21,7 @@ pub struct Outcome {
     /// The line in the plan of the fault that fired, if one did.
     pub line: Option<usize>,
     /// The ordinal numbers by which a plan's conditions identify the call.
-    pub numbers: Numbers,
+    pub numbers: CallNumbers,
     /// The index in the plan of the fault that fired. Unlike `line`, the index is unique, because several
     /// faults can share a line.
     pub fault: Option<usize>,
@@ -63,7 +63,7 @@ pub struct DueEvent {
 }
 
 impl Outcome {
-    pub(crate) const fn without_fault(numbers: Numbers) -> Self {
+    pub(crate) const fn without_fault(numbers: CallNumbers) -> Self {
         Self { delay: Duration::ZERO, verdict: Verdict::GoOn, line: None, fault: None, numbers }
     }
 }

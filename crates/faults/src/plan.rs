@@ -265,7 +265,7 @@ impl Fault {
 
     /// Returns whether the fault is an event that starts at a given time, without waiting for a call.
     pub(crate) fn is_timed_event(&self) -> bool {
-        self.event().is_some() && self.when.is_timed()
+        self.event().is_some() && self.when.is_time_only()
     }
 
     pub(crate) const fn is_rate_limit(&self) -> bool {
@@ -280,7 +280,7 @@ impl Conditions {
     }
 
     /// Returns whether there are no conditions other than `from` and `until`.
-    pub fn is_timed(&self) -> bool {
+    pub fn is_time_only(&self) -> bool {
         let only_times = Self { from: self.from, until: self.until, ..Self::default() };
         *self == only_times
     }

@@ -19,29 +19,35 @@ pub struct Queue {
 
 /// The queue's decision about a new job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turn {
+pub enum QueueDecision {
     /// The job is accepted and may start after this wait, which is zero if the queue is idle.
-    After(Duration),
+    Accepted(Duration),
     /// The job is rejected, because it would have to wait too long.
-    Never,
+    Rejected,
 }
 
 impl Queue {
     /// Adds a job that takes the time `cost`, unless the job would have to wait longer than `max_wait`.
     ///
     /// Up to `burst` of past idle time is credited to the job. `burst` must not exceed one hour.
-    pub fn enter(&self, now: Duration, cost: Duration, max_wait: Duration, burst: Duration) -> Turn {
+    pub fn try_enqueue(
+        &self,
+        now: Duration,
+        cost: Duration,
+        max_wait: Duration,
+        burst: Duration,
+    ) -> QueueDecision {
         let now = now + TIME_OFFSET;
         let mut idle_at = self.idle_at.lock();
 
         let start = (*idle_at).max(now.saturating_sub(burst));
         let wait = start.saturating_sub(now);
         if wait > max_wait {
-            return Turn::Never;
+            return QueueDecision::Rejected;
         }
 
         *idle_at = start + cost;
-        Turn::After(wait)
+        QueueDecision::Accepted(wait)
     }
 }
 
@@ -56,20 +62,27 @@ mod tests {
     #[test]
     fn work_waits_for_earlier_work_until_too_much_waits() {
         let queue = Queue::default();
-        let enter = |now| queue.enter(ms(now), ms(10), ms(25), ms(0));
+        let enter = |now| queue.try_enqueue(ms(now), ms(10), ms(25), ms(0));
         assert_eq!(
             (enter(0), enter(0), enter(1)),
-            (Turn::After(ms(0)), Turn::After(ms(10)), Turn::After(ms(19)))
+            (
+                QueueDecision::Accepted(ms(0)),
+                QueueDecision::Accepted(ms(10)),
+                QueueDecision::Accepted(ms(19))
+            )
         );
-        assert_eq!((enter(1), enter(5)), (Turn::Never, Turn::After(ms(25))));
-        assert_eq!(enter(1000), Turn::After(ms(0)));
+        assert_eq!((enter(1), enter(5)), (QueueDecision::Rejected, QueueDecision::Accepted(ms(25))));
+        assert_eq!(enter(1000), QueueDecision::Accepted(ms(0)));
     }
 
     #[test]
     fn a_rate_allows_as_many_as_it_says_in_the_first_second() {
         let queue = Queue::default();
-        let accepted =
-            |now| (0..100).filter(|_| queue.enter(ms(now), ms(100), ms(0), ms(900)) != Turn::Never).count();
+        let accepted = |now| {
+            (0..100)
+                .filter(|_| queue.try_enqueue(ms(now), ms(100), ms(0), ms(900)) != QueueDecision::Rejected)
+                .count()
+        };
         assert_eq!((accepted(0), accepted(50), accepted(250), accepted(10_000)), (10, 0, 2, 10));
     }
 }

@@ -3,7 +3,7 @@
 //! A remote client is allowed to inject faults into one cluster only, so the daemon rejects such faults in
 //! that client's plans.
 
-use crate::names::is_of_module;
+use crate::names::is_module_function;
 use crate::plan::{Action, Event, Fault, Forgotten};
 
 /// The reason why a fault that can hit functions without a slot affects other clusters.
@@ -52,7 +52,7 @@ impl Fault {
         }
 
         // An outage that starts at a PKCS#11 call hits all PKCS#11 functions, including those without a slot.
-        let member = if self.when.functions.iter().any(|function| is_of_module(function)) {
+        let member = if self.when.functions.iter().any(|function| is_module_function(function)) {
             "function"
         } else if self.onwards && !hits_aws {
             "onwards"

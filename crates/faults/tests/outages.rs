@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use strongroom_faults::{
-    Event, Forgotten, InterceptedCall, Judge, Nodes, Numbers, Plan, Verdict, can_fail, duration,
+    CallNumbers, Event, Forgotten, InterceptedCall, Judge, Nodes, Plan, Verdict, can_fail, duration,
 };
 use strongroom_model::NodeId;
 
@@ -65,10 +65,13 @@ fn a_plan_with_the_numbers_of_a_call_meets_only_that_call() {
 #[test]
 fn looking_up_counts_nothing() {
     let judge = Judge::default();
-    assert_eq!(judge.look_up(&call("C_Sign", 1, 5), Duration::ZERO).numbers, Numbers::default());
+    assert_eq!(judge.decide_uncounted(&call("C_Sign", 1, 5), Duration::ZERO).numbers, CallNumbers::default());
     let first = judge.decide(&call("C_Sign", 2, 6), Duration::ZERO).numbers;
-    assert_eq!(first, Numbers { nth: Some(1), process: Some(1), session: Some(1) });
-    assert_eq!(judge.look_up(&call("C_Sign", 2, 6), Duration::ZERO).numbers, Numbers { nth: None, ..first });
+    assert_eq!(first, CallNumbers { nth: Some(1), process: Some(1), session: Some(1) });
+    assert_eq!(
+        judge.decide_uncounted(&call("C_Sign", 2, 6), Duration::ZERO).numbers,
+        CallNumbers { nth: None, ..first }
+    );
 }
 
 #[test]

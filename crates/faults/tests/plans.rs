@@ -108,7 +108,7 @@ fn delays_have_the_distribution_that_the_plan_asks_for() {
 fn events_happen_at_their_time_or_with_a_call() {
     let judge =
         judge("[[fault]]\nfrom = \"5s\"\nstop = 1\nfor = \"2s\"\n[[fault]]\nnth = 2\nremove_token = true\n");
-    assert_eq!(judge.next_due(), Some(Duration::from_secs(5)));
+    assert_eq!(judge.next_event_time(), Some(Duration::from_secs(5)));
     assert_eq!(judge.due(Duration::from_secs(4)), []);
     let stop = DueEvent {
         event: Event::Stop(Nodes::Listed(vec![NodeId(1)])),
@@ -116,7 +116,7 @@ fn events_happen_at_their_time_or_with_a_call() {
         fault: 0,
     };
     assert_eq!(judge.due(Duration::from_secs(6)), [stop]);
-    assert_eq!((judge.due(Duration::from_secs(7)), judge.next_due()), (vec![], None));
+    assert_eq!((judge.due(Duration::from_secs(7)), judge.next_event_time()), (vec![], None));
     assert_eq!(judge.decide(&CALL, Duration::ZERO).verdict, Verdict::GoOn);
     let removal = DueEvent { event: Event::RemoveToken, lasts: None, fault: 1 };
     assert_eq!(judge.decide(&CALL, Duration::ZERO).verdict, Verdict::Event(removal));
@@ -133,10 +133,10 @@ fn an_impossible_event_counts_when_it_has_happened() {
     assert_eq!((happened(), judge.due(seconds(5)).len()), (vec![0, 0], 0));
     assert_eq!(judge.problems(), ["the fault in line 1 hasn't fired: there is no backup"]);
     // It's tried again, and only a new problem is worth a line in the log.
-    let again = judge.due(judge.next_due().unwrap());
+    let again = judge.due(judge.next_event_time().unwrap());
     assert!(!judge.note_impossible(&again[0], "there is no backup".to_owned(), seconds(6)));
     assert_eq!(judge.due(seconds(60)), due);
-    assert_eq!((judge.problems().len(), judge.next_due()), (0, None));
+    assert_eq!((judge.problems().len(), judge.next_event_time()), (0, None));
 
     // With a condition, the next call that meets it tries again.
     for _ in 0..2 {

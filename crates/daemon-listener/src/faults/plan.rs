@@ -169,7 +169,7 @@ impl RunningPlan {
             }
 
             let ends = state.active_events.iter().filter_map(|active| active.end);
-            if let Some(next_change) = ends.chain(self.judge.next_due()).min() {
+            if let Some(next_change) = ends.chain(self.judge.next_event_time()).min() {
                 self.changed.wait_for(&mut state, next_change.saturating_sub(self.now()));
             } else {
                 self.changed.wait(&mut state);

@@ -5,7 +5,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use strongroom_faults::{Break, Load, Turn};
+use strongroom_faults::{Break, Load, QueueDecision};
 use strongroom_model::{AttributeType, Error, KeyType, ReturnCode};
 use strongroom_node::Connection;
 use strongroom_wire::{Envelope, FailureReport, Numbered, Reply, Request, Response, Work, encode};
@@ -255,12 +255,12 @@ impl ConnectionHandler<'_> {
         let cost = capacity.cost(load, key_type, bits);
 
         let now = self.interceptor.queue_epoch.elapsed();
-        match self.interceptor.queue.enter(now, cost, capacity.patience(), Duration::ZERO) {
-            Turn::After(wait) => {
+        match self.interceptor.queue.try_enqueue(now, cost, capacity.max_queue_wait(), Duration::ZERO) {
+            QueueDecision::Accepted(wait) => {
                 std::thread::sleep(wait);
                 None
             }
-            Turn::Never => Some(self.busy_reply()),
+            QueueDecision::Rejected => Some(self.busy_reply()),
         }
     }
 }

@@ -7,7 +7,9 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use strongroom_faults::{Forgotten, InterceptedCall, Numbers, Outcome, Verdict, can_fail, is_of_module};
+use strongroom_faults::{
+    CallNumbers, Forgotten, InterceptedCall, Outcome, Verdict, can_fail, is_module_function,
+};
 use strongroom_model::{Error, Handle, ReturnCode};
 use strongroom_monitor::ListedCall;
 use strongroom_node::Connection;
@@ -43,7 +45,7 @@ struct Decision {
     verdict: CallVerdict,
     /// The line in the plan of the fault that fired on the call.
     fault_line: Option<usize>,
-    numbers: Numbers,
+    numbers: CallNumbers,
 }
 
 /// What remains to be done for a call after the immediate actions of its fault have been performed.
@@ -167,8 +169,8 @@ impl ConnectionHandler<'_> {
     /// that can apply to such a call is an unusual answer.
     fn decide_uncounted_call(&self, notified: &NotifiedCall<'_>) -> Decision {
         let cluster = &self.interceptor.cluster;
-        let outcome =
-            cluster.with_judge(notified.plan, |evaluator, now| evaluator.look_up(&notified.call, now));
+        let outcome = cluster
+            .with_judge(notified.plan, |evaluator, now| evaluator.decide_uncounted(&notified.call, now));
         let numbers = outcome.numbers;
 
         if let Verdict::Answer(answer) = outcome.verdict
@@ -186,7 +188,7 @@ impl ConnectionHandler<'_> {
     /// Applies the outcome that was deferred under `id`, unless its plan has ended in the meantime.
     fn resume_deferred_call(&self, notified: &NotifiedCall<'_>, id: u64) -> Decision {
         // The client already has the call's numbers from the first reply.
-        let numbers = Numbers::default();
+        let numbers = CallNumbers::default();
         match self.interceptor.cluster.take_deferred_outcome(self.instance, id) {
             Some(outcome) => Decision { numbers, ..self.apply_outcome(notified, outcome) },
             None => Decision { verdict: CallVerdict::Begins, fault_line: None, numbers },
@@ -269,7 +271,7 @@ impl ConnectionHandler<'_> {
 
     /// Returns the error for a call that needs the token while a fault has removed the token from its slot.
     fn removed_token_error(&self, call: &InterceptedCall<'_>) -> Option<Error> {
-        if !self.interceptor.cluster.token.is_removed() || is_of_module(call.function) {
+        if !self.interceptor.cluster.token.is_removed() || is_module_function(call.function) {
             return None;
         }
 

@@ -102,7 +102,7 @@ pub struct FailedCall {
 
 /// The process that made a failed call, and the place where the call failed.
 ///
-/// These fields aren't part of [`FailedCall`], because older commands rely on the encoding of that type.
+/// The origin isn't part of [`FailedCall`], because older commands rely on the encoding of that type.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CallOrigin {
     /// The name of the calling program.

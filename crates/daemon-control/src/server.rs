@@ -189,8 +189,8 @@ fn serve(mut stream: Stream, socket_path: &Path, handler: &dyn Handler) -> io::R
 
     // Only the socket's file mode keeps other users out, so the mode is verified for each request. The daemon
     // can't check the peer's credentials instead, because only Unix sockets provide them.
-    let result = if let Err(exposed @ HomeError::Exposed { .. }) = check_private(socket_path, 0o077, PRIVATE)
-    {
+    let permissions = check_private(socket_path, 0o077, PRIVATE);
+    let result = if let Err(exposed @ HomeError::Exposed { .. }) = permissions {
         Err(RequestError::Failed(exposed.to_string()))
     } else if peek_version(message) == Some(VERSION) {
         let request: Versioned<ControlRequest> = decode(message)?;

@@ -47,7 +47,7 @@ fn check_time_and_count(fault: &Fault) -> Result<(), Conflict> {
         return conflict("every", "`nth` and `every` can't be in one fault");
     }
 
-    if fault.is_rate_limit() && (fault.when.count_calls() || fault.delay.is_some()) {
+    if fault.is_rate_limit() && (fault.when.has_counting_condition() || fault.delay.is_some()) {
         return conflict(
             "rate",
             "`rate` counts the calls itself: leave out `nth`, `every`, `probability`, `times` and `delay`",

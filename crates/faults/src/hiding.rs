@@ -144,7 +144,7 @@ impl<'a> Candidate<'a> {
             && earlier.burst.is_none()
             && later.fault.when.are_implied_by(&earlier.when)
             && later.fault.applies_to_all_calls_of(earlier);
-        count_same_calls && earlier.when.select_all_calls_of(&later.fault.when)
+        count_same_calls && earlier.when.selects_all_calls_of(&later.fault.when)
     }
 
     /// Returns the functions for which this fault hides `later`, each with its index in
@@ -174,7 +174,7 @@ impl Fault {
 
         let needs_session = self.when.session.is_some() || self.when.idle.is_some();
         let needs_mechanism = !self.when.mechanisms.is_empty();
-        self.when.include_function(function)
+        self.when.includes_function(function)
             && self.action.as_ref().is_none_or(|action| action.applies_to_function(function))
             && (!needs_session || CallProperty::Session.is_known_for(function))
             && (!needs_mechanism || CallProperty::Mechanism.is_known_for(function))
@@ -243,7 +243,7 @@ impl Conditions {
     }
 
     /// Returns whether `nth`, `every` and `times` select every call number that `other` can select.
-    fn select_all_calls_of(&self, other: &Self) -> bool {
+    fn selects_all_calls_of(&self, other: &Self) -> bool {
         let Self { nth, times, .. } = self;
         if other.nth.is_empty() {
             let includes_interval = other.every.is_some_and(|interval| self.every_selects(interval));

@@ -120,7 +120,7 @@ impl Fault {
 
     /// Returns whether earlier calls or chance influence which calls the fault hits.
     pub(crate) fn depends_on_count(&self) -> bool {
-        self.when.count_calls() || self.burst.is_some() || self.onwards || self.is_rate_limit()
+        self.when.has_counting_condition() || self.burst.is_some() || self.onwards || self.is_rate_limit()
     }
 }
 
@@ -133,7 +133,7 @@ impl Conditions {
         // before the plan doesn't count.
         let idle_time = call.idle.map(|idle_time| idle_time.min(now));
 
-        self.include_function(call.function)
+        self.includes_function(call.function)
             && (mechanisms.is_empty() || call.mechanism.is_some_and(|kind| mechanisms.contains(&kind)))
             && user.as_ref().is_none_or(|user| call.user == Some(user))
             && key.as_ref().is_none_or(|key| call.uses_key(key))
@@ -147,7 +147,7 @@ impl Conditions {
 
     /// Returns whether the `function` condition matches a function. A fault without that condition matches
     /// the PKCS#11 functions that have a slot or a session.
-    pub(crate) fn include_function(&self, function: &str) -> bool {
+    pub(crate) fn includes_function(&self, function: &str) -> bool {
         if self.functions.is_empty() {
             return !is_module_function(function) && AwsService::of(function).is_none();
         }
@@ -155,7 +155,7 @@ impl Conditions {
     }
 
     /// Returns whether any of `nth`, `every`, `probability` and `times` is set.
-    pub(crate) fn count_calls(&self) -> bool {
+    pub(crate) fn has_counting_condition(&self) -> bool {
         !self.nth.is_empty() || self.every.is_some() || self.probability.is_some() || self.times.is_some()
     }
 

@@ -39,10 +39,8 @@ impl Plan {
     /// Returns the first error in the plan, with its line and column.
     pub fn parse(bytes: &[u8]) -> Result<Self, InvalidPlan> {
         if bytes.len() > MAX_PLAN {
-            return Err(error_at_start(format!(
-                "the plan has {} bytes; {MAX_PLAN} are allowed",
-                bytes.len()
-            )));
+            let message = format!("the plan has {} bytes; {MAX_PLAN} are allowed", bytes.len());
+            return Err(error_at_start(message));
         }
 
         let text =
@@ -421,6 +419,7 @@ fn parse_clock_offset(source: &Source<'_>, value: Value<'_, '_>) -> Result<i64, 
     {
         return Ok(sign * seconds);
     }
-    Err(source
-        .error(&value.span(), "`clock` must be an offset of at least 1 s: \"+10m\", \"-1h\" or \"+8d\""))
+
+    let message = "`clock` must be an offset of at least 1 s: \"+10m\", \"-1h\" or \"+8d\"";
+    Err(source.error(&value.span(), message))
 }

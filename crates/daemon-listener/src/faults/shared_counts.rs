@@ -40,7 +40,7 @@ fn read_progress(file: &File) -> Option<Progress> {
 }
 
 fn write_progress_and_unlock(file: &File, progress: &Progress) -> io::Result<()> {
-    let content = serde_json::to_vec(progress).expect("it has only numbers and names");
+    let content = serde_json::to_vec(progress).expect("the counts contain only numbers and names");
 
     // The file is overwritten without being truncated, because killing the daemon can't tear a single write.
     let written = files::write_at(file, &content, 0);

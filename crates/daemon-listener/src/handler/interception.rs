@@ -131,11 +131,8 @@ impl ConnectionHandler<'_> {
         when: &str,
     ) -> ConnectionError {
         let message = format!("a fault broke the connection {when} the node carried out the call");
-        self.record_call(self.complete_call(
-            connection,
-            summary,
-            Some(&Error::new(LOST_REPLY_CODE, message)),
-        ));
+        let error = Error::new(LOST_REPLY_CODE, message);
+        self.record_call(self.complete_call(connection, summary, Some(&error)));
         ConnectionError::InjectedFault
     }
 

@@ -99,8 +99,8 @@ pub(crate) fn handle_connection(
         handler.record_lost_node();
     }
 
-    // Dropping `connection` destroys the client's session objects. A client whose request has timed out may
-    // keep its socket open because it still needs those objects.
+    // The client's session objects depend on `connection` staying alive. A client whose request has timed out
+    // may keep its socket open because it still needs those objects.
     channel.wait_closed_if_given_up(|| guard.is_closed());
     result
 }

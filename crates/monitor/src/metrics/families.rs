@@ -145,10 +145,8 @@ impl Figures {
         let mut expiries = Vec::new();
         for (labels, certificates) in of_clusters.chain([of_daemon]) {
             for certificate in certificates {
-                expiries.push((
-                    labels.with("kind", certificate.kind).with("id", &certificate.id),
-                    certificate.end,
-                ));
+                let labels = labels.with("kind", certificate.kind).with("id", &certificate.id);
+                expiries.push((labels, certificate.end));
             }
         }
 

@@ -9,16 +9,16 @@ use strongroom_model::{
 };
 use strongroom_wire::{Extras, Hello};
 
-use crate::builtin;
 use crate::node::Node;
-use crate::object::StoredObject;
-use crate::process_group::{ProcessGroup, SessionId};
+use crate::objects::builtin;
+use crate::objects::stored_object::StoredObject;
 use crate::quorum::VerifiedApprovals;
+use crate::requests::staleness::RequestStaleness;
 use crate::rules::{Subject, softhsm};
-use crate::staleness::RequestStaleness;
+use crate::sessions::process_group::{ProcessGroup, SessionId};
 use crate::state::{Change, CommitError, Replica, Revision};
-use crate::ticket::Principal;
 use crate::users::permissions::Permission;
+use crate::users::ticket::Principal;
 
 /// A request's caller and its context. Each kind of request has a method here, in the file of its subject.
 #[derive(Clone, Copy)]

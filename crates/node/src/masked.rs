@@ -18,7 +18,7 @@ use strongroom_model::{
 use strongroom_wire::{Response, encode_secret};
 
 use crate::access::{Caller, Located};
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 use crate::state::{CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, Replica, User};
 use crate::users::permissions::Permission;
 

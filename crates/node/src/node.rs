@@ -12,9 +12,9 @@ use strongroom_model::{
 use strongroom_wire::{ClusterInfo, Hello, InstanceId, Welcome, common_protocol};
 
 use crate::audit::{self, AuditSink, Beginning, Journal};
-use crate::connection::Connection;
-use crate::count::{Memory, SessionKeys};
-use crate::process_group::ProcessGroup;
+use crate::requests::connection::Connection;
+use crate::sessions::counters::{Memory, SessionKeys};
+use crate::sessions::process_group::ProcessGroup;
 use crate::state::{ClusterHandle, Committed, MaskingKeys, RecordKey, Replica, Revision, Update};
 use crate::users::NodeAuthState;
 

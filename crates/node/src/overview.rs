@@ -8,9 +8,9 @@ use strongroom_model::{
 };
 use strongroom_wire::Extras;
 
-use crate::connection::Connection;
 use crate::node::PasswordLimits;
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
+use crate::requests::connection::Connection;
 use crate::state::Replica;
 
 /// The attributes of bytes that an overview has. Others may be secret, such as the value of a data object, or are long.

@@ -10,7 +10,7 @@ use strongroom_wire::{Hello, InstanceId};
 use super::event::{AuditSink, Event, NODE_SESSION};
 use super::{opcode, replicated};
 use crate::state::{Change, Record, RecordKey, Replica};
-use crate::ticket::Principal;
+use crate::users::ticket::Principal;
 
 /// The most logins that the journal remembers for one process. If there are more, it may log an old one again.
 const MAX_LOGINS: usize = 8;

@@ -10,7 +10,7 @@ use super::data::PART;
 use super::verified::{Signer, VerifiedApproval};
 use super::{messages, token};
 use crate::access::Caller;
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 use crate::state::{Change, Expect, QuorumToken, RecordKey, Replica, Revision, Versioned, Write};
 
 /// The most approvals with one request. The operations that need most need one for each of two keys.

@@ -3,7 +3,7 @@
 use strongroom_model::{Hash, Service};
 use strongroom_wire::{InstanceId, QuorumSettings};
 
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 use crate::state::{Change, Expect, QuorumToken, RecordKey, Replica};
 
 /// Takes the place of the process in a token that any process of its user can use.

@@ -1,6 +1,5 @@
 //! The cluster's state: records, changes, and the replica that each node has.
 
-mod admission;
 mod change;
 mod commit_constraint;
 mod identity;
@@ -9,9 +8,9 @@ mod masking_keys;
 mod record;
 mod replica;
 mod stored;
+mod ticket_authorization;
 mod update;
 
-pub use admission::{Admission, TicketOrigin};
 pub use change::{Change, ClusterHandle, CommitError, Committed, Expect, Revision, Write};
 pub use commit_constraint::{CommitConstraint, Counted, Pending};
 pub use identity::{ClientTrust, Identity, TrustAnchor};
@@ -20,4 +19,5 @@ pub use masking_keys::{LoginId, MaskingKeySet, MaskingKeys};
 pub use record::{Policy, QuorumToken, Record, RecordKey, Revocation, User};
 pub use replica::Replica;
 pub(crate) use replica::Versioned;
+pub use ticket_authorization::{Admission, TicketOrigin};
 pub use update::{Update, Written};

@@ -8,7 +8,7 @@ use strongroom_model::{Blob, CloudHsmOptions, Handle, NodeId, Profile, Result, R
 use strongroom_wire::{InstanceId, QuorumSettings};
 
 use super::{ClientTrust, Identity};
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 
 /// The key of a record in the cluster's state. It isn't a cryptographic key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

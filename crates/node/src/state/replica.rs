@@ -13,7 +13,7 @@ use super::{
     Change, ClientTrust, Identity, Pending, Policy, QuorumToken, Record, RecordKey, Revision, Revocation,
     User,
 };
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 
 /// A record and the revision that last wrote it.
 #[derive(Clone, Debug)]

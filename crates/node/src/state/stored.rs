@@ -7,7 +7,7 @@ use strongroom_model::{Blob, CloudHsmOptions, Handle, UserName};
 use strongroom_wire::{InstanceId, QuorumSettings};
 
 use super::{ClientTrust, Identity, Policy, QuorumToken, Record, Revocation, TrustAnchor, User};
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 
 impl Record {
     /// Encodes the record in the newest format.

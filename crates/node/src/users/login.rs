@@ -8,10 +8,10 @@ use strongroom_wire::{ChallengeKind, EarlierLogin, Login, Response, SignedChalle
 
 use super::login_throttle::LoginAttempt;
 use crate::access::Caller;
-use crate::key_access::KeyRole;
+use crate::keys::key_access::KeyRole;
 use crate::node::{Node, PasswordLimits};
 use crate::state::{Change, Expect, Record, RecordKey, Replica, Revision, Revocation, User};
-use crate::ticket::Principal;
+use crate::users::ticket::Principal;
 
 /// How long a token in SoftHSM's place remembers a logout. Its daemon reads all records at each of its many
 /// starts, and only a process that has had the PIN has a ticket.

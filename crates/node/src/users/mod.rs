@@ -1,6 +1,7 @@
 //! Users: login, permissions and management.
 
 mod activate;
+mod connected_users;
 mod list;
 mod login;
 mod login_throttle;
@@ -8,8 +9,8 @@ mod manage;
 mod mfa;
 pub(crate) mod permissions;
 mod pins;
-mod present;
 mod reset;
+pub(crate) mod ticket;
 
 use std::sync::Arc;
 
@@ -20,8 +21,8 @@ use crate::node::PasswordLimits;
 use crate::quorum::Challenges;
 use crate::state::{Change, Expect, Policy, Record, RecordKey, Replica, User, Versioned};
 
+pub(crate) use connected_users::{ConnectionId, Present};
 pub(crate) use login_throttle::LoginThrottle;
-pub(crate) use present::{ConnectionId, Present};
 
 /// The appliance user. CloudHSM's nodes copy state as this user; here it's only in the list of users.
 const APPLIANCE: &str = "app_user";

@@ -12,7 +12,7 @@
 
 use strongroom_model::{Error, Profile, Result, ReturnCode, Role};
 
-use crate::ticket::Principal;
+use crate::users::ticket::Principal;
 
 /// Something that a role may do or not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use strongroom_model::{AttributeType as A, Error, MechanismType, Result, ReturnC
 use strongroom_wire::{Operation, Response, StreamKind};
 
 use crate::access::Caller;
-use crate::key_access::KeyRole;
+use crate::keys::key_access::KeyRole;
 use crate::rules::{allowed, ciphertext_overhead};
 
 /// What limits the parts of a multi-part operation.
@@ -155,7 +155,7 @@ impl Caller<'_> {
     }
 
     /// Returns a multi-part operation. Its key must still exist, on enough nodes, and the same user must be logged in.
-    fn stream(&self, number: u64) -> Result<std::sync::Arc<crate::process_group::Running>> {
+    fn stream(&self, number: u64) -> Result<std::sync::Arc<crate::sessions::process_group::Running>> {
         let running = self.process_group.running(number, self.session.instance).ok_or_else(|| {
             Error::new(
                 ReturnCode::OPERATION_NOT_INITIALIZED,

@@ -7,8 +7,8 @@ use strongroom_model::{Profile, ProfileSettings, Result, ReturnCode};
 use strongroom_wire::{AttributeResult, BASE_PROTOCOL, Extras, NoForecast, Request, Response};
 
 use crate::access::Caller;
-use crate::connection::Connection;
-use crate::request_table::RequestProperties;
+use crate::requests::connection::Connection;
+use crate::requests::request_table::RequestProperties;
 use crate::rules;
 
 impl Connection {

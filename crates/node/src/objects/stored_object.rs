@@ -11,7 +11,7 @@ use strongroom_model::{
 };
 use strongroom_wire::AttributeResult;
 
-use crate::key_material::KeyMaterial;
+use crate::objects::key_material::KeyMaterial;
 use crate::rules::{self, Origin, Provenance, Strength, Subject};
 use crate::state::MaskingKeys;
 

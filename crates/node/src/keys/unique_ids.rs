@@ -6,7 +6,7 @@ use strongroom_model::{
 };
 
 use crate::access::Caller;
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 use crate::state::{CommitConstraint, Replica};
 
 impl Caller<'_> {

@@ -8,10 +8,10 @@ use strongroom_crypto::Stream;
 use strongroom_model::{Attributes, Error, Handle, Result, ReturnCode, limits};
 use strongroom_wire::{Hello, InstanceId, StreamKind};
 
-use crate::count::{Counted, Held};
-use crate::crypt::PartLimit;
-use crate::object::StoredObject;
-use crate::occupancy::Occupancy;
+use crate::keys::crypt::PartLimit;
+use crate::objects::stored_object::StoredObject;
+use crate::sessions::counters::{Counted, Held};
+use crate::sessions::occupancy::Occupancy;
 use crate::state::Index;
 
 /// A process that loaded the module, and its forks. All of them see the same session objects. Those of a fork are deleted when

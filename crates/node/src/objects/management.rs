@@ -10,7 +10,7 @@ use strongroom_model::{
 use strongroom_wire::Response;
 
 use crate::access::Caller;
-use crate::object::{StoredObject, class_of, key_type_of};
+use crate::objects::stored_object::{StoredObject, class_of, key_type_of};
 use crate::rules::{self, Origin, softhsm};
 use crate::state::{Change, Expect, Record, RecordKey};
 use crate::users::permissions::Permission;

@@ -4,7 +4,7 @@ use strongroom_model::{AttributeType as A, Handle, KeyType, Result};
 use strongroom_wire::{AnnouncedCall, Extras, Request, Response};
 
 use crate::access::Caller;
-use crate::connection::Connection;
+use crate::requests::connection::Connection;
 
 impl Connection {
     /// Returns the type of the key that a request uses, and its size in bits.

@@ -9,7 +9,7 @@ use strongroom_model::{
 };
 
 use crate::access::{Caller, Located};
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 use crate::rules::{self, Allowed};
 use crate::state::Change;
 

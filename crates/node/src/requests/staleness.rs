@@ -12,7 +12,7 @@ use strongroom_wire::Readiness;
 use crate::access::Caller;
 use crate::node::Node;
 use crate::state::{Admission, RecordKey, Revision, TicketOrigin};
-use crate::ticket::Principal;
+use crate::users::ticket::Principal;
 
 /// Whether a node can use the cluster's state for one request.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, UserName};
 
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 use crate::state::Replica;
 
 /// The token objects with the same label or ID as those that one search of a crypto user finds.

@@ -13,9 +13,9 @@ use strongroom_wire::Response;
 
 use self::plans::{Plan, check_missing_len, default_key_type, needs_len, plans};
 use crate::access::Caller;
-use crate::key_access::{AuthorizedKey, KeyRole};
-use crate::keys::{expect_class, imposed};
-use crate::object::{StoredObject, key_type_of};
+use crate::keys::generation::{expect_class, imposed};
+use crate::keys::key_access::{AuthorizedKey, KeyRole};
+use crate::objects::stored_object::{StoredObject, key_type_of};
 use crate::rules::{self, AttributeInheritance, Origin, softhsm};
 
 /// The attributes that a public key takes from those of its private key, unless the template has them.

@@ -8,9 +8,9 @@ use strongroom_model::{
 use strongroom_wire::Response;
 
 use crate::access::Caller;
-use crate::key_access::KeyRole;
-use crate::keys::imposed;
-use crate::object::{class_of, key_type_of};
+use crate::keys::generation::imposed;
+use crate::keys::key_access::KeyRole;
+use crate::objects::stored_object::{class_of, key_type_of};
 use crate::rules::{self, Origin};
 
 impl Caller<'_> {

@@ -6,8 +6,8 @@ use strongroom_model::{Algorithm, Mechanism, Role, UserName};
 use strongroom_wire::{ChallengeKind, Request};
 
 use crate::audit::{Entry, Target, opcode};
-use crate::ticket::Principal;
 use crate::users::permissions::Permission;
+use crate::users::ticket::Principal;
 
 /// A row of the table.
 #[derive(Clone, Debug)]

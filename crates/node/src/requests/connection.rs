@@ -9,15 +9,15 @@ use strongroom_wire::{Attach, Envelope, Extras, Hello, MechanismEntry, Readiness
 use crate::access::Caller;
 use crate::audit::{Requested, is_failed_login, opcode};
 use crate::node::Node;
-use crate::process_group::{ProcessGroup, SessionId};
 use crate::quorum::{DETACHED, VerifiedApprovals};
-use crate::request_table::{RequestProperties, RequiredState};
+use crate::requests::request_table::{RequestProperties, RequiredState};
+use crate::requests::staleness::RequestStaleness;
 use crate::rules::{Allowed, all_allowed};
-use crate::staleness::RequestStaleness;
+use crate::sessions::process_group::{ProcessGroup, SessionId};
 use crate::state::{Admission, Revision};
-use crate::ticket::Principal;
 use crate::users::ConnectionId;
 use crate::users::permissions::Permission;
+use crate::users::ticket::Principal;
 
 /// The connection of a client. Dropping it disconnects the client.
 pub struct Connection {

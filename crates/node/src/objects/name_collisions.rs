@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_model::{AttributeType as A, ObjectClass, Profile, Role, UserName};
 
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 use crate::state::Replica;
 
 /// A label or an ID with which a client may get another object than its user means.

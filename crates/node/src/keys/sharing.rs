@@ -12,7 +12,7 @@ use strongroom_model::{
 use strongroom_wire::{Ownership, QuorumSettings, Request, Response};
 
 use crate::access::{Caller, Located};
-use crate::object::StoredObject;
+use crate::objects::stored_object::StoredObject;
 use crate::quorum::invalid_value;
 use crate::state::{Change, Expect, Record, RecordKey, Replica};
 use crate::users::permissions::Permission;

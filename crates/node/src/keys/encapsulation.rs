@@ -8,9 +8,9 @@ use strongroom_model::{
 use strongroom_wire::Response;
 
 use crate::access::Caller;
-use crate::key_access::KeyRole;
-use crate::keys::{expect_class, imposed};
-use crate::object::{StoredObject, key_type_of};
+use crate::keys::generation::{expect_class, imposed};
+use crate::keys::key_access::KeyRole;
+use crate::objects::stored_object::{StoredObject, key_type_of};
 use crate::rules::{self, Origin};
 
 impl Caller<'_> {

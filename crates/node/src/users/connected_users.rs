@@ -8,7 +8,7 @@ use strongroom_model::{Role, UserName};
 
 use crate::node::Node;
 use crate::state::LoginId;
-use crate::ticket::Principal;
+use crate::users::ticket::Principal;
 
 /// The users of this node's connections.
 #[derive(Default)]

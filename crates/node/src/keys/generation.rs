@@ -8,9 +8,9 @@ use strongroom_model::{
 use strongroom_wire::Response;
 
 use crate::access::Caller;
-use crate::derivation::set_parity;
-use crate::object::{StoredObject, key_type_of};
-use crate::objects::{complete, import, mark_foreign};
+use crate::keys::derivation::set_parity;
+use crate::objects::management::{complete, import, mark_foreign};
+use crate::objects::stored_object::{StoredObject, key_type_of};
 use crate::rules::{self, Origin};
 
 impl Caller<'_> {

@@ -6,10 +6,10 @@ use strongroom_model::{
 use strongroom_wire::{Extras, Found, Response};
 
 use crate::access::Caller;
-use crate::connection::Connection;
-use crate::name_collisions::colliding_classes;
-use crate::namesakes::Namesakes;
-use crate::object::StoredObject;
+use crate::objects::duplicates::Namesakes;
+use crate::objects::name_collisions::colliding_classes;
+use crate::objects::stored_object::StoredObject;
+use crate::requests::connection::Connection;
 use crate::state::Replica;
 
 impl Connection {

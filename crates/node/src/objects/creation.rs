@@ -12,9 +12,9 @@ use strongroom_wire::Response;
 
 use crate::access::Caller;
 use crate::cluster_limits::ClusterLimit;
-use crate::object::StoredObject;
+use crate::keys::sharing::check_sharee;
+use crate::objects::stored_object::StoredObject;
 use crate::rules;
-use crate::sharing::check_sharee;
 use crate::state::{Change, CommitConstraint, Expect, Record, RecordKey, Replica};
 
 impl Caller<'_> {

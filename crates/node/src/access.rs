@@ -91,7 +91,7 @@ impl Caller<'_> {
                 found.map(|(_, object)| Located { object: Arc::new(object), version: None })
             }
             ObjectLocation::Cluster => {
-                self.must_serve_single_records()?;
+                self.require_single_records()?;
                 let replica = replica();
                 let found = replica.object(handle).filter(|record| self.sees(&record.value));
                 self.staleness.observe(found.map_or(Revision::MAX, |record| record.version));
@@ -135,7 +135,8 @@ impl Caller<'_> {
             return true;
         }
 
-        self.crypto_user().is_some_and(|user| object.is_of(user) || cloudhsm && self.is_for_all_users(object))
+        self.crypto_user()
+            .is_some_and(|user| object.has_user(user) || cloudhsm && self.is_for_all_users(object))
     }
 
     /// Returns whether each crypto user can use an object on CloudHSM.
@@ -156,7 +157,7 @@ impl Caller<'_> {
             self.profile == Profile::CloudHsm && !self.profile_settings.has(Quirk::PublicObjects);
         if hides_others
             && object.owner.is_some()
-            && self.crypto_user().is_some_and(|user| !object.is_of(user))
+            && self.crypto_user().is_some_and(|user| !object.has_user(user))
         {
             return false;
         }
@@ -166,7 +167,7 @@ impl Caller<'_> {
     /// Returns whether the caller owns an object, or the object has no owner.
     pub(crate) fn manages(&self, object: &StoredObject) -> bool {
         object.owner.as_ref().is_none_or(|owner| self.crypto_user() == Some(owner))
-            || self.node.replaces_softhsm() && !object.is(A::PRIVATE)
+            || self.node.is_softhsm_mode() && !object.is(A::PRIVATE)
     }
 
     /// Checks that the caller owns an object, or that the object has no owner.
@@ -174,7 +175,7 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_ACTION_PROHIBITED`.
-    pub(crate) fn must_manage(&self, object: &StoredObject) -> Result<()> {
+    pub(crate) fn check_ownership(&self, object: &StoredObject) -> Result<()> {
         if self.manages(object) {
             return Ok(());
         }
@@ -185,11 +186,11 @@ impl Caller<'_> {
             return Err(error);
         }
         let text = "The current user does not have adequate key permissions to perform the key operation";
-        Err(self.worded_as(text, error))
+        Err(self.with_vendor_message(text, error))
     }
 
     /// Gives a refusal the text of AWS's cloudhsm-cli, where commands imitate that. Scripts compare it.
-    pub(crate) fn worded_as(&self, text: &str, error: Error) -> Error {
+    pub(crate) fn with_vendor_message(&self, text: &str, error: Error) -> Error {
         if self.profile_settings.has(Quirk::VendorCli) { Error::verbatim(error.code, text) } else { error }
     }
 
@@ -204,8 +205,8 @@ impl Caller<'_> {
     /// A disconnected node can't commit. The reply then tells the client to ask another node, under every profile.
     pub(crate) fn commit<T>(&self, decide: impl FnMut(&Replica) -> Result<(Change, T)>) -> Result<T> {
         self.decide_and_commit(decide).map_err(|error| match error {
-            Uncommitted::Refused(error) => error,
-            Uncommitted::Failed(error) => self.for_another_node(error),
+            CommitFailure::Refused(error) => error,
+            CommitFailure::Failed(error) => self.redirect_if_disconnected(error),
         })
     }
 
@@ -215,30 +216,30 @@ impl Caller<'_> {
         decide: impl FnMut(&Replica) -> Result<(Change, T)>,
     ) -> Result<T> {
         self.decide_and_commit(decide)
-            .map_err(|(Uncommitted::Refused(error) | Uncommitted::Failed(error))| error)
+            .map_err(|(CommitFailure::Refused(error) | CommitFailure::Failed(error))| error)
     }
 
     fn decide_and_commit<T>(
         &self,
         mut decide: impl FnMut(&Replica) -> Result<(Change, T)>,
-    ) -> std::result::Result<T, Uncommitted> {
+    ) -> std::result::Result<T, CommitFailure> {
         for _ in 0..ATTEMPTS {
-            let (change, outcome) = decide(&self.node.replica.read()).map_err(Uncommitted::Refused)?;
-            self.end_rehearsal().map_err(Uncommitted::Refused)?;
-            let _own = self.node.journal.committing(&change);
+            let (change, outcome) = decide(&self.node.replica.read()).map_err(CommitFailure::Refused)?;
+            self.stop_if_dry_run().map_err(CommitFailure::Refused)?;
+            let _own = self.node.journal.track_commit(&change);
             match self.node.cluster_handle.commit(change) {
                 Ok(_) => return Ok(outcome),
                 Err(CommitError::Conflict) => {}
-                Err(CommitError::Failed(error)) => return Err(Uncommitted::Failed(error)),
+                Err(CommitError::Failed(error)) => return Err(CommitFailure::Failed(error)),
             }
         }
         let message = "other requests keep changing the same record: try again later";
-        Err(Uncommitted::Refused(Error::new(ReturnCode::FUNCTION_FAILED, message)))
+        Err(CommitFailure::Refused(Error::new(ReturnCode::FUNCTION_FAILED, message)))
     }
 }
 
 /// The reasons why a change isn't committed.
-enum Uncommitted {
+enum CommitFailure {
     /// The request isn't allowed.
     Refused(Error),
     /// The cluster failed to commit.

@@ -27,7 +27,7 @@ impl Caller<'_> {
 
     /// Accepts clients whose certificates were issued by this one (DER).
     pub(crate) fn register_trust_anchor(&self, der: &[u8]) -> Result<Response> {
-        self.must_have_mtls()?;
+        self.check_mtls_supported()?;
         check(der, self.node.clock.now())?;
         let added = self.change_trust(|trust| {
             if trust.anchors.iter().any(|anchor| anchor.certificate == der) {
@@ -41,7 +41,7 @@ impl Caller<'_> {
                         limits::MAX_TRUST_ANCHORS
                     ),
                 );
-                return Err(self.worded_as("Maximum number of certificates registered.", error));
+                return Err(self.with_vendor_message("Maximum number of certificates registered.", error));
             }
             trust.last += 1;
             let anchor = TrustAnchor { reference: trust.last, certificate: der.to_vec() };
@@ -52,7 +52,7 @@ impl Caller<'_> {
     }
 
     pub(crate) fn deregister_trust_anchor(&self, reference: u32) -> Result<Response> {
-        self.must_have_mtls()?;
+        self.check_mtls_supported()?;
         self.change_trust(|trust| {
             let before = trust.anchors.len();
             trust.anchors.retain(|anchor| anchor.reference != reference);
@@ -75,13 +75,13 @@ impl Caller<'_> {
 
     /// Sets whether clients without such a certificate can connect.
     pub(crate) fn set_mtls_enforcement(&self, level: MtlsEnforcement) -> Result<Response> {
-        self.must_have_mtls()?;
+        self.check_mtls_supported()?;
         if self.principal.is_none_or(|principal| principal.user.as_str() != FIRST_OFFICER) {
             let error = Error::new(
                 ReturnCode::ACTION_PROHIBITED,
                 "only the officer `admin` can set the enforcement of mutual TLS: log in as admin",
             );
-            return Err(self.worded_as("An Admin must be logged in to set policy on an HSM", error));
+            return Err(self.with_vendor_message("An Admin must be logged in to set policy on an HSM", error));
         }
         self.change_trust(|trust| {
             if level == MtlsEnforcement::Cluster && trust.anchors.is_empty() {
@@ -97,7 +97,7 @@ impl Caller<'_> {
     }
 
     /// Checks that the HSM type has mutual TLS, which `hsm1.medium` lacks.
-    fn must_have_mtls(&self) -> Result<()> {
+    fn check_mtls_supported(&self) -> Result<()> {
         if self.profile == Profile::CloudHsm && self.profile_settings.cloudhsm_options.hsm == HsmType::Hsm1 {
             return Err(Error::new(
                 ReturnCode::FUNCTION_NOT_SUPPORTED,
@@ -108,15 +108,15 @@ impl Caller<'_> {
     }
 
     fn change_trust<T>(&self, change: impl Fn(&mut ClientTrust) -> Result<T>) -> Result<T> {
-        self.policy_must_not_be_stale()?;
+        self.check_policy_not_stale()?;
         self.node.cluster_handle.must_not_be_stale(&[RecordKey::ClientTrust])?;
         self.commit(|replica| {
-            let approved = self.officers_approval(replica, Service::Cluster)?;
+            let approved = self.check_officer_approval(replica, Service::Cluster)?;
             let mut trust = trust(replica);
             let made = change(&mut trust)?;
             let expect = replica.version(&RecordKey::ClientTrust).map_or(Expect::Absent, Expect::Version);
             let record = Some(Record::ClientTrust(Arc::new(trust)));
-            Ok((Change::of(RecordKey::ClientTrust, expect, record).approved(approved), made))
+            Ok((Change::of(RecordKey::ClientTrust, expect, record).with_approval(approved), made))
         })
     }
 }

@@ -89,7 +89,7 @@ impl Caller<'_> {
             return Err(not_from_a_clone());
         };
         self.check_transfer(object.owner.as_ref())?;
-        self.must_become_available()?;
+        self.check_new_key_available()?;
         let like = match object.attributes.bytes(A::UNIQUE_ID) {
             Some(id) => Attributes::new().with(A::UNIQUE_ID, id),
             None => return Err(not_from_a_clone()),
@@ -106,15 +106,15 @@ impl Caller<'_> {
         }
 
         let object = Arc::new(self.for_present_users(&object, &user_ids)?);
-        let handle = self.token_handle()?;
+        let handle = self.new_token_handle()?;
         let info = object.info(handle);
         let objects = BTreeMap::from([(handle, object)]);
-        self.commit_new(&objects, None, &[CommitConstraint::Unlike(handle, like)])?;
+        self.commit_new_objects(&objects, None, &[CommitConstraint::Unlike(handle, like)])?;
         Ok(Response::Object(info))
     }
 
     pub(crate) fn extract_masked_user(&self, role: Role, name: &UserName, to: String) -> Result<Response> {
-        self.policy_must_not_be_stale()?;
+        self.check_policy_not_stale()?;
         self.node.cluster_handle.must_not_be_stale(&[RecordKey::User(role, name.clone())])?;
         let content = {
             let replica = self.node.replica.read();
@@ -137,20 +137,20 @@ impl Caller<'_> {
         let Ok(Record::User(user)) = Record::decode(NEWEST, &content.user) else {
             return Err(not_from_a_clone());
         };
-        self.policy_must_not_be_stale()?;
+        self.check_policy_not_stale()?;
         // Clones share the key for tickets, so a new epoch invalidates those of the other cluster.
         let epoch = u64::from_le_bytes(random::bytes());
         let user = Arc::new(User { epoch, ..(*user).clone() });
         let alone = self.node.profile() == Profile::CloudHsm && content.failures > 0;
         let members = if alone { self.node.cluster_handle.members().0 } else { Vec::new() };
         self.commit(|replica| {
-            let approval = self.officers_approval(replica, Service::User)?;
+            let approval = self.check_officer_approval(replica, Service::User)?;
             let mut change = self.new_user(replica, role, name, &user)?;
             for member in &members {
                 let key = RecordKey::Failures(member.node, role, name.clone());
                 change = change.and(key, Expect::Absent, Some(Record::Failures(content.failures)));
             }
-            Ok((change.approved(approval), ()))
+            Ok((change.with_approval(approval), ()))
         })?;
         Ok(Response::Done)
     }
@@ -189,7 +189,7 @@ impl Caller<'_> {
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
 
-        Ok(key.with_attributes(key.attributes.clone()).with_terms(terms))
+        Ok(key.with_attributes(key.attributes.clone()).with_acl(terms))
     }
 
     /// Checks that the caller can transfer a key: its owner or an officer.
@@ -246,8 +246,12 @@ impl Caller<'_> {
 
 /// Returns the highest count of failed logins on a node.
 fn failed_logins(replica: &Replica, role: Role, name: &UserName) -> u32 {
-    let nodes = replica.failures_of(role, name).map(|(node, _)| node);
-    nodes.filter_map(|node| replica.failures_on(node, role, name)).map(|count| count.value).max().unwrap_or(0)
+    let nodes = replica.failure_records(role, name).map(|(node, _)| node);
+    nodes
+        .filter_map(|node| replica.node_failures(node, role, name))
+        .map(|count| count.value)
+        .max()
+        .unwrap_or(0)
 }
 
 fn not_from_a_clone() -> Error {

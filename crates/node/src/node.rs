@@ -141,7 +141,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn replaces_softhsm(&self) -> bool {
+    pub(crate) fn is_softhsm_mode(&self) -> bool {
         self.token_host.get().is_some()
     }
 
@@ -181,7 +181,7 @@ impl Node {
             let mut process_groups = self.process_groups.lock();
             let known = process_groups
                 .get(&hello.process_group)
-                .is_some_and(|process_group| process_group.has(hello.instance));
+                .is_some_and(|process_group| process_group.has_process(hello.instance));
             if !known && self.clients.load(Ordering::Relaxed) >= limit {
                 return Err(Error::new(
                     ReturnCode::DEVICE_MEMORY,
@@ -193,7 +193,7 @@ impl Node {
             process_group.connect(hello);
             process_group
         };
-        self.journal.connected(hello.instance);
+        self.journal.add_connection(hello.instance);
         let welcome = Welcome { node: self.id, cluster: self.info(), memory_channel: false };
         Ok((Connection::new(Arc::clone(self), process_group, hello.clone()), welcome))
     }
@@ -207,9 +207,9 @@ impl Node {
             let before = replica.revision();
             let news = update.writes.iter().filter(|write| write.version > before);
             let events = match update.base {
-                Some(_) if update.helps(before) => {
-                    self.journal.replicated(&replica, news.map(|write| (&write.key, write.record.as_ref())))
-                }
+                Some(_) if update.helps(before) => self
+                    .journal
+                    .replication_events(&replica, news.map(|write| (&write.key, write.record.as_ref()))),
                 // A node that copies the whole state doesn't log each record.
                 _ => Vec::new(),
             };
@@ -220,7 +220,7 @@ impl Node {
             (before, replica.revision(), events)
         };
         drop(whole);
-        self.journal.applied(&events);
+        self.journal.write_replication_events(&events);
         if revision > before {
             for write in update.writes.iter().filter(|write| write.version > before) {
                 if let (RecordKey::Revocation(instance), Some(_)) = (&write.key, &write.record) {
@@ -243,12 +243,12 @@ impl Node {
 
     /// Ends a process's login on this node, also if it logged out on another one.
     fn log_out(&self, instance: InstanceId) {
-        self.journal.logged_out(instance);
+        self.journal.clear_logins(instance);
         self.process_groups().iter().for_each(|process_group| process_group.log_out(instance));
     }
 
     /// Waits until all nodes that may answer have a change; [`Revision::MAX`] stands for this node's last one.
-    pub(crate) fn settle(&self, observed: Revision) {
+    pub(crate) fn wait_for_replication(&self, observed: Revision) {
         let settled = self.cluster_handle.settled();
         if observed <= settled {
             return;
@@ -369,7 +369,7 @@ impl Node {
     }
 
     /// Returns a handle for a new session object.
-    pub(crate) fn session_handle(&self) -> Result<Handle> {
+    pub(crate) fn new_session_handle(&self) -> Result<Handle> {
         let serial = self.next_session_object.fetch_add(1, Ordering::Relaxed);
         let serial = u32::try_from(serial).map_err(|_| {
             Error::new(
@@ -383,7 +383,7 @@ impl Node {
     pub(crate) fn disconnect(&self, process_group: &ProcessGroup, hello: &Hello) {
         let mut process_groups = self.process_groups.lock();
         let is_last = process_group.disconnect(hello);
-        self.clients.fetch_sub(usize::from(!process_group.has(hello.instance)), Ordering::Relaxed);
+        self.clients.fetch_sub(usize::from(!process_group.has_process(hello.instance)), Ordering::Relaxed);
         if is_last {
             process_groups.remove(&hello.process_group);
         }
@@ -391,9 +391,9 @@ impl Node {
         if self.crashed.load(Ordering::SeqCst) {
             return;
         }
-        self.journal.disconnected(hello);
-        if !process_group.has(hello.instance) {
-            self.end_tokens(hello.instance);
+        self.journal.remove_connection(hello);
+        if !process_group.has_process(hello.instance) {
+            self.delete_process_tokens(hello.instance);
         }
     }
 }

@@ -46,7 +46,7 @@ impl Replica {
         let login_limit = PasswordLimits::of(self.profile_settings()).failures;
         let users = self.users().map(|(role, name, user)| {
             let on_nodes =
-                self.failures_of(role, name).filter_map(|(node, _)| self.failures_on(node, role, name));
+                self.failure_records(role, name).filter_map(|(node, _)| self.node_failures(node, role, name));
             let failed_logins = match self.profile() {
                 Profile::CloudHsm => on_nodes.map(|count| count.value).max().unwrap_or(0),
                 Profile::Standard | Profile::Strict => user.value.failures,
@@ -134,6 +134,6 @@ impl Connection {
 
     /// Returns the user who logs in with a PIN that has no name.
     pub fn default_user(&self, role: Role) -> Option<UserName> {
-        self.caller(0, &Extras::default()).named(role, None).ok()
+        self.caller(0, &Extras::default()).login_name(role, None).ok()
     }
 }

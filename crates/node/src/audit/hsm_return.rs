@@ -25,7 +25,7 @@ impl HsmReturn {
     /// Returns the HSM's code and text for an error. `unknown_user`: the request was about a user who doesn't exist, which the
     /// error itself doesn't reveal. AWS's guide has the codes 157 and 163 ("Interpreting HSM Audit Logs":
     /// <https://github.com/awsdocs/aws-cloudhsm-user-guide>); the others were observed.
-    pub(crate) fn of(error: &Error, unknown_user: bool, profile: Profile) -> Self {
+    pub(crate) fn from_error(error: &Error, unknown_user: bool, profile: Profile) -> Self {
         let (code, text) = match error.code {
             ReturnCode::PIN_INCORRECT | ReturnCode::USER_PIN_NOT_INITIALIZED if unknown_user => UNKNOWN_USER,
             ReturnCode::PIN_INCORRECT => (0xa3, "RET_USER_LOGIN_FAILURE"),
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     fn code(code: ReturnCode, unknown_user: bool) -> u32 {
-        HsmReturn::of(&code.into(), unknown_user, Profile::CloudHsm).code
+        HsmReturn::from_error(&code.into(), unknown_user, Profile::CloudHsm).code
     }
 
     #[test]
@@ -86,7 +86,8 @@ mod tests {
 
     #[test]
     fn other_codes_are_recognisably_ours() {
-        let outcome = HsmReturn::of(&ReturnCode::TEMPLATE_INCOMPLETE.into(), false, Profile::Standard);
+        let outcome =
+            HsmReturn::from_error(&ReturnCode::TEMPLATE_INCOMPLETE.into(), false, Profile::Standard);
         assert_eq!(outcome.code, 0x5000_00d0);
         assert_eq!(outcome.text, "HSM Error: CKR_TEMPLATE_INCOMPLETE");
         assert!(!outcome.is_success() && HsmReturn::SUCCESS.is_success());

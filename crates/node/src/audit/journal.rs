@@ -53,7 +53,7 @@ struct Client {
 }
 
 /// A change that this node commits, until this is dropped.
-pub(crate) struct UnderWay<'a> {
+pub(crate) struct CommitGuard<'a> {
     journal: &'a Journal,
     keys: Vec<RecordKey>,
 }
@@ -65,7 +65,7 @@ impl Journal {
     }
 
     /// Returns whether there's a sink.
-    pub(crate) fn is_on(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.sink.get().is_some()
     }
 
@@ -110,15 +110,15 @@ impl Journal {
         }
     }
 
-    pub(crate) fn connected(&self, instance: InstanceId) {
-        if self.is_on() {
+    pub(crate) fn add_connection(&self, instance: InstanceId) {
+        if self.is_enabled() {
             self.clients.lock().get(instance).connections += 1;
         }
     }
 
     /// Removes a closed connection. After the last one of a process, logs that its logins have ended without a logout.
-    pub(crate) fn disconnected(&self, hello: &Hello) {
-        if !self.is_on() {
+    pub(crate) fn remove_connection(&self, hello: &Hello) {
+        if !self.is_enabled() {
             return;
         }
         let mut clients = self.clients.lock();
@@ -142,20 +142,20 @@ impl Journal {
     }
 
     /// Returns the session handle of a process.
-    pub(crate) fn session(&self, instance: InstanceId) -> u32 {
+    pub(crate) fn session_handle(&self, instance: InstanceId) -> u32 {
         self.clients.lock().get(instance).session
     }
 
     /// Remembers a login on this node. Its request is logged separately.
-    pub(crate) fn logged_in(&self, instance: InstanceId, principal: &Principal) {
-        if self.is_on() {
+    pub(crate) fn remember_login(&self, instance: InstanceId, principal: &Principal) {
+        if self.is_enabled() {
             self.clients.lock().get(instance).remember(principal);
         }
     }
 
     /// Logs the login of a client that came with a ticket, unless it's logged already.
-    pub(crate) fn attached(&self, instance: InstanceId, principal: &Principal) {
-        if !self.is_on() {
+    pub(crate) fn record_ticket_login(&self, instance: InstanceId, principal: &Principal) {
+        if !self.is_enabled() {
             return;
         }
         let session = {
@@ -172,8 +172,8 @@ impl Journal {
     }
 
     /// Forgets the logins of a process that logged out on any node.
-    pub(crate) fn logged_out(&self, instance: InstanceId) {
-        if self.is_on()
+    pub(crate) fn clear_logins(&self, instance: InstanceId) {
+        if self.is_enabled()
             && let Some(client) = self.clients.lock().by_instance.get_mut(&instance)
         {
             client.logins.clear();
@@ -181,9 +181,9 @@ impl Journal {
     }
 
     /// Remembers that this node commits a change, until the returned value is dropped.
-    pub(crate) fn committing(&self, change: &Change) -> UnderWay<'_> {
+    pub(crate) fn track_commit(&self, change: &Change) -> CommitGuard<'_> {
         let mut keys = Vec::new();
-        if self.is_on() {
+        if self.is_enabled() {
             let is_logged = |key: &&RecordKey| {
                 matches!(
                     key,
@@ -194,16 +194,16 @@ impl Journal {
             let mut own = self.own.lock();
             keys.iter().for_each(|key| *own.entry(key.clone()).or_default() += 1);
         }
-        UnderWay { journal: self, keys }
+        CommitGuard { journal: self, keys }
     }
 
     /// Returns the events for writes of other nodes that the replica will apply.
-    pub(crate) fn replicated<'a>(
+    pub(crate) fn replication_events<'a>(
         &self,
         state: &Replica,
         writes: impl Iterator<Item = (&'a RecordKey, Option<&'a Record>)> + Clone,
     ) -> Vec<Event> {
-        if !self.is_on() {
+        if !self.is_enabled() {
             return Vec::new();
         }
         let own = self.own.lock();
@@ -211,21 +211,21 @@ impl Journal {
     }
 
     /// Writes the events of applied writes.
-    pub(crate) fn applied(&self, events: &[Event]) {
+    pub(crate) fn write_replication_events(&self, events: &[Event]) {
         if !events.is_empty() {
             self.write_later(events);
         }
     }
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for CommitGuard<'_> {
     fn drop(&mut self) {
         if self.keys.is_empty() {
             return;
         }
         let mut own = self.journal.own.lock();
         for key in &self.keys {
-            let count = own.get_mut(key).expect("`committing` has counted the key");
+            let count = own.get_mut(key).expect("`track_commit` has counted the key");
             *count -= 1;
             if *count == 0 {
                 own.remove(key);

@@ -23,4 +23,4 @@ pub use opcode::{CommandType, LogType, Opcode};
 pub use owner::OwnerAction;
 
 pub(crate) use journal::Journal;
-pub(crate) use table::{Entry, Requested, Target};
+pub(crate) use table::{AuditedRequest, Entry, Target};

@@ -202,7 +202,7 @@ opcodes! {
 }
 
 /// Returns the opcode for creating a user of a role.
-pub(crate) fn creation_of(role: Role) -> Opcode {
+pub(crate) fn user_creation(role: Role) -> Opcode {
     match role {
         Role::CryptoUser => CREATE_USER,
         _ => CREATE_CO,

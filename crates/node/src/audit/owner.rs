@@ -71,7 +71,7 @@ impl OwnerAction {
             Self::InjectFault(_) => event(opcode::INJECT_FAULT),
             Self::Other(_) => event(opcode::OWNER_ACTION),
             Self::Failed(_) => Event {
-                outcome: HsmReturn::of(&ReturnCode::FUNCTION_FAILED.into(), false, Profile::Standard),
+                outcome: HsmReturn::from_error(&ReturnCode::FUNCTION_FAILED.into(), false, Profile::Standard),
                 ..event(opcode::OWNER_ACTION_FAILED)
             },
         }

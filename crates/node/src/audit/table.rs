@@ -39,7 +39,7 @@ pub(crate) enum Target {
 }
 
 /// A request that the log will record, with the state before the request is carried out.
-pub(crate) struct Requested {
+pub(crate) struct AuditedRequest {
     entry: Option<Entry>,
     session: u32,
     profile: Profile,
@@ -50,7 +50,7 @@ pub(crate) struct Requested {
     approvers: Vec<(Role, UserName)>,
 }
 
-impl Requested {
+impl AuditedRequest {
     /// Collects what the events need. `actor` is the user who is logged in.
     pub(crate) fn new(
         entry: Option<Entry>,
@@ -113,7 +113,7 @@ impl Requested {
     ) -> Vec<Event> {
         let outcome = match result {
             Ok(_) => HsmReturn::SUCCESS,
-            Err(error) => HsmReturn::of(error, self.unknown_user, self.profile),
+            Err(error) => HsmReturn::from_error(error, self.unknown_user, self.profile),
         };
         let event = |opcode| Event {
             session: self.session,

@@ -26,8 +26,8 @@ impl Caller<'_> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(*key, A::SIGN, mechanism, ck::CKF_SIGN, KeyRole::Key)?
-            .with_data(counted_len(data, digested))?
-            .key(self)?;
+            .with_data_len(counted_len(data, digested))?
+            .into_key(self)?;
         UnusualAnswer::sign(chosen, mechanism.kind, || crypto::sign(&key, mechanism, input(data, digested)))
             .map(Response::Bytes)
     }
@@ -36,8 +36,8 @@ impl Caller<'_> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(*key, A::VERIFY, mechanism, ck::CKF_VERIFY, KeyRole::Key)?
-            .with_data(counted_len(data, digested))?
-            .key(self)?;
+            .with_data_len(counted_len(data, digested))?
+            .into_key(self)?;
         crypto::verify(&key, mechanism, input(data, digested), signature)?;
         Ok(Response::Done)
     }
@@ -45,14 +45,15 @@ impl Caller<'_> {
     pub(crate) fn sign_recover(&self, operation: &Operation) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let purpose = ck::CKF_SIGN_RECOVER;
-        let key = self.authorize(*key, A::SIGN_RECOVER, mechanism, purpose, KeyRole::Key)?.key(self)?;
+        let key = self.authorize(*key, A::SIGN_RECOVER, mechanism, purpose, KeyRole::Key)?.into_key(self)?;
         Ok(Response::Bytes(crypto::sign_recover(&key, mechanism, data)?))
     }
 
     pub(crate) fn verify_recover(&self, operation: &Operation) -> Result<Response> {
         let Operation { key, mechanism, data: signature } = operation;
         let purpose = ck::CKF_VERIFY_RECOVER;
-        let key = self.authorize(*key, A::VERIFY_RECOVER, mechanism, purpose, KeyRole::Key)?.key(self)?;
+        let key =
+            self.authorize(*key, A::VERIFY_RECOVER, mechanism, purpose, KeyRole::Key)?.into_key(self)?;
         Ok(Response::Bytes(crypto::verify_recover(&key, mechanism, signature)?))
     }
 
@@ -60,8 +61,8 @@ impl Caller<'_> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(key, A::ENCRYPT, &mechanism, ck::CKF_ENCRYPT, KeyRole::Key)?
-            .with_data(data.len())?
-            .key(self)?;
+            .with_data_len(data.len())?
+            .into_key(self)?;
         Ok(Response::Bytes(crypto::encrypt_owned(&key, &mechanism, data)?))
     }
 
@@ -69,12 +70,12 @@ impl Caller<'_> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(key, A::DECRYPT, &mechanism, ck::CKF_DECRYPT, KeyRole::Key)?
-            .with_data(data.len().saturating_sub(ciphertext_overhead(&mechanism)))?
-            .key(self)?;
+            .with_data_len(data.len().saturating_sub(ciphertext_overhead(&mechanism)))?
+            .into_key(self)?;
         Ok(Response::Bytes(crypto::decrypt_owned(&key, &mechanism, data)?))
     }
 
-    pub(crate) fn open(&self, kind: StreamKind, operation: &Operation) -> Result<Response> {
+    pub(crate) fn open_stream(&self, kind: StreamKind, operation: &Operation) -> Result<Response> {
         let Operation { key: handle, mechanism, data } = operation;
         let (usage, purpose, crypto_kind) = match kind {
             StreamKind::Encrypt => (A::ENCRYPT, ck::CKF_ENCRYPT, crypto::StreamKind::Encrypt),
@@ -88,22 +89,24 @@ impl Caller<'_> {
             _ => 0,
         };
         let data_len = data.len().saturating_sub(beside);
-        let usable = self.authorize(*handle, usage, mechanism, purpose, KeyRole::Key)?.with_data(data_len)?;
+        let usable =
+            self.authorize(*handle, usage, mechanism, purpose, KeyRole::Key)?.with_data_len(data_len)?;
         let limit =
             PartLimit { mechanism: mechanism.kind, max_data: usable.max_data().map(|most| most + beside) };
-        let key = usable.key(self)?;
+        let key = usable.into_key(self)?;
         let mut stream = Stream::open(crypto_kind, &key, mechanism)?;
         let output = stream.update(data)?;
-        let held = self.node.memory.hold(stream.held(), self.principal.is_some())?;
+        let held = self.node.memory.reserve(stream.held(), self.principal.is_some())?;
         let user = self.crypto_user().cloned();
-        let stream = self.process_group.begin(self.session, kind, user, *handle, (stream, held), limit)?;
+        let stream =
+            self.process_group.start_operation(self.session, kind, user, *handle, (stream, held), limit)?;
         Ok(Response::Streaming { stream, output })
     }
 
-    pub(crate) fn update(&self, number: u64, data: &[u8]) -> Result<Response> {
+    pub(crate) fn update_stream(&self, number: u64, data: &[u8]) -> Result<Response> {
         let running = self.stream(number)?;
         if running.limit.max_data.is_some_and(|most| data.len() > most) {
-            self.process_group.end(number, self.session.instance);
+            self.process_group.end_operation(number, self.session.instance);
             return Err(Error::new(
                 ReturnCode::DATA_LEN_RANGE,
                 "the profile doesn't allow so much data in one call",
@@ -121,15 +124,15 @@ impl Caller<'_> {
                 Ok(Response::Bytes(output))
             }
             Err(error) => {
-                self.process_group.end(number, self.session.instance);
+                self.process_group.end_operation(number, self.session.instance);
                 Err(error)
             }
         }
     }
 
     /// Checks the length of a part by the caller's profile, without touching the operation.
-    pub(crate) fn check_part(&self, number: u64, len: usize) -> Result<()> {
-        if let Some(running) = self.process_group.running(number, self.session.instance)
+    pub(crate) fn check_part_len(&self, number: u64, len: usize) -> Result<()> {
+        if let Some(running) = self.process_group.operation(number, self.session.instance)
             && let Some(allowed) = allowed(self.profile_settings, running.limit.mechanism)
         {
             allowed.check_data(len)?;
@@ -137,9 +140,9 @@ impl Caller<'_> {
         Ok(())
     }
 
-    pub(crate) fn finish(&self, number: u64, signature: &[u8]) -> Result<Response> {
+    pub(crate) fn finish_stream(&self, number: u64, signature: &[u8]) -> Result<Response> {
         let running = self.stream(number)?;
-        self.process_group.end(number, self.session.instance);
+        self.process_group.end_operation(number, self.session.instance);
         let (stream, _held) = running.stream.lock().take().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
         match running.kind {
             StreamKind::Verify => stream.verify(signature).map(|()| Response::Done),
@@ -149,28 +152,31 @@ impl Caller<'_> {
         }
     }
 
-    pub(crate) fn abandon(&self, number: u64) -> Result<Response> {
-        self.process_group.end(number, self.session.instance);
+    pub(crate) fn abandon_stream(&self, number: u64) -> Result<Response> {
+        self.process_group.end_operation(number, self.session.instance);
         Ok(Response::Done)
     }
 
     /// Returns a multi-part operation. Its key must still exist, on enough nodes, and the same user must be logged in.
-    fn stream(&self, number: u64) -> Result<std::sync::Arc<crate::sessions::process_group::Running>> {
-        let running = self.process_group.running(number, self.session.instance).ok_or_else(|| {
+    fn stream(
+        &self,
+        number: u64,
+    ) -> Result<std::sync::Arc<crate::sessions::process_group::MultiPartOperation>> {
+        let running = self.process_group.operation(number, self.session.instance).ok_or_else(|| {
             Error::new(
                 ReturnCode::OPERATION_NOT_INITIALIZED,
                 "the multi-part operation has ended, or the daemon was restarted: begin it again",
             )
         })?;
         let end = |error| {
-            self.process_group.end(number, self.session.instance);
-            Err(KeyRole::Key.absent(error))
+            self.process_group.end_operation(number, self.session.instance);
+            Err(KeyRole::Key.map_missing_key(error))
         };
         if running.user.as_ref() != self.crypto_user() {
             return end(ReturnCode::KEY_HANDLE_INVALID.into());
         }
         match self.locate(running.key) {
-            Ok(located) => self.must_be_available(running.key, &located)?,
+            Ok(located) => self.check_available(running.key, &located)?,
             Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => return end(error),
             // The node may be connected again before the client gives up.
             Err(error) => return Err(error),

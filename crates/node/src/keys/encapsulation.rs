@@ -8,7 +8,7 @@ use strongroom_model::{
 use strongroom_wire::Response;
 
 use crate::access::Caller;
-use crate::keys::generation::{expect_class, imposed};
+use crate::keys::generation::{apply_key_template, check_class};
 use crate::keys::key_access::KeyRole;
 use crate::objects::stored_object::{StoredObject, key_type_of};
 use crate::rules::{self, Origin};
@@ -21,9 +21,9 @@ impl Caller<'_> {
         template: Attributes,
     ) -> Result<Response> {
         let usable = self.authorize(public, A::ENCAPSULATE, mechanism, ck::CKF_ENCAPSULATE, KeyRole::Key)?;
-        let base = usable.object_shared();
+        let base = usable.shared_object();
         let (key_type, template) = self.template_of(&base, A::ENCAPSULATE_TEMPLATE, template)?;
-        let key = usable.key(self)?;
+        let key = usable.into_key(self)?;
         let Encapsulated { ciphertext, secret } = crypto::encapsulate(&key, mechanism)?;
         let object = self.store_secret(key_type, &template, secret, KeyTerms::default())?;
         Ok(Response::Encapsulated { object, ciphertext })
@@ -38,11 +38,11 @@ impl Caller<'_> {
     ) -> Result<Response> {
         let usable =
             self.authorize(private, A::DECAPSULATE, mechanism, ck::CKF_DECAPSULATE, KeyRole::Unwrapping)?;
-        let base = usable.object_shared();
+        let base = usable.shared_object();
         let (key_type, template) = self.template_of(&base, A::DECAPSULATE_TEMPLATE, template)?;
         // The new key has the quorum values of the private key, so that it can't be used without the same approvals.
-        let terms = self.inherited_terms(&base, template.bool(A::TOKEN) == Some(true))?;
-        let key = usable.key(self)?;
+        let terms = self.inherited_acl(&base, template.bool(A::TOKEN) == Some(true))?;
+        let key = usable.into_key(self)?;
         let secret = crypto::decapsulate(&key, mechanism, ciphertext)?;
         Ok(Response::Object(self.store_secret(key_type, &template, secret, terms)?))
     }
@@ -54,14 +54,14 @@ impl Caller<'_> {
         imposing: A,
         template: Attributes,
     ) -> Result<(KeyType, Attributes)> {
-        let mut template = imposed(base, imposing, template)?;
+        let mut template = apply_key_template(base, imposing, template)?;
         let class = ObjectClass::SecretKey;
-        expect_class(&template, class)?;
+        check_class(&template, class)?;
         template.set(A::CLASS, class.to_ck());
         if !template.contains(A::KEY_TYPE) {
             template.set(A::KEY_TYPE, KeyType::GenericSecret.to_ck());
         }
-        if !template.contains(A::EXTRACTABLE) && rules::may_leave_again(self.profile_settings) {
+        if !template.contains(A::EXTRACTABLE) && rules::is_extractable_by_default(self.profile_settings) {
             template.set(A::EXTRACTABLE, true);
         }
         let key_type = key_type_of(&template)?;
@@ -83,7 +83,14 @@ impl Caller<'_> {
             secret.truncate(len);
         }
         let stated = Attributes::new().with(A::VALUE, secret);
-        let new = self.foreign(ObjectClass::SecretKey, key_type, Origin::Derive, template, stated, None)?;
-        self.store(new.with_terms(terms))
+        let new = self.build_external_key(
+            ObjectClass::SecretKey,
+            key_type,
+            Origin::Derive,
+            template,
+            stated,
+            None,
+        )?;
+        self.store(new.with_acl(terms))
     }
 }

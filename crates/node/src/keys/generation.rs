@@ -9,7 +9,7 @@ use strongroom_wire::Response;
 
 use crate::access::Caller;
 use crate::keys::derivation::set_parity;
-use crate::objects::management::{complete, import, mark_foreign};
+use crate::objects::management::{complete, import, mark_not_local};
 use crate::objects::stored_object::{StoredObject, key_type_of};
 use crate::rules::{self, Origin};
 
@@ -20,7 +20,7 @@ impl Caller<'_> {
             return self.generate_parameters(spec, mechanism, &template);
         }
         let class = ObjectClass::SecretKey;
-        expect_class(&template, class)?;
+        check_class(&template, class)?;
         // A generic secret can be generated as a key for one HMAC. A password can generate keys of any type.
         let any = spec.algorithm == Algorithm::Pbkdf2;
         let key_type = match (spec.key_type, template.ulong(A::KEY_TYPE)) {
@@ -38,8 +38,8 @@ impl Caller<'_> {
         }
         let fixed = fixed_len(spec, key_type);
         // On CloudHSM keys of types with one length have no CKA_VALUE_LEN.
-        let is_told = rules::is_told(self.profile_settings, A::VALUE_LEN, class, Some(key_type));
-        if let (None, Some(len), true) = (template.ulong(A::VALUE_LEN), fixed, is_told) {
+        let is_readable = rules::is_readable(self.profile_settings, A::VALUE_LEN, class, Some(key_type));
+        if let (None, Some(len), true) = (template.ulong(A::VALUE_LEN), fixed, is_readable) {
             template.set(A::VALUE_LEN, len as u64);
         }
         let subject = self.subject(class, Some(key_type));
@@ -49,7 +49,7 @@ impl Caller<'_> {
         template.set(A::CLASS, class.to_ck());
         template.set(A::KEY_TYPE, key_type.to_ck());
         let terms = self.check_creation(class, &template)?;
-        self.end_rehearsal()?;
+        self.stop_if_dry_run()?;
         let made = crypto::generate_key(mechanism, len.map_err(|_| ReturnCode::KEY_SIZE_RANGE)?).map_err(
             |error| match error.code {
                 ReturnCode::KEY_SIZE_RANGE => {
@@ -67,8 +67,8 @@ impl Caller<'_> {
         let material = joined(joined(identity(class, key_type), stated), material);
         let mut attributes = rules::build(subject, Origin::Generate, &template, &material)?;
         mark_local(&mut attributes, class, mechanism);
-        let object = self.assemble(attributes, Some(key))?.created_by(Origin::Generate, &template);
-        let info = self.store(object.with_terms(terms))?;
+        let object = self.new_object(attributes, Some(key))?.with_provenance(Origin::Generate, &template);
+        let info = self.store(object.with_acl(terms))?;
         if made.written.is_empty() {
             return Ok(Response::Object(info));
         }
@@ -83,19 +83,19 @@ impl Caller<'_> {
         template: &Attributes,
     ) -> Result<Response> {
         let class = ObjectClass::DomainParameters;
-        expect_class(template, class)?;
+        check_class(template, class)?;
         let key_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
-        expect_type(template, mechanism, key_type)?;
+        check_key_type(template, mechanism, key_type)?;
         let subject = self.subject(class, Some(key_type));
-        rules::must_exist(subject)?;
+        rules::check_supported(subject)?;
         rules::check_template(subject, Origin::Generate, template)?;
         let terms = self.check_creation(class, template)?;
-        self.end_rehearsal()?;
+        self.stop_if_dry_run()?;
         let made = crypto::generate_parameters(mechanism, template)
-            .map_err(|error| self.after_prime_search(error))?;
+            .map_err(|error| self.redirect_if_canceled(error))?;
         let material = joined(identity(class, key_type), made.attributes).with(A::LOCAL, true);
         let attributes = rules::build(subject, Origin::Generate, template, &material)?;
-        let info = self.store(self.assemble(attributes, None)?.with_terms(terms))?;
+        let info = self.store(self.new_object(attributes, None)?.with_acl(terms))?;
         if made.seed.is_empty() {
             return Ok(Response::Object(info));
         }
@@ -124,8 +124,8 @@ impl Caller<'_> {
         let key_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
         let halves = [(ObjectClass::PublicKey, &public), (ObjectClass::PrivateKey, &private)];
         for (class, template) in halves {
-            expect_class(template, class)?;
-            expect_type(template, mechanism, key_type)?;
+            check_class(template, class)?;
+            check_key_type(template, mechanism, key_type)?;
         }
         // The templates are checked first, because generating a key can take a second.
         let built = halves.map(|(class, template)| {
@@ -135,7 +135,7 @@ impl Caller<'_> {
         let [of_public, of_private] = built;
         let (of_public, of_private) = (of_public?, of_private?);
         if self.profile_settings.is_strict() {
-            rules::check_halves(&of_public, &of_private)?;
+            rules::check_key_pair(&of_public, &of_private)?;
         }
         rules::check_generated(self.profile_settings, key_type, &public)?;
         // The terms are those of the private key, since everybody can use the public key.
@@ -146,12 +146,12 @@ impl Caller<'_> {
             Some(bits) => public.clone().with(A::VALUE_BITS, bits),
             None => public.clone(),
         };
-        self.end_rehearsal()?;
+        self.stop_if_dry_run()?;
         let for_montgomery = Mechanism::plain(MechanismType::EC_MONTGOMERY_KEY_PAIR_GEN);
         let is_montgomery = self.node.imitates_softhsm() && real_key_type(key_type, &public) != key_type;
         let generator = if is_montgomery { &for_montgomery } else { mechanism };
         let pair =
-            crypto::generate_pair(generator, &wanted).map_err(|error| self.after_prime_search(error))?;
+            crypto::generate_pair(generator, &wanted).map_err(|error| self.redirect_if_canceled(error))?;
         crypto::prepare_keys_like(&pair.key);
         let build = |class, template: &Attributes, material: Attributes, key: Key| {
             let mut material = joined(identity(class, key_type), material);
@@ -159,10 +159,11 @@ impl Caller<'_> {
             let subject = self.subject(class, Some(key_type));
             let mut attributes = rules::build(subject, Origin::Generate, template, &material)?;
             mark_local(&mut attributes, class, mechanism);
-            self.assemble(attributes, Some(key)).map(|half| half.created_by(Origin::Generate, template))
+            self.new_object(attributes, Some(key))
+                .map(|half| half.with_provenance(Origin::Generate, template))
         };
         let public = build(ObjectClass::PublicKey, &public, pair.public, pair.public_key)?;
-        let private = build(ObjectClass::PrivateKey, &private, pair.private, pair.key)?.with_terms(terms);
+        let private = build(ObjectClass::PrivateKey, &private, pair.private, pair.key)?.with_acl(terms);
         let mut infos = self.store_all([public, private])?.into_iter();
         match (infos.next(), infos.next()) {
             (Some(public), Some(private)) => Ok(Response::Pair { public, private }),
@@ -172,7 +173,7 @@ impl Caller<'_> {
 
     /// Builds a key that wasn't generated here. `history` returns `CKA_ALWAYS_SENSITIVE` and `CKA_NEVER_EXTRACTABLE`, given
     /// `CKA_SENSITIVE` and `CKA_EXTRACTABLE`.
-    pub(crate) fn foreign(
+    pub(crate) fn build_external_key(
         &self,
         class: ObjectClass,
         key_type: KeyType,
@@ -186,14 +187,14 @@ impl Caller<'_> {
             _ => error,
         };
         let subject = self.subject(class, Some(key_type));
-        rules::must_exist(subject)?;
+        rules::check_supported(subject)?;
         let real_type = if subject.is_softhsm { real_key_type(key_type, &stated) } else { key_type };
         let (material, key) = import(class, real_type, &stated).map_err(invalid)?;
         let all = joined(stated.clone(), material.clone());
         rules::check_imported(self.profile_settings, key_type, &all).map_err(invalid)?;
         let material = joined(joined(identity(class, key_type), stated), material);
         let mut attributes = rules::build(subject, origin, template, &material)?;
-        mark_foreign(&mut attributes, class);
+        mark_not_local(&mut attributes, class);
         if let Some(history) = history {
             let sensitive = attributes.bool(A::SENSITIVE) == Some(true);
             let extractable = attributes.bool(A::EXTRACTABLE) == Some(true);
@@ -202,7 +203,7 @@ impl Caller<'_> {
             attributes.set(A::NEVER_EXTRACTABLE, never_extractable);
             attributes.set(A::LOCAL, self.profile_settings.has(Quirk::DerivedIsLocal));
         }
-        Ok(self.assemble(attributes, Some(key))?.created_by(origin, template))
+        Ok(self.new_object(attributes, Some(key))?.with_provenance(origin, template))
     }
 
     /// Returns a mechanism's row, if the profile allows it to generate keys.
@@ -220,7 +221,7 @@ fn fixed_len(spec: &MechanismSpec, key_type: KeyType) -> Option<usize> {
     }
 }
 
-pub(crate) fn expect_class(template: &Attributes, class: ObjectClass) -> Result<()> {
+pub(crate) fn check_class(template: &Attributes, class: ObjectClass) -> Result<()> {
     match template.ulong(A::CLASS) {
         Some(stated) if stated != class.to_ck() => Err(Error::new(
             ReturnCode::TEMPLATE_INCONSISTENT,
@@ -231,7 +232,7 @@ pub(crate) fn expect_class(template: &Attributes, class: ObjectClass) -> Result<
 }
 
 /// Checks that a template has the key type that the mechanism generates (PKCS#11 3.2 sections 5.18.1 and 5.18.2).
-fn expect_type(template: &Attributes, mechanism: &Mechanism, made: KeyType) -> Result<()> {
+fn check_key_type(template: &Attributes, mechanism: &Mechanism, made: KeyType) -> Result<()> {
     match template.ulong(A::KEY_TYPE) {
         Some(stated) if stated != made.to_ck() => Err(Error::new(
             ReturnCode::TEMPLATE_INCONSISTENT,
@@ -266,7 +267,11 @@ fn mark_local(attributes: &mut Attributes, class: ObjectClass, mechanism: &Mecha
 }
 
 /// Adds the attributes that a key prescribes for keys made with it to the caller's template.
-pub(crate) fn imposed(by: &StoredObject, attribute: A, template: Attributes) -> Result<Attributes> {
+pub(crate) fn apply_key_template(
+    by: &StoredObject,
+    attribute: A,
+    template: Attributes,
+) -> Result<Attributes> {
     let Some(Value::Template(imposed)) = by.attributes.get(attribute) else { return Ok(template) };
     for (wanted, value) in imposed.iter() {
         if template.get(wanted).is_some_and(|given| given != value) {

@@ -49,7 +49,7 @@ impl Caller<'_> {
         purpose: u64,
         part: KeyRole,
     ) -> Result<AuthorizedKey> {
-        let located = self.locate(handle).map_err(|error| part.absent(error))?;
+        let located = self.locate(handle).map_err(|error| part.map_missing_key(error))?;
         let object = &located.object;
         let Some(key_type) = object.key_type().filter(|_| object.class().is_key()) else {
             return Err(part.handle_invalid().into());
@@ -100,7 +100,7 @@ impl Caller<'_> {
         if usage == A::SIGN {
             rules::check_signing_hash(self.profile_settings, spec, || object.strength().size)?;
         }
-        self.must_be_available(handle, &located)?;
+        self.check_available(handle, &located)?;
         let mut key = object.key(&self.node.masking)?;
         if is_aes_for_hmac && let Key::Secret(secret) = &*key {
             key = Arc::new(Key::Secret(SecretKey { key_type: KeyType::GenericSecret, ..secret.clone() }));
@@ -126,7 +126,7 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_FUNCTION_FAILED`.
-    pub(crate) fn must_be_available(&self, handle: Handle, located: &Located) -> Result<()> {
+    pub(crate) fn check_available(&self, handle: Handle, located: &Located) -> Result<()> {
         if located.version.is_some() && located.object.class().is_key() && !self.has_enough_nodes() {
             return Err(Error::new(
                 ReturnCode::FUNCTION_FAILED,
@@ -140,8 +140,8 @@ impl Caller<'_> {
         Ok(())
     }
 
-    /// As [`Self::must_be_available`], for a token key that will be created.
-    pub(crate) fn must_become_available(&self) -> Result<()> {
+    /// As [`Self::check_available`], for a token key that will be created.
+    pub(crate) fn check_new_key_available(&self) -> Result<()> {
         if self.has_enough_nodes() {
             return Ok(());
         }
@@ -168,9 +168,9 @@ impl Caller<'_> {
         self.commit(|replica| {
             let mut change = Change::default();
             for (handle, service, needed) in keys {
-                let approved = self.approval(replica, *service, Some(*handle), *needed)?;
+                let approved = self.check_approval(replica, *service, Some(*handle), *needed)?;
                 // If a key wraps itself, both need the same approval.
-                change = change.approved(approved);
+                change = change.with_approval(approved);
             }
             Ok((change, ()))
         })
@@ -179,7 +179,12 @@ impl Caller<'_> {
 
 impl AuthorizedKey {
     /// Returns a data object that is used as a key. Everybody who can see it can read it, so its use needs no permission.
-    pub(crate) fn of_data(handle: Handle, object: Arc<StoredObject>, key: Key, allowed: Allowed) -> Self {
+    pub(crate) fn from_data_object(
+        handle: Handle,
+        object: Arc<StoredObject>,
+        key: Key,
+        allowed: Allowed,
+    ) -> Self {
         Self { handle, object, key: Arc::new(key), spec: allowed.spec, allowed }
     }
 
@@ -189,7 +194,7 @@ impl AuthorizedKey {
     }
 
     /// Returns the key's object, for use after the key.
-    pub(crate) fn object_shared(&self) -> Arc<StoredObject> {
+    pub(crate) fn shared_object(&self) -> Arc<StoredObject> {
         Arc::clone(&self.object)
     }
 
@@ -198,7 +203,7 @@ impl AuthorizedKey {
     /// # Errors
     ///
     /// `CKR_DATA_LEN_RANGE`.
-    pub(crate) fn with_data(self, len: usize) -> Result<Self> {
+    pub(crate) fn with_data_len(self, len: usize) -> Result<Self> {
         self.allowed.check_data(len).map(|()| self)
     }
 
@@ -208,27 +213,27 @@ impl AuthorizedKey {
     }
 
     /// Returns the key for one use. Uses up the approval that it needs.
-    pub(crate) fn key(self, caller: &Caller<'_>) -> Result<Arc<Key>> {
-        caller.end_rehearsal()?;
+    pub(crate) fn into_key(self, caller: &Caller<'_>) -> Result<Arc<Key>> {
+        caller.stop_if_dry_run()?;
         caller.use_approvals(&[(self.handle, Service::KeyUsage, self.object.terms.use_quorum)])?;
         Ok(self.key)
     }
 
     /// Returns keys for one use together. Uses up the approvals that they need, all or none.
-    pub(crate) fn keys(used: Vec<Self>, caller: &Caller<'_>) -> Result<Vec<Arc<Key>>> {
-        caller.end_rehearsal()?;
+    pub(crate) fn into_keys(used: Vec<Self>, caller: &Caller<'_>) -> Result<Vec<Arc<Key>>> {
+        caller.stop_if_dry_run()?;
         let needed = used.iter().map(|used| (used.handle, Service::KeyUsage, used.object.terms.use_quorum));
         caller.use_approvals(&needed.collect::<Vec<_>>())?;
         Ok(used.into_iter().map(|used| used.key).collect())
     }
 
     /// Returns the key, to unwrap with it or to wrap `target`. Uses up the approvals that both need.
-    pub(crate) fn key_to_wrap(
+    pub(crate) fn into_wrapping_key(
         self,
         caller: &Caller<'_>,
         target: Option<(Handle, &StoredObject)>,
     ) -> Result<Arc<Key>> {
-        caller.end_rehearsal()?;
+        caller.stop_if_dry_run()?;
         let keys = [(self.handle, &*self.object)].into_iter().chain(target);
         let needed = keys.map(|(handle, object)| {
             let (service, needed) = object.terms.wrap_quorum();
@@ -248,7 +253,7 @@ impl StoredObject {
 
 impl KeyRole {
     /// Changes the error for an unknown handle to the one for this role.
-    pub(crate) fn absent(self, error: Error) -> Error {
+    pub(crate) fn map_missing_key(self, error: Error) -> Error {
         match error.code {
             ReturnCode::OBJECT_HANDLE_INVALID => Error { code: self.handle_invalid(), ..error },
             _ => error,
@@ -296,7 +301,7 @@ mod tests {
             (3, 2, true, (KeyManagement, 3)),
         ] {
             let terms = KeyTerms { share_with: Vec::new(), manage_quorum, use_quorum };
-            let key = StoredObject::built_in(Attributes::new()).with_terms(terms);
+            let key = StoredObject::built_in(Attributes::new()).with_acl(terms);
             let found = (key.is_quorum_protected(), key.terms.wrap_quorum());
             assert_eq!(found, (is_protected, expected), "{manage_quorum}, {use_quorum}");
         }

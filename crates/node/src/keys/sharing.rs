@@ -28,22 +28,23 @@ impl Caller<'_> {
     pub(crate) fn share(&self, handle: Handle, user: &UserName, shared: bool) -> Result<Response> {
         self.commit(|replica| {
             let located = self.locate_in(replica, handle)?;
-            self.must_manage(&located.object)?;
-            must_be_shareable(&located)?;
-            self.must_be_available(handle, &located)?;
+            self.check_ownership(&located.object)?;
+            check_shareable(&located)?;
+            self.check_available(handle, &located)?;
             let Located { object, version } = located;
             let terms = if shared { with(replica, &object, user)? } else { without(&object, user)? };
             if shared {
                 self.check_sharee_count(&terms)?;
             }
             let approved =
-                self.approval(replica, Service::KeyManagement, Some(handle), terms.manage_quorum)?;
+                self.check_approval(replica, Service::KeyManagement, Some(handle), terms.manage_quorum)?;
             let expect = version.map_or(Expect::Absent, Expect::Version);
             let record =
-                Record::Object(Arc::new(object.with_attributes(object.attributes.clone()).with_terms(terms)));
-            let mut change = Change::of(RecordKey::Object(handle), expect, Some(record)).approved(approved);
+                Record::Object(Arc::new(object.with_attributes(object.attributes.clone()).with_acl(terms)));
+            let mut change =
+                Change::of(RecordKey::Object(handle), expect, Some(record)).with_approval(approved);
             if shared {
-                change.checks.extend(self.presence(replica, user));
+                change.checks.extend(self.user_existence_check(replica, user));
             }
             Ok((change, ()))
         })?;
@@ -52,7 +53,11 @@ impl Caller<'_> {
 
     /// Returns the check that a crypto user still exists at the commit of a change that names it. Otherwise a later user with
     /// the same name could get the object. If the user's record is stale on the node, any version will do.
-    pub(crate) fn presence(&self, replica: &Replica, user: &UserName) -> Option<(RecordKey, Expect)> {
+    pub(crate) fn user_existence_check(
+        &self,
+        replica: &Replica,
+        user: &UserName,
+    ) -> Option<(RecordKey, Expect)> {
         let key = RecordKey::User(Role::CryptoUser, user.clone());
         let version = replica.version(&key)?;
         let is_stale = self.node.cluster_handle.must_not_be_stale(std::slice::from_ref(&key)).is_err();
@@ -70,7 +75,7 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_ARGUMENTS_BAD`, with AWS CloudHSM's message where that's known.
-    pub(crate) fn new_terms(&self, class: ObjectClass, on_token: bool) -> Result<KeyTerms> {
+    pub(crate) fn requested_acl(&self, class: ObjectClass, on_token: bool) -> Result<KeyTerms> {
         let terms = &self.extras.terms;
         if terms.is_empty() {
             return Ok(KeyTerms::default());
@@ -118,9 +123,13 @@ impl Caller<'_> {
     }
 
     /// Checks that the caller may derive from a key that it can use.
-    pub(crate) fn check_derivation_base(&self, base: &StoredObject, keeps_bytes: bool) -> Result<()> {
-        if keeps_bytes {
-            return self.must_manage(base);
+    pub(crate) fn check_derivation_base(
+        &self,
+        base: &StoredObject,
+        copies_base_key_bytes: bool,
+    ) -> Result<()> {
+        if copies_base_key_bytes {
+            return self.check_ownership(base);
         }
 
         if self.profile_settings.has(Quirk::SharingLimits) && !self.manages(base) {
@@ -135,7 +144,7 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_ACTION_PROHIBITED` for a session key, which can't have quorum values.
-    pub(crate) fn inherited_terms(&self, base: &StoredObject, on_token: bool) -> Result<KeyTerms> {
+    pub(crate) fn inherited_acl(&self, base: &StoredObject, on_token: bool) -> Result<KeyTerms> {
         if !base.is_quorum_protected() {
             return Ok(KeyTerms::default());
         }
@@ -151,7 +160,7 @@ impl Caller<'_> {
     }
 
     /// Checks that a request with terms creates a key that can have them.
-    pub(crate) fn check_terms_allowed(&self, request: &Request) -> Result<()> {
+    pub(crate) fn check_acl_allowed(&self, request: &Request) -> Result<()> {
         let takes = matches!(
             request,
             Request::GenerateKey { .. }
@@ -168,7 +177,7 @@ impl Caller<'_> {
     }
 }
 
-fn must_be_shareable(Located { object, version }: &Located) -> Result<()> {
+fn check_shareable(Located { object, version }: &Located) -> Result<()> {
     let why = match object.class() {
         ObjectClass::PublicKey => "public keys can't be shared or unshared: every crypto user can use them",
         class if !class.is_key() => "only keys can be shared",
@@ -192,7 +201,7 @@ pub(crate) fn check_sharee(replica: &Replica, owner: &UserName, user: &UserName)
 fn with(replica: &Replica, object: &StoredObject, user: &UserName) -> Result<KeyTerms> {
     let owner = object.owner.as_ref().ok_or_else(|| bad("the key has no owner, so everybody can use it"))?;
     check_sharee(replica, owner, user)?;
-    if object.is_of(user) {
+    if object.has_user(user) {
         return Err(bad(format!("the key is already shared with {user}")));
     }
     let mut terms = object.terms.clone();

@@ -8,17 +8,17 @@ use strongroom_model::{
 use strongroom_wire::Response;
 
 use crate::access::Caller;
-use crate::keys::generation::imposed;
+use crate::keys::generation::apply_key_template;
 use crate::keys::key_access::KeyRole;
 use crate::objects::stored_object::{class_of, key_type_of};
 use crate::rules::{self, Origin};
 
 impl Caller<'_> {
-    pub(crate) fn wrap(&self, mechanism: &Mechanism, wrapping: Handle, key: Handle) -> Result<Response> {
-        let target = self.locate(key).map_err(|error| KeyRole::Key.absent(error))?;
+    pub(crate) fn wrap_key(&self, mechanism: &Mechanism, wrapping: Handle, key: Handle) -> Result<Response> {
+        let target = self.locate(key).map_err(|error| KeyRole::Key.map_missing_key(error))?;
         let wrapper = self.authorize(wrapping, A::WRAP, mechanism, ck::CKF_WRAP, KeyRole::Wrapping)?;
-        self.must_manage(&target.object)?;
-        self.must_be_available(key, &target)?;
+        self.check_ownership(&target.object)?;
+        self.check_available(key, &target)?;
         let target = target.object;
         let class = target.class();
         let wrappable = match class {
@@ -65,7 +65,7 @@ impl Caller<'_> {
         if self.profile_settings.is_strict() {
             rules::check_wrapping(&wrapper.object().strength(), &target.strength())?;
         }
-        let wrapping_key = wrapper.key_to_wrap(self, Some((key, &*target)))?;
+        let wrapping_key = wrapper.into_wrapping_key(self, Some((key, &*target)))?;
         let mut plain = match &*target.key(&self.node.masking)? {
             Key::Secret(secret) => secret.value.clone(),
             private => crypto::to_pkcs8(private)?,
@@ -86,7 +86,7 @@ impl Caller<'_> {
         Ok(Response::Bytes(crypto::wrap(&wrapping_key, mechanism, &plain)?))
     }
 
-    pub(crate) fn unwrap(
+    pub(crate) fn unwrap_key(
         &self,
         mechanism: &Mechanism,
         unwrapping: Handle,
@@ -95,9 +95,9 @@ impl Caller<'_> {
     ) -> Result<Response> {
         let unwrapper =
             self.authorize(unwrapping, A::UNWRAP, mechanism, ck::CKF_UNWRAP, KeyRole::Unwrapping)?;
-        let template = imposed(unwrapper.object(), A::UNWRAP_TEMPLATE, template)?;
+        let template = apply_key_template(unwrapper.object(), A::UNWRAP_TEMPLATE, template)?;
         let template = if self.profile_settings.is_strict() {
-            rules::keep_trust(unwrapper.object().is(A::TRUSTED), template)?
+            rules::inherit_wrap_with_trusted(unwrapper.object().is(A::TRUSTED), template)?
         } else {
             template
         };
@@ -110,11 +110,11 @@ impl Caller<'_> {
             ));
         }
         let subject = self.subject(class, Some(key_type));
-        rules::must_exist(subject)?;
+        rules::check_supported(subject)?;
         rules::check_template(subject, Origin::Unwrap, &template)?;
         let terms = self.check_creation(class, &template)?;
         let spec = unwrapper.spec;
-        let key = unwrapper.key_to_wrap(self, None)?;
+        let key = unwrapper.into_wrapping_key(self, None)?;
         let stated = match class {
             ObjectClass::SecretKey => {
                 let plain =
@@ -150,8 +150,8 @@ impl Caller<'_> {
                 ));
             }
         };
-        let new = self.foreign(class, key_type, Origin::Unwrap, &template, stated, None)?;
-        Ok(Response::Object(self.store(new.with_terms(terms))?))
+        let new = self.build_external_key(class, key_type, Origin::Unwrap, &template, stated, None)?;
+        Ok(Response::Object(self.store(new.with_acl(terms))?))
     }
 }
 

@@ -23,7 +23,7 @@ impl Caller<'_> {
     pub(crate) fn check_creation(&self, class: ObjectClass, template: &Attributes) -> Result<KeyTerms> {
         let on_token = template.bool(A::TOKEN) == Some(true);
         if on_token {
-            self.must_serve_cluster_state()?;
+            self.require_cluster_state()?;
         }
         if self.profile == Profile::CloudHsm && self.crypto_user().is_none() {
             return Err(Error::new(
@@ -31,9 +31,9 @@ impl Caller<'_> {
                 "only a crypto user can create objects: log in as one",
             ));
         }
-        let terms = self.new_terms(class, on_token)?;
+        let terms = self.requested_acl(class, on_token)?;
         if on_token && class.is_key() {
-            self.must_become_available()?;
+            self.check_new_key_available()?;
         }
         self.check_capacity(class, template)?;
         Ok(terms)
@@ -50,12 +50,12 @@ impl Caller<'_> {
     }
 
     /// Builds an object that the caller owns from all its attributes.
-    pub(crate) fn assemble(&self, attributes: Attributes, key: Option<Key>) -> Result<StoredObject> {
+    pub(crate) fn new_object(&self, attributes: Attributes, key: Option<Key>) -> Result<StoredObject> {
         StoredObject::new(&self.node.masking, self.crypto_user().cloned(), attributes, key)
     }
 
-    pub(crate) fn token_handle(&self) -> Result<Handle> {
-        self.node.cluster_handle.fresh_handle().map_err(|error| self.for_another_node(error))
+    pub(crate) fn new_token_handle(&self) -> Result<Handle> {
+        self.node.cluster_handle.fresh_handle().map_err(|error| self.redirect_if_disconnected(error))
     }
 
     /// Stores a new object: a token object in the cluster, a session object on this node.
@@ -69,23 +69,23 @@ impl Caller<'_> {
         &self,
         objects: impl IntoIterator<Item = StoredObject>,
     ) -> Result<Vec<ObjectInfo>> {
-        self.end_rehearsal()?;
+        self.stop_if_dry_run()?;
         let mut infos = Vec::new();
         let mut token = BTreeMap::new();
         let mut session = Vec::new();
         for object in objects {
             let on_token = object.is(A::TOKEN);
-            let handle = if on_token { self.token_handle()? } else { self.node.session_handle()? };
+            let handle = if on_token { self.new_token_handle()? } else { self.node.new_session_handle()? };
             infos.push(object.info(handle));
             if on_token {
                 token.insert(handle, Arc::new(object));
             } else {
                 let counted = object.class().is_key().then(|| self.node.session_keys.add(object.class()));
-                let held = self.node.memory.hold(object.size(), self.principal.is_some())?;
+                let held = self.node.memory.reserve(object.size(), self.principal.is_some())?;
                 session.push((handle, Arc::new(object), counted, held));
             }
         }
-        // The session keys are counted already; `commit_new` checks the token objects.
+        // The session keys are counted already; `commit_new_objects` checks the token objects.
         let classes: Vec<_> = session.iter().map(|(_, object, ..)| object.class()).collect();
         let limits = self.object_limits(&classes, None);
         ClusterLimit::check_objects(&limits, &self.node.replica.read(), &[])?;
@@ -99,7 +99,9 @@ impl Caller<'_> {
             Ok(())
         });
         let done =
-            done.and_then(|()| if token.is_empty() { Ok(()) } else { self.commit_new(&token, None, &[]) });
+            done.and_then(
+                |()| if token.is_empty() { Ok(()) } else { self.commit_new_objects(&token, None, &[]) },
+            );
         if let Err(error) = done {
             kept.into_iter().for_each(|handle| _ = self.process_group.remove(handle));
             return Err(error);
@@ -111,29 +113,29 @@ impl Caller<'_> {
     /// possible, as on CloudHSM.
     pub(crate) fn persist(&self, handle: Handle) -> Result<Response> {
         let located = self.locate(handle)?;
-        self.must_manage(&located.object)?;
+        self.check_ownership(&located.object)?;
         if handle.location() == ObjectLocation::Cluster {
             return Ok(Response::Object(located.object.info(handle)));
         }
         // Only one of several concurrent requests for the same object succeeds.
-        let _persisting = self.process_group.persisting.lock();
+        let _persist_guard = self.process_group.persist_lock.lock();
         let object = self.locate(handle)?.object;
         let class = object.class();
         let attributes = rules::persist(self.subject(class, object.key_type()), &object.attributes)?;
         if class.is_key() {
-            self.must_become_available()?;
+            self.check_new_key_available()?;
         }
-        let token = self.token_handle()?;
+        let token = self.new_token_handle()?;
         let kept = Arc::new(object.with_attributes(attributes));
         let info = kept.info(token);
-        self.commit_new(&BTreeMap::from([(token, kept)]), class.is_key().then_some(class), &[])?;
+        self.commit_new_objects(&BTreeMap::from([(token, kept)]), class.is_key().then_some(class), &[])?;
         self.process_group.remove(handle);
         Ok(Response::Object(info))
     }
 
     /// Commits new token objects. `persisted` is the class of a session key that becomes one of them. The caller has checked
     /// the additional constraints.
-    pub(crate) fn commit_new(
+    pub(crate) fn commit_new_objects(
         &self,
         objects: &BTreeMap<Handle, Arc<StoredObject>>,
         persisted: Option<ObjectClass>,
@@ -142,7 +144,7 @@ impl Caller<'_> {
         self.commit(|replica| {
             self.check_login(replica)?;
             let bytes = objects.values().map(|object| object.size()).sum();
-            self.check_unowned(replica, objects.len(), bytes)?;
+            self.check_unowned_limit(replica, objects.len(), bytes)?;
             let classes: Vec<_> = objects.values().map(|object| object.class()).collect();
             let limits = self.object_limits(&classes, persisted);
             ClusterLimit::check_objects(&limits, replica, &classes)?;
@@ -159,7 +161,9 @@ impl Caller<'_> {
             let users =
                 objects.values().flat_map(|object| object.owner.iter().chain(&object.terms.share_with));
             let users: BTreeSet<_> = users.collect();
-            change.checks.extend(users.into_iter().filter_map(|user| self.presence(replica, user)));
+            change
+                .checks
+                .extend(users.into_iter().filter_map(|user| self.user_existence_check(replica, user)));
             change.constraints = limits.iter().map(ClusterLimit::constraint).collect();
             for (handle, object) in objects {
                 change.constraints.extend(self.unique_id_constraints(replica, *handle, object)?);
@@ -171,7 +175,7 @@ impl Caller<'_> {
 
     /// Checks that an unauthenticated client can create so many more token objects with so many more bytes. Such objects have
     /// no owner, and a limit on them keeps the rest of the disk for users.
-    pub(crate) fn check_unowned(&self, replica: &Replica, new: usize, bytes: usize) -> Result<()> {
+    pub(crate) fn check_unowned_limit(&self, replica: &Replica, new: usize, bytes: usize) -> Result<()> {
         let there = replica.unowned();
         let is_room = (new == 0 || there.count + new <= limits::MAX_UNOWNED)
             && (bytes == 0 || there.bytes + bytes <= limits::MAX_UNOWNED_BYTES);

@@ -11,7 +11,7 @@ use crate::objects::stored_object::StoredObject;
 use crate::state::Replica;
 
 /// The token objects with the same label or ID as those that one search of a crypto user finds.
-pub(crate) struct Namesakes<'a> {
+pub(crate) struct DuplicateFilter<'a> {
     replica: &'a Replica,
     user: &'a UserName,
     template: &'a Attributes,
@@ -34,7 +34,7 @@ struct Group<'a> {
     means_usable_key: bool,
 }
 
-impl<'a> Namesakes<'a> {
+impl<'a> DuplicateFilter<'a> {
     pub(crate) fn new(replica: &'a Replica, user: &'a UserName, template: &'a Attributes) -> Self {
         Self { replica, user, template, groups: HashMap::new() }
     }
@@ -42,7 +42,7 @@ impl<'a> Namesakes<'a> {
     /// Returns whether the search leaves out an object that the user can see.
     pub(crate) fn hide(&mut self, object: &'a StoredObject) -> bool {
         let Some(owner) = &object.owner else { return false };
-        if object.is_of(self.user) {
+        if object.has_user(self.user) {
             return false;
         }
 
@@ -92,7 +92,7 @@ impl<'a> Namesakes<'a> {
             }
             group.key_owners.insert(owner);
 
-            if object.is_of(self.user) {
+            if object.has_user(self.user) {
                 group.usable_key_owners.insert(owner);
                 group.means_usable_key |= self.may_mean(object);
                 if name_of(object, A::ID).is_none() {

@@ -16,7 +16,7 @@ use crate::state::{Change, Expect, Record, RecordKey};
 use crate::users::permissions::Permission;
 
 impl Caller<'_> {
-    pub(crate) fn create(&self, mut template: Attributes) -> Result<Response> {
+    pub(crate) fn create_object(&self, mut template: Attributes) -> Result<Response> {
         let class = class_of(&template)?;
         // The checks of limits and of the node's state need this default of CloudHSM before the others are
         // added.
@@ -29,7 +29,7 @@ impl Caller<'_> {
         let typed = class.is_key() || class == ObjectClass::DomainParameters;
         let key_type = typed.then(|| key_type_of(&template)).transpose()?;
         let subject = self.subject(class, key_type);
-        rules::must_exist(subject)?;
+        rules::check_supported(subject)?;
         let terms = self.check_creation(class, &template)?;
         // Errors of the template are reported before errors of the key that it describes.
         rules::check_template(subject, Origin::Create, &template)?;
@@ -55,16 +55,17 @@ impl Caller<'_> {
         };
         let mut attributes = rules::build(subject, Origin::Create, &template, &material)?;
         if class.is_key() {
-            mark_foreign(&mut attributes, class);
+            mark_not_local(&mut attributes, class);
         }
-        let object = self.assemble(attributes, key)?.created_by(Origin::Create, &template).with_terms(terms);
+        let object =
+            self.new_object(attributes, key)?.with_provenance(Origin::Create, &template).with_acl(terms);
         Ok(Response::Object(self.store(object)?))
     }
 
-    pub(crate) fn copy(&self, handle: Handle, template: &Attributes) -> Result<Response> {
+    pub(crate) fn copy_object(&self, handle: Handle, template: &Attributes) -> Result<Response> {
         let located = self.locate(handle)?;
-        self.must_manage(&located.object)?;
-        self.must_be_available(handle, &located)?;
+        self.check_ownership(&located.object)?;
+        self.check_available(handle, &located)?;
         let object = located.object;
         if object.is_quorum_protected() {
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, "a quorum-protected key can't be copied"));
@@ -86,9 +87,9 @@ impl Caller<'_> {
         Ok(Response::Object(self.store(copy)?))
     }
 
-    pub(crate) fn destroy(&self, handle: Handle) -> Result<Response> {
+    pub(crate) fn destroy_object(&self, handle: Handle) -> Result<Response> {
         let allowed = |object: &StoredObject| {
-            self.must_manage(object)?;
+            self.check_ownership(object)?;
             if object.is(A::DESTROYABLE) {
                 Ok(())
             } else {
@@ -102,7 +103,7 @@ impl Caller<'_> {
         if located.version.is_none() {
             allowed(&located.object)?;
             // A concurrent request that makes it a token object must not restore it.
-            let _persisting = self.process_group.persisting.lock();
+            let _persist_guard = self.process_group.persist_lock.lock();
             return if self.process_group.remove(handle) {
                 Ok(Response::Done)
             } else {
@@ -123,11 +124,11 @@ impl Caller<'_> {
         let only_marks = self.may(Permission::MarkTrusted);
         let changed = |object: &StoredObject| -> Result<Arc<StoredObject>> {
             if !only_marks {
-                self.must_manage(object)?;
+                self.check_ownership(object)?;
             }
             let subject = self.subject(object.class(), object.key_type());
             let attributes = rules::change(subject, &object.attributes, template)?;
-            let mut changed = object.changed(attributes)?;
+            let mut changed = object.try_with_attributes(attributes)?;
             changed.provenance = changed.provenance.map(|provenance| provenance.after(template));
             Ok(Arc::new(changed))
         };
@@ -139,7 +140,7 @@ impl Caller<'_> {
             }
             let info = new.info(handle);
             // As in `destroy`: the token object would have the old attributes.
-            let _persisting = self.process_group.persisting.lock();
+            let _persist_guard = self.process_group.persist_lock.lock();
             return if self.process_group.replace(handle, &located.object, new, self.principal.is_some())? {
                 Ok(Response::Object(info))
             } else {
@@ -152,10 +153,10 @@ impl Caller<'_> {
         let info = self.commit(|replica| {
             let located = self.locate_in(replica, handle)?;
             let new = changed(&located.object)?;
-            self.must_be_available(handle, &located)?;
-            self.check_unowned(replica, 0, new.size().saturating_sub(located.object.size()))?;
+            self.check_available(handle, &located)?;
+            self.check_unowned_limit(replica, 0, new.size().saturating_sub(located.object.size()))?;
             let needed = if only_marks { 0 } else { located.object.terms.manage_quorum };
-            let approved = self.approval(replica, Service::KeyManagement, Some(handle), needed)?;
+            let approved = self.check_approval(replica, Service::KeyManagement, Some(handle), needed)?;
             let info = new.info(handle);
             let expect = located.version.map_or(Expect::Absent, Expect::Version);
             let constraints = match template.contains(A::ID) {
@@ -164,7 +165,7 @@ impl Caller<'_> {
             };
             let mut change = Change::of(RecordKey::Object(handle), expect, Some(Record::Object(new)));
             change.constraints = constraints;
-            Ok((change.approved(approved), info))
+            Ok((change.with_approval(approved), info))
         })?;
         Ok(Response::Object(info))
     }
@@ -180,8 +181,9 @@ impl Caller<'_> {
         // A user whom a key is shared with can't read its value. Neither can the owner of a quorum-protected key.
         let reveals = self.manages(&object) && !object.is_quorum_protected();
         let subject = self.subject(object.class(), object.key_type());
-        let answers =
-            types.iter().map(|attribute| object.answer(&self.node.masking, subject, *attribute, reveals));
+        let answers = types
+            .iter()
+            .map(|attribute| object.read_attribute(&self.node.masking, subject, *attribute, reveals));
         Ok(Response::Answers(answers.collect::<Result<_>>()?))
     }
 
@@ -243,7 +245,7 @@ pub(crate) fn complete(material: &mut Attributes, key: &Key) -> Result<()> {
 }
 
 /// Sets the attributes that describe the origin of a key that wasn't generated here (PKCS#11 3.2 section 4.9).
-pub(crate) fn mark_foreign(attributes: &mut Attributes, class: ObjectClass) {
+pub(crate) fn mark_not_local(attributes: &mut Attributes, class: ObjectClass) {
     attributes.set(A::LOCAL, false);
     attributes.set(A::KEY_GEN_MECHANISM, ck::CK_UNAVAILABLE_INFORMATION);
     if class != ObjectClass::PublicKey {

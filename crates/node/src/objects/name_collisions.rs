@@ -41,8 +41,9 @@ impl Replica {
 
             let recipients = BTreeSet::from_iter(private.iter().flat_map(|object| &object.terms.share_with));
             for user in recipients {
-                classes
-                    .extend(colliding_classes(private.iter().copied().filter(|object| object.is_of(user))));
+                classes.extend(colliding_classes(
+                    private.iter().copied().filter(|object| object.has_user(user)),
+                ));
             }
 
             for (class, owners) in classes {

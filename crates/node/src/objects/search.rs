@@ -6,7 +6,7 @@ use strongroom_model::{
 use strongroom_wire::{Extras, Found, Response};
 
 use crate::access::Caller;
-use crate::objects::duplicates::Namesakes;
+use crate::objects::duplicates::DuplicateFilter;
 use crate::objects::name_collisions::colliding_classes;
 use crate::objects::stored_object::StoredObject;
 use crate::requests::connection::Connection;
@@ -34,7 +34,7 @@ impl Caller<'_> {
         let only_session =
             after.is_some_and(|after| after.0 >= Handle::MAX_TOKEN) || template.bool(A::TOKEN) == Some(false);
         if !only_session {
-            self.must_serve_cluster_state()?;
+            self.require_cluster_state()?;
             let replica = self.node.replica.read();
             let ambiguous = self.ambiguous_classes(&replica, template);
             let mut namesakes = self.namesakes(&replica, template);
@@ -64,13 +64,13 @@ impl Caller<'_> {
     }
 
     /// Finds the objects that [`Self::find`] hides from a crypto user.
-    pub(crate) fn find_namesakes(
+    pub(crate) fn find_duplicates(
         &self,
         template: &Attributes,
         after: Option<Handle>,
         limit: u32,
     ) -> Result<Response> {
-        self.must_serve_cluster_state()?;
+        self.require_cluster_state()?;
         let limit = page_size(limit);
         let replica = self.node.replica.read();
         let Some(mut namesakes) = self.namesakes(&replica, template) else {
@@ -85,11 +85,15 @@ impl Caller<'_> {
 
     /// Returns the filter for other users' namesakes, if one applies. CloudHSM finds the public objects of
     /// all users.
-    fn namesakes<'a>(&'a self, replica: &'a Replica, template: &'a Attributes) -> Option<Namesakes<'a>> {
+    fn namesakes<'a>(
+        &'a self,
+        replica: &'a Replica,
+        template: &'a Attributes,
+    ) -> Option<DuplicateFilter<'a>> {
         if self.profile == Profile::CloudHsm {
             return None;
         }
-        Some(Namesakes::new(replica, self.crypto_user()?, template))
+        Some(DuplicateFilter::new(replica, self.crypto_user()?, template))
     }
 
     /// Returns the classes that a search for a label or an ID hides before a login. The node can't know then

@@ -126,7 +126,7 @@ impl StoredObject {
     /// # Errors
     ///
     /// As [`Self::new`].
-    pub(crate) fn changed(&self, attributes: Attributes) -> Result<Self> {
+    pub(crate) fn try_with_attributes(&self, attributes: Attributes) -> Result<Self> {
         let changed = self.with_attributes(attributes);
         let size = changed.size();
         // Names of those who share it count as well: an object that has outgrown the limit by them may still be changed.
@@ -146,18 +146,18 @@ impl StoredObject {
     }
 
     /// Notes how the object was created.
-    pub(crate) fn created_by(self, origin: Origin, template: &Attributes) -> Self {
+    pub(crate) fn with_provenance(self, origin: Origin, template: &Attributes) -> Self {
         Self { provenance: Some(Provenance::new(origin, template)), ..self }
     }
 
     /// The same object under other terms. Names are kept in order.
-    pub(crate) fn with_terms(self, mut terms: KeyTerms) -> Self {
+    pub(crate) fn with_acl(self, mut terms: KeyTerms) -> Self {
         terms.share_with.sort_unstable();
         Self { terms, ..self }
     }
 
     /// Whether a crypto user owns it or has it shared. How long it takes hardly depends on how many have (docs/reference/attacks.md, A28).
-    pub(crate) fn is_of(&self, user: &UserName) -> bool {
+    pub(crate) fn has_user(&self, user: &UserName) -> bool {
         self.owner.as_ref() == Some(user) || self.terms.share_with.binary_search(user).is_ok()
     }
 
@@ -191,7 +191,7 @@ impl StoredObject {
     }
 
     /// One attribute as a caller may see it; `reveals` is whether key material may be seen if the object itself allows it.
-    pub(crate) fn answer(
+    pub(crate) fn read_attribute(
         &self,
         masking: &MaskingKeys,
         subject: Subject,
@@ -211,7 +211,7 @@ impl StoredObject {
                 .cloned()
                 .map_or(AttributeResult::Invalid, AttributeResult::Value));
         }
-        if !rules::is_told(subject.profile_settings, attribute, class, subject.key) {
+        if !rules::is_readable(subject.profile_settings, attribute, class, subject.key) {
             return Ok(AttributeResult::Invalid);
         }
         if !rules::is_secret(attribute, class) {
@@ -219,7 +219,7 @@ impl StoredObject {
                 .attributes
                 .get(attribute)
                 .cloned()
-                .or_else(|| rules::implied(attribute, &self.attributes))
+                .or_else(|| rules::implied_value(attribute, &self.attributes))
                 // On CloudHSM, public keys have these too.
                 .or_else(|| {
                     matches!(attribute, A::ALWAYS_SENSITIVE | A::NEVER_EXTRACTABLE)
@@ -264,7 +264,7 @@ impl StoredObject {
                 strongroom_crypto::bare_point(own) == strongroom_crypto::bare_point(wanted)
             }
             (Some(own), _) => own == value,
-            (None, _) => rules::implied(attribute, &self.attributes).as_ref() == Some(value),
+            (None, _) => rules::implied_value(attribute, &self.attributes).as_ref() == Some(value),
         })
     }
 
@@ -305,7 +305,7 @@ impl StoredObject {
             },
             subprime_bits: match self.key_type() {
                 Some(KeyType::Dsa) => {
-                    u16::try_from(self.attributes.bytes(A::SUBPRIME).map_or(0, rules::bits))
+                    u16::try_from(self.attributes.bytes(A::SUBPRIME).map_or(0, rules::bit_length))
                         .unwrap_or(u16::MAX)
                 }
                 _ => 0,
@@ -355,9 +355,9 @@ impl StoredObject {
     fn key_size(&self) -> u32 {
         let size = match self.key_type() {
             None => 0,
-            Some(KeyType::Rsa) => self.attributes.bytes(A::MODULUS).map_or(0, rules::bits),
+            Some(KeyType::Rsa) => self.attributes.bytes(A::MODULUS).map_or(0, rules::bit_length),
             Some(KeyType::Dsa | KeyType::Dh | KeyType::X942Dh) => {
-                self.attributes.bytes(A::PRIME).map_or(0, rules::bits)
+                self.attributes.bytes(A::PRIME).map_or(0, rules::bit_length)
             }
             Some(key @ (KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery)) => {
                 return strongroom_crypto::curve_bits(key, &self.attributes);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strongroom_model::{Blob, Handle, ObjectLocation, Result, ReturnCode, Service, UserName, limits};
 use strongroom_wire::Approval;
 
-use super::data::PART;
+use super::data::PART_LEN;
 use super::verified::{Signer, VerifiedApproval};
 use super::{messages, token};
 use crate::access::Caller;
@@ -35,7 +35,7 @@ impl Approved {
 
 impl Change {
     /// Adds the checks of an approval, and deletes its token.
-    pub(crate) fn approved(mut self, Approved { used_token, checks }: Approved) -> Self {
+    pub(crate) fn with_approval(mut self, Approved { used_token, checks }: Approved) -> Self {
         // The change may delete the token for another reason already.
         self.writes.extend(used_token.filter(|write| self.writes.iter().all(|other| other.key != write.key)));
         self.checks.extend(checks);
@@ -55,7 +55,7 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_FUNCTION_REJECTED` with one of [`messages`].
-    pub(crate) fn approval(
+    pub(crate) fn check_approval(
         &self,
         replica: &Replica,
         service: Service,
@@ -70,7 +70,7 @@ impl Caller<'_> {
         }
         let mut refusal = None;
         for approval in self.approvals.iter() {
-            match self.token_for(replica, approval, service, key) {
+            match self.usable_token(replica, approval, service, key) {
                 Ok(token) => return self.count_approvals(replica, token, approval, needed),
                 Err(error) => {
                     refusal.get_or_insert(error);
@@ -81,7 +81,7 @@ impl Caller<'_> {
     }
 
     /// Returns the token that was approved, if the caller can use it for this service and key.
-    pub(super) fn token_for<'r>(
+    pub(super) fn usable_token<'r>(
         &self,
         replica: &'r Replica,
         approval: &VerifiedApproval,
@@ -107,7 +107,7 @@ impl Caller<'_> {
         has_mark: bool,
     ) -> Result<&'r Versioned<Arc<QuorumToken>>> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        let refuse = |error| Err(self.worded_as(Service::INVALID_PAIR, error));
+        let refuse = |error| Err(self.with_vendor_message(Service::INVALID_PAIR, error));
 
         let Some(record) = replica.token(id) else {
             return refuse(if has_mark { messages::ended() } else { messages::other_cluster() });
@@ -140,17 +140,18 @@ impl Caller<'_> {
         let id = approval.token.ok_or_else(messages::malformed)?;
         let signers = approval.signers.as_ref().map_err(Clone::clone)?;
         let token = &record.value;
-        let object = token.key.and_then(|key| self.object_of(replica, key));
+        let object = token.key.and_then(|key| self.find_object(replica, key));
         let mut keys: BTreeSet<&Blob> = BTreeSet::new();
         let mut checks = Vec::with_capacity(signers.len() + 1);
         for Signer { user, public_key } in signers {
-            let (who, version, current_key) = approver(replica, token.service, object.as_deref(), user)
-                .ok_or_else(messages::invalid_pair)?;
+            let (role_and_name, version, current_key) =
+                approver(replica, token.service, object.as_deref(), user)
+                    .ok_or_else(messages::invalid_pair)?;
             if current_key != public_key {
                 return Err(messages::invalid_pair());
             }
             keys.insert(public_key);
-            checks.push((who, Expect::Version(version)));
+            checks.push((role_and_name, Expect::Version(version)));
         }
         if keys.len() < usize::from(needed) {
             return Err(messages::too_few(keys.len(), needed));
@@ -165,7 +166,7 @@ impl Caller<'_> {
         Ok(Approved { used_token: Some(used_token), checks })
     }
 
-    pub(super) fn object_of(&self, replica: &Replica, handle: Handle) -> Option<Arc<StoredObject>> {
+    pub(super) fn find_object(&self, replica: &Replica, handle: Handle) -> Option<Arc<StoredObject>> {
         match handle.location() {
             ObjectLocation::Cluster => replica.object(handle).map(|record| Arc::clone(&record.value)),
             ObjectLocation::Node(_) => self.process_group.get(handle),
@@ -175,7 +176,8 @@ impl Caller<'_> {
 
 /// Returns the id of the token whose data an approval contains, if the data have the length of a token.
 pub(super) fn token_id(Approval { data, .. }: &Approval) -> Option<[u8; 32]> {
-    let fits = !data.is_empty() && data.len().is_multiple_of(PART) && data.len() <= PART * limits::MAX_NODES;
+    let fits =
+        !data.is_empty() && data.len().is_multiple_of(PART_LEN) && data.len() <= PART_LEN * limits::MAX_NODES;
     fits.then(|| token::id(data))
 }
 
@@ -187,7 +189,7 @@ pub(super) fn approver<'r>(
     object: Option<&StoredObject>,
     user: &UserName,
 ) -> Option<(RecordKey, Revision, &'r Blob)> {
-    if service.is_for_a_key() && !object.is_some_and(|object| object.is_of(user)) {
+    if service.is_for_a_key() && !object.is_some_and(|object| object.has_user(user)) {
         return None;
     }
     let role = service.approvers();
@@ -201,15 +203,15 @@ mod tests {
 
     #[test]
     fn a_token_has_whole_parts_for_at_most_all_nodes() {
-        let most = PART * limits::MAX_NODES;
+        let most = PART_LEN * limits::MAX_NODES;
         for (len, fits) in [
             (0, false),
-            (PART - 1, false),
-            (PART, true),
-            (PART + 1, false),
+            (PART_LEN - 1, false),
+            (PART_LEN, true),
+            (PART_LEN + 1, false),
             (most, true),
             (most + 1, false),
-            (most + PART, false),
+            (most + PART_LEN, false),
         ] {
             let approval = Approval { data: Blob::zeroed(len), signatures: Vec::new() };
             let expected = fits.then(|| token::id(&approval.data));

@@ -11,7 +11,7 @@ use strongroom_crypto::{ApproverKey, mac, random};
 use strongroom_model::{Blob, Error, Hash, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{ChallengeKind, InstanceId, Response, SignedChallenge};
 
-use super::data::{self, NONCE, PART, TokenPart};
+use super::data::{self, NONCE, PART_LEN, TokenPart};
 use super::token;
 use crate::access::Caller;
 
@@ -43,7 +43,12 @@ struct Purpose<'a> {
 }
 
 impl Caller<'_> {
-    pub(crate) fn challenge(&self, kind: ChallengeKind, role: Role, user: &UserName) -> Result<Response> {
+    pub(crate) fn issue_challenge(
+        &self,
+        kind: ChallengeKind,
+        role: Role,
+        user: &UserName,
+    ) -> Result<Response> {
         let purpose = Purpose { kind, instance: self.hello.instance, role, user };
         let part = self.node.auth.challenges.generate(&purpose, self.node.clock.now());
         Ok(Response::Bytes(Blob::from(part)))
@@ -55,7 +60,7 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_SIGNATURE_INVALID` if there's none, or it's too old or used already; `CKR_DEVICE_MEMORY`.
-    pub(crate) fn answered(
+    pub(crate) fn verify_challenge(
         &self,
         kind: ChallengeKind,
         role: Role,
@@ -79,7 +84,7 @@ impl Caller<'_> {
 }
 
 impl Challenges {
-    fn generate(&self, purpose: &Purpose<'_>, now: u64) -> [u8; PART] {
+    fn generate(&self, purpose: &Purpose<'_>, now: u64) -> [u8; PART_LEN] {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let service = purpose.service();
         let part = TokenPart { service, id, key: None, nonce: [0; 16], user: purpose.user, time: now };
@@ -90,13 +95,13 @@ impl Challenges {
     }
 
     /// Returns the challenge, if this node generated it for the purpose and it isn't too old.
-    fn own<'a>(&self, purpose: &Purpose<'_>, data: &'a [u8], now: u64) -> Option<&'a [u8; PART]> {
-        let part: &[u8; PART] = data.try_into().ok()?;
+    fn own<'a>(&self, purpose: &Purpose<'_>, data: &'a [u8], now: u64) -> Option<&'a [u8; PART_LEN]> {
+        let part: &[u8; PART_LEN] = data.try_into().ok()?;
         let is_own = self.nonce(purpose, part)[..] == part[NONCE];
         (is_own && now.saturating_sub(data::time(part)) < LIFETIME).then_some(part)
     }
 
-    fn use_up(&self, part: &[u8; PART], now: u64) -> Result<()> {
+    fn use_up(&self, part: &[u8; PART_LEN], now: u64) -> Result<()> {
         let mut answered = self.answered.lock();
         answered.retain(|_, ends| *ends > now);
         if answered.len() >= MAX_ANSWERED {
@@ -118,7 +123,7 @@ impl Challenges {
     }
 
     /// Computes the nonce: a MAC over the other fields of the challenge, its purpose and its user.
-    fn nonce(&self, purpose: &Purpose<'_>, part: &[u8; PART]) -> [u8; 16] {
+    fn nonce(&self, purpose: &Purpose<'_>, part: &[u8; PART_LEN]) -> [u8; 16] {
         // All parts except the user have a fixed length, so no two lists of parts give the same bytes.
         let parts: [&[u8]; 7] = [
             b"strongroom challenge",

@@ -18,7 +18,7 @@ use strongroom_crypto::digest::digest;
 use strongroom_model::{Handle, Hash, UserName};
 
 /// The length of the data for one node, in bytes.
-pub(super) const PART: usize = 80;
+pub(super) const PART_LEN: usize = 80;
 /// The position of the nonce.
 pub(super) const NONCE: std::ops::Range<usize> = 16..32;
 
@@ -36,8 +36,8 @@ pub(super) struct TokenPart<'a> {
 }
 
 impl TokenPart<'_> {
-    pub(super) fn encode(&self) -> [u8; PART] {
-        let mut part = [0; PART];
+    pub(super) fn encode(&self) -> [u8; PART_LEN] {
+        let mut part = [0; PART_LEN];
         part[..2].copy_from_slice(&VERSION.to_be_bytes());
         part[2..4].copy_from_slice(&self.service.to_be_bytes());
         part[ID].copy_from_slice(&self.id.to_be_bytes());
@@ -52,7 +52,7 @@ impl TokenPart<'_> {
 
 /// Replaces the id of a part with a hash of the other fields, its position and a cluster's serial number.
 /// This mark only selects the message for a token that the cluster doesn't have. It proves nothing.
-pub(super) fn with_mark(mut part: [u8; PART], position: usize, serial: &str) -> [u8; PART] {
+pub(super) fn with_mark(mut part: [u8; PART_LEN], position: usize, serial: &str) -> [u8; PART_LEN] {
     let hash = digest(
         Hash::Sha256,
         &[serial.as_bytes(), &(position as u64).to_be_bytes(), &part[..ID.start], &part[ID.end..]],
@@ -63,13 +63,13 @@ pub(super) fn with_mark(mut part: [u8; PART], position: usize, serial: &str) -> 
 
 /// Returns whether all parts of a quorum token have the mark of a cluster.
 pub(super) fn has_mark(data: &[u8], serial: &str) -> bool {
-    let mut parts = data.chunks(PART).enumerate();
+    let mut parts = data.chunks(PART_LEN).enumerate();
     parts
         .all(|(position, part)| part.try_into().is_ok_and(|whole| with_mark(whole, position, serial) == part))
 }
 
 /// The time in a part.
-pub(super) fn time(part: &[u8; PART]) -> u64 {
+pub(super) fn time(part: &[u8; PART_LEN]) -> u64 {
     let mut time = [0; 8];
     time.copy_from_slice(&part[64..72]);
     u64::from_be_bytes(time)

@@ -44,7 +44,7 @@ impl Caller<'_> {
                     ),
                 ));
             }
-            let mut approved = self.officers_approval(replica, Service::Quorum)?;
+            let mut approved = self.check_officer_approval(replica, Service::Quorum)?;
             // The approvers must not change before the commit.
             for (name, record) in approvers(replica, None).into_values().take(usize::from(value)) {
                 let key = RecordKey::User(Role::Admin, name.clone());
@@ -83,25 +83,25 @@ impl Caller<'_> {
         &self,
         change: impl Fn(&Replica, &mut QuorumSettings) -> Result<Approved>,
     ) -> Result<Response> {
-        self.policy_must_not_be_stale()?;
+        self.check_policy_not_stale()?;
         self.commit(|replica| {
             let policy = replica.policy().ok_or(ReturnCode::FUNCTION_FAILED)?;
             let mut quorum = policy.quorum;
             let approval = change(replica, &mut quorum)?;
             let policy = Policy { quorum, ..(**policy).clone() };
-            Ok((Change::default().and_policy(replica, policy).approved(approval), ()))
+            Ok((Change::default().and_policy(replica, policy).with_approval(approval), ()))
         })?;
         Ok(Response::Done)
     }
 
-    /// As [`Self::approval`], for operations of officers. The commit fails if the policy or the officer changes before it.
+    /// As [`Self::check_approval`], for operations of officers. The commit fails if the policy or the officer changes before it.
     ///
     /// # Errors
     ///
     /// Also `CKR_USER_NOT_LOGGED_IN` for an officer whose login has ended.
-    pub(crate) fn officers_approval(&self, replica: &Replica, service: Service) -> Result<Approved> {
+    pub(crate) fn check_officer_approval(&self, replica: &Replica, service: Service) -> Result<Approved> {
         let needed = token::settings(replica).of(service).unwrap_or(1);
-        self.with_officer(replica, self.approval(replica, service, None, needed)?)
+        self.with_officer(replica, self.check_approval(replica, service, None, needed)?)
     }
 
     /// Adds the policy and the officer to the records that must not change before the commit. Otherwise two officers could

@@ -15,14 +15,14 @@ use crate::users::permissions::Permission;
 
 impl Caller<'_> {
     /// Creates a token for the caller in a process, or a [detached](super::DETACHED) one.
-    pub(crate) fn quorum_token(
+    pub(crate) fn create_quorum_token(
         &self,
         service: Service,
         key: Option<Handle>,
         instance: InstanceId,
     ) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        self.policy_must_not_be_stale()?;
+        self.check_policy_not_stale()?;
         self.check_key(service, key)?;
         let created = self.node.clock.now();
         let parts = self.node.cluster_handle.members().0.len().max(1);
@@ -77,7 +77,7 @@ impl Caller<'_> {
             })
             .filter_map(|token| {
                 let left = token.expires().checked_sub(now).filter(|left| *left > 0)?;
-                let object = token.key.and_then(|key| self.object_of(&replica, key));
+                let object = token.key.and_then(|key| self.find_object(&replica, key));
                 let required = token::needed(&settings, token.service, object.as_deref());
                 Some(QuorumTokenInfo {
                     user: token.user.clone(),
@@ -113,7 +113,7 @@ impl Caller<'_> {
     }
 
     /// Notes when the approved tokens of a failed request were approved. From then on their second lifetime counts.
-    pub(crate) fn keep_approvals(&self) {
+    pub(crate) fn record_approval_times(&self) {
         if self.principal.is_none() {
             return;
         }
@@ -128,9 +128,9 @@ impl Caller<'_> {
                     continue;
                 };
                 let QuorumToken { service, key, .. } = *record.value;
-                let object = key.and_then(|key| self.object_of(replica, key));
+                let object = key.and_then(|key| self.find_object(replica, key));
                 let needed = token::needed(&settings, service, object.as_deref());
-                let token = self.token_for(replica, approval, service, key);
+                let token = self.usable_token(replica, approval, service, key);
                 let is_approved = |token| self.count_approvals(replica, token, approval, needed).is_ok();
                 if needed > 1 && token.is_ok_and(is_approved) {
                     let token =
@@ -171,7 +171,7 @@ impl Caller<'_> {
 impl Node {
     /// Deletes the tokens of a process that has closed its last connection, because a token is valid for one connection
     /// only. If this fails, they expire.
-    pub(crate) fn end_tokens(&self, instance: InstanceId) {
+    pub(crate) fn delete_process_tokens(&self, instance: InstanceId) {
         for _ in 0..3 {
             let change = {
                 let replica = self.replica.read();

@@ -83,7 +83,7 @@ impl Caller<'_> {
         if signatures.len() > limits::MAX_SIGNATURES {
             return Err(messages::malformed());
         }
-        let object = token.key.and_then(|key| self.object_of(replica, key));
+        let object = token.key.and_then(|key| self.find_object(replica, key));
         let signer = |signature: &Signature| {
             let role = token.service.approvers();
             if signature.role.is_some_and(|claimed| claimed != role) {

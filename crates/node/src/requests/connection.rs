@@ -7,7 +7,7 @@ use strongroom_model::{Error, MechanismType, ProfileSettings, Quirk, Result, Ret
 use strongroom_wire::{Attach, Envelope, Extras, Hello, MechanismEntry, Readiness, Reply, Request, Response};
 
 use crate::access::Caller;
-use crate::audit::{Requested, is_failed_login, opcode};
+use crate::audit::{AuditedRequest, is_failed_login, opcode};
 use crate::node::Node;
 use crate::quorum::{DETACHED, VerifiedApprovals};
 use crate::requests::request_table::{RequestProperties, RequiredState};
@@ -40,7 +40,7 @@ pub struct Connection {
 
 impl Connection {
     pub(crate) fn new(node: Arc<Node>, process_group: Arc<ProcessGroup>, hello: Hello) -> Self {
-        let connection_id = node.auth.present.enter();
+        let connection_id = node.auth.connected_users.new_connection_id();
         Self {
             node,
             process_group,
@@ -83,7 +83,9 @@ impl Connection {
             }
             Some(Attach::Ticket(ticket)) => {
                 let now = self.node.clock.now();
-                self.set_principal(Principal::of(&ticket, &self.node.masking, &self.hello, now).ok());
+                self.set_principal(
+                    Principal::from_ticket(&ticket, &self.node.masking, &self.hello, now).ok(),
+                );
                 self.principal.is_none()
             }
         };
@@ -92,38 +94,42 @@ impl Connection {
             let replica = self.node.replica.read();
             let profile_settings = ProfileSettings { library: extras.library, ..replica.profile_settings() };
             self.staleness = RequestStaleness::new(connected, profile_settings);
-            let login = self.principal.as_ref().map(|principal| principal.version(&replica));
+            let login = self.principal.as_ref().map(|principal| principal.user_version(&replica));
             self.staleness.observe(login.map_or(0, |version| version.unwrap_or(Revision::MAX)));
             (replica.revision(), login != Some(None))
         };
         if !valid {
-            let uncertain =
-                self.principal.as_ref().and_then(|principal| self.node.uncertain_login(principal, connected));
+            let uncertain = self
+                .principal
+                .as_ref()
+                .and_then(|principal| self.node.unverifiable_login_error(principal, connected));
             match uncertain {
                 // If the node reported the login as ended, the client would drop it, though it's valid on other nodes.
-                Some(error) if RequestProperties::of(&request, None).state != RequiredState::Nothing => {
+                Some(error)
+                    if RequestProperties::for_request(&request, None).state != RequiredState::Nothing =>
+                {
                     let (epoch, readiness) = (self.node.cluster_handle.epoch(), Readiness::Disconnected);
                     return Reply { revision, epoch, detached: false, readiness, result: Err(error) };
                 }
                 Some(_) => {}
                 None => {
-                    self.principal.iter().for_each(|principal| self.node.settle_logout(principal));
+                    self.principal.iter().for_each(|principal| self.node.wait_for_logout(principal));
                     detached = true;
                     self.set_principal(None);
                 }
             }
         }
         if attached && let Some(principal) = &self.principal {
-            self.node.journal.attached(self.hello.instance, principal);
+            self.node.journal.record_ticket_login(self.hello.instance, principal);
         }
         // An answer that only reads belongs to the revision before the request. A change is part of the revision after it.
         let only_reads = request.is_idempotent();
         if !extras.approvals.is_empty() {
             self.approvals = self.caller(session, &extras).verify_approvals();
         }
-        let properties = RequestProperties::of(&request, self.principal.as_ref());
+        let properties = RequestProperties::for_request(&request, self.principal.as_ref());
         let result = if extras.is_rehearsal {
-            self.rehearse(&properties, session, &extras, request)
+            self.handle_dry_run(&properties, session, &extras, request)
         } else if properties.audit.is_none() && extras.approvals.is_empty() {
             self.dispatch(&properties, session, &extras, request)
         } else {
@@ -139,13 +145,13 @@ impl Connection {
             _ => error,
         });
         if result.is_err() && !extras.approvals.is_empty() {
-            self.caller(session, &extras).keep_approvals();
+            self.caller(session, &extras).record_approval_times();
         }
         if !extras.approvals.is_empty() {
             self.approvals = VerifiedApprovals::default();
         }
         if properties.state != RequiredState::Nothing {
-            self.node.settle(self.staleness.observed());
+            self.node.wait_for_replication(self.staleness.observed());
         }
         let revision = if only_reads { revision } else { self.node.revision() };
         Reply {
@@ -164,14 +170,14 @@ impl Connection {
     }
 
     fn set_principal(&mut self, principal: Option<Principal>) {
-        self.node.auth.present.set(&self.connection_id, principal.as_ref());
+        self.node.auth.connected_users.set(&self.connection_id, principal.as_ref());
         self.principal = principal;
         self.admission = Admission::default();
     }
 
     /// Answers a login with a ticket.
     fn issue(&mut self, principal: Principal) -> Result<Response> {
-        let ticket = principal.ticket(&self.node.masking)?;
+        let ticket = principal.to_ticket(&self.node.masking)?;
         self.set_principal(Some(principal));
         Ok(Response::Ticket(ticket))
     }
@@ -184,7 +190,7 @@ impl Connection {
         extras: &Extras,
         request: Request,
     ) -> Result<Response> {
-        if !self.node.journal.is_on() {
+        if !self.node.journal.is_enabled() {
             return self.dispatch(properties, session, extras, request);
         }
         // For the use of a key the log has only the approvers. It must not fail because the log is full.
@@ -192,19 +198,19 @@ impl Connection {
             self.node.journal.reserve()?;
         }
         let instance = self.hello.instance;
-        let before = self.principal.as_ref().map(Principal::who);
+        let before = self.principal.as_ref().map(Principal::role_and_name);
         let approvals = if before.is_some() { extras.approvals.as_slice() } else { &[] };
-        let requested = Requested::new(
+        let requested = AuditedRequest::new(
             properties.audit.clone(),
             approvals,
-            self.node.journal.session(instance),
+            self.node.journal.session_handle(instance),
             before.as_ref(),
             &self.node.replica.read(),
         );
         let result = self.dispatch(properties, session, extras, request);
-        let after = self.principal.as_ref().map(Principal::who);
+        let after = self.principal.as_ref().map(Principal::role_and_name);
         if let (Ok(Response::Ticket(_)), Some(principal)) = (&result, &self.principal) {
-            self.node.journal.logged_in(instance, principal);
+            self.node.journal.remember_login(instance, principal);
         }
         let copies = self.node.cluster_handle.connected_count() > 1;
         let is_unauthenticated = before.is_none() && after.is_none();
@@ -248,17 +254,17 @@ impl Connection {
         let caller = self.caller(session, extras);
         if matches!(request, Request::Logout) {
             // Its answer reveals no change of other clients, so it needn't wait for theirs.
-            caller.must_serve_single_records()?;
+            caller.require_single_records()?;
             // Also if the login has ended already, since the next login may be that of a new user with the same name.
             self.process_group.log_out(self.hello.instance);
         } else if properties.state == RequiredState::WholeCluster {
-            caller.must_serve_cluster_state()?;
+            caller.require_cluster_state()?;
         }
         // SoftHSM's SO can use the same keys as a session without a login.
         if !(properties.permission == Permission::UseKeys && self.node.imitates_softhsm()) {
             properties.permission.check(caller.principal, caller.profile)?;
         }
-        caller.check_terms_allowed(&request)?;
+        caller.check_acl_allowed(&request)?;
         match request {
             Request::Login(login) => {
                 let principal = caller.login(&login)?;
@@ -291,24 +297,24 @@ impl Connection {
             Request::ListUsers => Ok(caller.list_users()),
             Request::Find { template, after, limit } => caller.find(&template, after, limit),
             Request::FindNamesakes { template, after, limit } => {
-                caller.find_namesakes(&template, after, limit)
+                caller.find_duplicates(&template, after, limit)
             }
             Request::Object { handle } => caller.object_info(handle),
             Request::GetAttributes { handle, types } => caller.get_attributes(handle, &types),
             Request::SetAttributes { handle, template } => caller.set_attributes(handle, &template),
             Request::ObjectSize { handle } => caller.object_size(handle),
-            Request::Create { template } => caller.create(template),
-            Request::Copy { handle, template } => caller.copy(handle, &template),
-            Request::Destroy { handle } => caller.destroy(handle),
+            Request::Create { template } => caller.create_object(template),
+            Request::Copy { handle, template } => caller.copy_object(handle, &template),
+            Request::Destroy { handle } => caller.destroy_object(handle),
             Request::GenerateKey { mechanism, template } => caller.generate_key(&mechanism, template),
             Request::GeneratePair { mechanism, public, private } => {
                 caller.generate_pair(&mechanism, public, private)
             }
-            Request::Wrap { mechanism, wrapping, key } => caller.wrap(&mechanism, wrapping, key),
+            Request::Wrap { mechanism, wrapping, key } => caller.wrap_key(&mechanism, wrapping, key),
             Request::Unwrap { mechanism, unwrapping, wrapped, template } => {
-                caller.unwrap(&mechanism, unwrapping, &wrapped, template)
+                caller.unwrap_key(&mechanism, unwrapping, &wrapped, template)
             }
-            Request::Derive { mechanism, base, template } => caller.derive(&mechanism, base, template),
+            Request::Derive { mechanism, base, template } => caller.derive_key(&mechanism, base, template),
             Request::Encapsulate { mechanism, public, template } => {
                 caller.encapsulate(&mechanism, public, template)
             }
@@ -323,15 +329,15 @@ impl Connection {
             Request::VerifyRecover(operation) => caller.verify_recover(&operation),
             Request::Encrypt(operation) => caller.encrypt(operation),
             Request::Decrypt(operation) => caller.decrypt(operation),
-            Request::Open { kind, operation } => caller.open(kind, &operation),
-            Request::Update { stream, data } => caller.update(stream, &data),
-            Request::Finish { stream, signature } => caller.finish(stream, &signature),
-            Request::Abandon { stream } => caller.abandon(stream),
+            Request::Open { kind, operation } => caller.open_stream(kind, &operation),
+            Request::Update { stream, data } => caller.update_stream(stream, &data),
+            Request::Finish { stream, signature } => caller.finish_stream(stream, &signature),
+            Request::Abandon { stream } => caller.abandon_stream(stream),
             Request::CloseSession => {
                 self.process_group.close_session(caller.session);
                 Ok(Response::Done)
             }
-            Request::Announce(call) => Ok(caller.names_in(&call)),
+            Request::Announce(call) => Ok(caller.call_names(&call)),
             // The daemon handles these.
             Request::Record(_) | Request::Ping | Request::ReportFailure(_) | Request::LastRemoval => {
                 Ok(Response::Done)
@@ -340,11 +346,15 @@ impl Connection {
             Request::Ownership { handle } => caller.ownership(handle),
             Request::Persist { handle } => caller.persist(handle),
             Request::Activate { password } => caller.activate(&password),
-            Request::Challenge { kind, role, user } => caller.challenge(kind, role, &user),
+            Request::Challenge { kind, role, user } => caller.issue_challenge(kind, role, &user),
             Request::RegisterQuorumKey(own) => caller.register_quorum_key(&own),
             Request::ChangeMfa { role, user, key } => caller.change_mfa(role, &user, key.as_ref()),
-            Request::QuorumToken { service, key } => caller.quorum_token(service, key, caller.hello.instance),
-            Request::DetachedQuorumToken { service, key } => caller.quorum_token(service, key, DETACHED),
+            Request::QuorumToken { service, key } => {
+                caller.create_quorum_token(service, key, caller.hello.instance)
+            }
+            Request::DetachedQuorumToken { service, key } => {
+                caller.create_quorum_token(service, key, DETACHED)
+            }
             Request::ListQuorumTokens => caller.list_quorum_tokens(),
             Request::DeleteQuorumTokens { all } => caller.delete_quorum_tokens(all),
             Request::QuorumSettings => Ok(caller.quorum_settings()),
@@ -359,7 +369,7 @@ impl Connection {
             Request::SetMtlsEnforcement { level } => caller.set_mtls_enforcement(level),
             Request::ReplicateUser { role, user } => {
                 let replicated = self.node.cluster_handle.replicate_user(role, &user);
-                replicated.map_err(|error| caller.for_another_node(error))?;
+                replicated.map_err(|error| caller.redirect_if_disconnected(error))?;
                 Ok(Response::Done)
             }
             Request::ExtractMasked { handle, to } => caller.extract_masked(handle, to),

@@ -13,7 +13,7 @@ use crate::rules;
 
 impl Connection {
     /// Rehearses a request. A cluster of the profile `cloudhsm` applies its own options.
-    pub(crate) fn rehearse(
+    pub(crate) fn handle_dry_run(
         &mut self,
         properties: &RequestProperties,
         session: u64,
@@ -42,7 +42,7 @@ impl Connection {
             self.staleness.is_forecast = true;
         }
 
-        let result = self.dry_run(properties, session, extras, request);
+        let result = self.simulate(properties, session, extras, request);
         self.staleness.profile_settings = actual;
         self.staleness.is_forecast = false;
 
@@ -50,7 +50,7 @@ impl Connection {
         Ok(if is_old { Response::Done } else { doubt.map_or(response, Response::NoForecast) })
     }
 
-    fn dry_run(
+    fn simulate(
         &mut self,
         properties: &RequestProperties,
         session: u64,
@@ -70,8 +70,8 @@ impl Connection {
             Request::Mechanisms | Request::Object { .. } => {
                 return self.dispatch(properties, session, extras, request);
             }
-            Request::Login(login) => _ = caller.named(login.role, login.user.as_ref())?,
-            Request::Update { stream, data } => caller.check_part(stream, data.len())?,
+            Request::Login(login) => _ = caller.login_name(login.role, login.user.as_ref())?,
+            Request::Update { stream, data } => caller.check_part_len(stream, data.len())?,
             // The values stay here: CloudHSM's defaults may protect a key less than its own attributes do.
             Request::GetAttributes { handle, types } => {
                 let results = caller.get_attributes(handle, &types)?.into_attributes()?;
@@ -94,7 +94,7 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_OK` for a rehearsal.
-    pub(crate) fn end_rehearsal(&self) -> Result<()> {
+    pub(crate) fn stop_if_dry_run(&self) -> Result<()> {
         if self.extras.is_rehearsal { Err(ReturnCode::OK.into()) } else { Ok(()) }
     }
 
@@ -130,7 +130,7 @@ impl Caller<'_> {
     }
 }
 
-/// Reports whether a request's handler calls [`Caller::end_rehearsal`].
+/// Reports whether a request's handler calls [`Caller::stop_if_dry_run`].
 const fn stops_by_itself(request: &Request) -> bool {
     matches!(
         request,

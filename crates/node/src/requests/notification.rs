@@ -32,7 +32,7 @@ impl Connection {
 
 impl Caller<'_> {
     /// Returns the names that a fault plan has for the user and the key of a call.
-    pub(crate) fn names_in(&self, call: &AnnouncedCall) -> Response {
+    pub(crate) fn call_names(&self, call: &AnnouncedCall) -> Response {
         let label = |handle: Handle| {
             let object = self.locate(handle).ok()?.object;
             object.attributes.bytes(A::LABEL).map(|label| String::from_utf8_lossy(label).into_owned())

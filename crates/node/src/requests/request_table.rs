@@ -34,7 +34,7 @@ pub(crate) enum RequiredState {
 impl RequestProperties {
     /// Looks up a request that a user sends, or an unauthenticated client.
     #[rustfmt::skip]
-    pub(crate) fn of(request: &Request, principal: Option<&Principal>) -> Self {
+    pub(crate) fn for_request(request: &Request, principal: Option<&Principal>) -> Self {
         use Permission as P;
         use RequiredState::{NamedObjects, Nothing, WholeCluster};
 
@@ -85,7 +85,7 @@ impl RequestProperties {
                 (P::ManageUsers, WholeCluster, log(opcode::CREATE_USER, Target::User(Role::CryptoUser, user.clone()))),
             Request::CreateUser(login) => {
                 let target = Target::User(login.role, login.user.clone());
-                (P::ManageUsers, WholeCluster, log(opcode::creation_of(login.role), target))
+                (P::ManageUsers, WholeCluster, log(opcode::user_creation(login.role), target))
             }
             Request::DeleteUser { role, user: name } =>
                 (P::ManageUsers, WholeCluster, log(opcode::DELETE_USER, user(*role, name))),
@@ -94,7 +94,7 @@ impl RequestProperties {
             Request::ExtractMaskedUser { role, user: name, .. } =>
                 (P::ManageUsers, WholeCluster, log(opcode::EXTRACT_MASKED_USER, user(*role, name))),
             Request::InsertMaskedUser { role, user: name, .. } =>
-                (P::ManageUsers, WholeCluster, log(opcode::creation_of(*role), user(*role, name))),
+                (P::ManageUsers, WholeCluster, log(opcode::user_creation(*role), user(*role, name))),
 
             // Users' own keys: second factors and approvers' keys.
             Request::Challenge { kind: ChallengeKind::Login, .. } => (P::Authenticate, WholeCluster, None),

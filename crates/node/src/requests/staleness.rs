@@ -63,13 +63,13 @@ impl Caller<'_> {
     /// # Errors
     ///
     /// `CKR_DEVICE_ERROR` on a disconnected node. The reply then reports [`Readiness::Disconnected`].
-    pub(crate) fn must_serve_cluster_state(&self) -> Result<()> {
+    pub(crate) fn require_cluster_state(&self) -> Result<()> {
         self.staleness.observe(Revision::MAX);
-        self.must_serve_single_records()
+        self.require_single_records()
     }
 
-    /// As [`Self::must_serve_cluster_state`], for a request that depends on single records. The caller notes their versions.
-    pub(crate) fn must_serve_single_records(&self) -> Result<()> {
+    /// As [`Self::require_cluster_state`], for a request that depends on single records. The caller notes their versions.
+    pub(crate) fn require_single_records(&self) -> Result<()> {
         if self.staleness.serves {
             return Ok(());
         }
@@ -81,8 +81,8 @@ impl Caller<'_> {
     ///
     /// # Errors
     ///
-    /// As [`Self::must_serve_cluster_state`].
-    pub(crate) fn must_have_logouts(&self) -> Result<()> {
+    /// As [`Self::require_cluster_state`].
+    pub(crate) fn require_logouts(&self) -> Result<()> {
         let origin = TicketOrigin { process_group: self.hello.process_group, machine: None };
         let has_them =
             self.staleness.connected && self.node.cluster_handle.admit(&origin, &mut Admission::default());
@@ -94,7 +94,7 @@ impl Caller<'_> {
     }
 
     /// Marks a failed commit for another node, if this one is disconnected. Nothing was changed, so another can do it.
-    pub(crate) fn for_another_node(&self, error: Error) -> Error {
+    pub(crate) fn redirect_if_disconnected(&self, error: Error) -> Error {
         if !self.node.cluster_handle.is_connected() {
             self.staleness.refused.set(true);
         }
@@ -103,7 +103,7 @@ impl Caller<'_> {
 
     /// Marks a request for another node if the daemon's stop has ended its search for a prime. Nothing was
     /// changed, so the client may retry.
-    pub(crate) fn after_prime_search(&self, error: Error) -> Error {
+    pub(crate) fn redirect_if_canceled(&self, error: Error) -> Error {
         let Some(canceled) = strongroom_crypto::prime_search_cancellation() else { return error };
         self.staleness.refused.set(true);
         canceled
@@ -113,9 +113,9 @@ impl Caller<'_> {
 impl Node {
     /// Returns why a login that looks void here may still be valid: the node may have missed the user's new password, for
     /// example. Returns `None` if the login has ended.
-    pub(crate) fn uncertain_login(&self, principal: &Principal, connected: bool) -> Option<Error> {
+    pub(crate) fn unverifiable_login_error(&self, principal: &Principal, connected: bool) -> Option<Error> {
         if connected {
-            let (role, user) = principal.who();
+            let (role, user) = principal.role_and_name();
             return self.cluster_handle.must_not_be_stale(&[RecordKey::User(role, user)]).err();
         }
         Some(self.disconnected("can't check the login"))

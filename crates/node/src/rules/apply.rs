@@ -6,9 +6,10 @@ use strongroom_model::{
 };
 
 use super::cell::{
-    Cell, cell, cells, difference, exists, fixing_quirk, has_private_point, is_default, motion,
+    Cell, cell, cells, copy_mutability, exists, has_private_point, is_default, mutability,
+    quirk_forcing_default,
 };
-use super::table::{Fallback, Motion, Supply};
+use super::table::{Fallback, Mutability, Supply};
 use super::{certificates, cloudhsm_restrictions, softhsm, strict};
 use crate::users::permissions::Permission;
 
@@ -200,7 +201,7 @@ pub(crate) fn check_template(subject: Subject, origin: Origin, template: &Attrib
 /// # Errors
 ///
 /// `CKR_ATTRIBUTE_VALUE_INVALID`.
-pub(crate) fn must_exist(subject: Subject) -> Result<()> {
+pub(crate) fn check_supported(subject: Subject) -> Result<()> {
     let Subject { profile_settings, class, key, .. } = subject;
     if exists(profile_settings, class, key) {
         return cloudhsm_restrictions::check_import(profile_settings, key);
@@ -230,7 +231,7 @@ pub(crate) fn must_exist(subject: Subject) -> Result<()> {
 /// `CKR_ACTION_PROHIBITED` (not modifiable), `CKR_ATTRIBUTE_READ_ONLY`, `CKR_ATTRIBUTE_VALUE_INVALID`,
 /// `CKR_TEMPLATE_INCONSISTENT`.
 pub(crate) fn change(subject: Subject, old: &Attributes, template: &Attributes) -> Result<Attributes> {
-    must_be_modifiable(old)?;
+    check_modifiable(old)?;
     let trusted = subject.class == ObjectClass::Certificate && old.bool(A::TRUSTED) == Some(true);
     if trusted && !subject.may(Permission::MarkTrusted) {
         return Err(Error::new(
@@ -239,7 +240,7 @@ pub(crate) fn change(subject: Subject, old: &Attributes, template: &Attributes) 
         ));
     }
     apply_changes(subject, old, template, |attribute| {
-        motion(subject.profile_settings, attribute, subject.class, subject.key)
+        mutability(subject.profile_settings, attribute, subject.class, subject.key)
     })
 }
 
@@ -249,7 +250,7 @@ pub(crate) fn change(subject: Subject, old: &Attributes, template: &Attributes) 
 ///
 /// `CKR_ACTION_PROHIBITED` (not modifiable).
 pub(crate) fn persist(subject: Subject, old: &Attributes) -> Result<Attributes> {
-    must_be_modifiable(old)?;
+    check_modifiable(old)?;
     let new = old.clone().with(A::TOKEN, true);
     check_private(subject, &new)?;
     Ok(new)
@@ -268,11 +269,11 @@ pub(crate) fn copy(subject: Subject, old: &Attributes, template: &Attributes) ->
         ));
     }
     apply_changes(subject, old, template, |attribute| {
-        difference(subject.profile_settings, attribute, subject.class, subject.key)
+        copy_mutability(subject.profile_settings, attribute, subject.class, subject.key)
     })
 }
 
-fn must_be_modifiable(old: &Attributes) -> Result<()> {
+fn check_modifiable(old: &Attributes) -> Result<()> {
     if old.bool(A::MODIFIABLE) == Some(false) {
         return Err(Error::new(
             ReturnCode::ACTION_PROHIBITED,
@@ -317,12 +318,12 @@ fn verbatim_refusal(attribute: A, value: &Value) -> Option<Error> {
     Some(Error::verbatim(ReturnCode::ATTRIBUTE_READ_ONLY, message))
 }
 
-/// Applies a template to the attributes of an object, if `motion` allows the changes.
+/// Applies a template to the attributes of an object, if `mutability` allows the changes.
 fn apply_changes(
     subject: Subject,
     old: &Attributes,
     template: &Attributes,
-    motion: impl Fn(A) -> Option<Motion>,
+    mutability: impl Fn(A) -> Option<Mutability>,
 ) -> Result<Attributes> {
     let mut new = old.clone();
     let is_officer = subject.may(Permission::MarkTrusted);
@@ -330,30 +331,33 @@ fn apply_changes(
     let vendors = subject.profile_settings.has(Quirk::VendorTemplates);
     cloudhsm_restrictions::check_label(subject.profile_settings, template)?;
     if subject.profile_settings.is_strict() && !only_marks {
-        strict::check_added(old, template)?;
+        strict::check_added_usages(old, template)?;
     }
     for (attribute, value) in template.iter() {
-        let motion = motion(attribute).ok_or_else(|| foreign(attribute, subject))?;
-        let motion =
-            if subject.is_softhsm { softhsm::motion(attribute, subject.class, motion) } else { motion };
+        let mutability = mutability(attribute).ok_or_else(|| foreign(attribute, subject))?;
+        let mutability = if subject.is_softhsm {
+            softhsm::mutability(attribute, subject.class, mutability)
+        } else {
+            mutability
+        };
         let present = old.get(attribute);
         if present == Some(value) {
             continue;
         }
-        let refusal = match motion {
-            Motion::Officer if is_officer => None,
-            Motion::Officer => Some("can only be changed by a crypto officer"),
+        let refusal = match mutability {
+            Mutability::Officer if is_officer => None,
+            Mutability::Officer => Some("can only be changed by a crypto officer"),
             _ if only_marks => Some("can't be changed by a crypto officer, who can only change CKA_TRUSTED"),
-            Motion::Fixed if is_no_check_value(attribute, value) && !vendors => None,
+            Mutability::Fixed if is_no_check_value(attribute, value) && !vendors => None,
             // An empty one stands for what the key has already.
-            Motion::Fixed if is_computed(subject, attribute) && is_empty(value) && !vendors => continue,
-            Motion::Fixed if is_computed(subject, attribute) && !vendors => {
+            Mutability::Fixed if is_computed(subject, attribute) && is_empty(value) && !vendors => continue,
+            Mutability::Fixed if is_computed(subject, attribute) && !vendors => {
                 return Err(invalid(attribute, "isn't that of the key"));
             }
-            Motion::Fixed => Some("can't be changed"),
-            Motion::Up if *value != Value::Bool(true) => Some("can be set, but not cleared"),
-            Motion::Down if *value != Value::Bool(false) => Some("can be cleared, but not set"),
-            Motion::Free | Motion::Up | Motion::Down => None,
+            Mutability::Fixed => Some("can't be changed"),
+            Mutability::Up if *value != Value::Bool(true) => Some("can be set, but not cleared"),
+            Mutability::Down if *value != Value::Bool(false) => Some("can be cleared, but not set"),
+            Mutability::Free | Mutability::Up | Mutability::Down => None,
         };
         if let Some(refusal) = refusal {
             return Err(verbatim_refusal(attribute, value).unwrap_or_else(|| read_only(attribute, refusal)));
@@ -380,7 +384,7 @@ fn is_computed(subject: Subject, attribute: A) -> bool {
 pub(super) fn default_value(cell: Cell) -> Option<Value> {
     match cell.fallback {
         Fallback::Absent => None,
-        Fallback::False | Fallback::Able => Some(Value::Bool(false)),
+        Fallback::False | Fallback::IfSupported => Some(Value::Bool(false)),
         Fallback::True => Some(Value::Bool(true)),
         Fallback::Empty => Some(Value::from(Vec::new())),
         Fallback::Zero => Some(Value::Ulong(0)),
@@ -427,7 +431,8 @@ fn unsupported(attribute: A, subject: Subject) -> Error {
 
 fn not_default(subject: Subject, origin: Origin, attribute: A, cell: Cell) -> Error {
     let of_table = if attribute == A::SENSITIVE { Quirk::SensitiveKeys } else { Quirk::VendorTemplates };
-    let quirk = fixing_quirk(subject.profile_settings, attribute, subject.class, origin).unwrap_or(of_table);
+    let quirk =
+        quirk_forcing_default(subject.profile_settings, attribute, subject.class, origin).unwrap_or(of_table);
 
     let why = format!(
         "{attribute} must be {} on CloudHSM for a {}",

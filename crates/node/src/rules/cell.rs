@@ -7,7 +7,7 @@ use strongroom_model::{
 use super::apply::Origin;
 use super::cloudhsm_attributes::{self, Letter};
 use super::strict;
-use super::table::{Fallback, Motion, Rule, Supply, rule, rules, supports_usage};
+use super::table::{Fallback, Mutability, Rule, Supply, rule, rules, supports_usage};
 
 /// The rule for one attribute of objects of one class and key type, when one function creates them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,8 @@ pub(super) fn of_rule(
     let supply = rule.supply(origin);
     let fallback = match origin {
         Origin::Unwrap
-            if rule.attribute == AttributeType::EXTRACTABLE && may_leave_again(profile_settings) =>
+            if rule.attribute == AttributeType::EXTRACTABLE
+                && is_extractable_by_default(profile_settings) =>
         {
             Fallback::True
         }
@@ -54,7 +55,9 @@ pub(super) fn of_rule(
     let supply = match cloudhsm_attributes::letter(rule.attribute, class, key, origin) {
         Letter::Unsupported => Supply::Unsupported,
         Letter::ReadOnly => Supply::Never,
-        _ if fixing_quirk(profile_settings, rule.attribute, class, origin).is_some() => Supply::Default,
+        _ if quirk_forcing_default(profile_settings, rule.attribute, class, origin).is_some() => {
+            Supply::Default
+        }
         Letter::OnlyDefault
             if rule.attribute == AttributeType::SENSITIVE && !must_be_sensitive(profile_settings, origin) =>
         {
@@ -74,7 +77,7 @@ pub(super) fn of_rule(
 }
 
 /// Returns the quirk by which an attribute must have its default, although AWS's tables allow any value.
-pub(super) fn fixing_quirk(
+pub(super) fn quirk_forcing_default(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
     class: ObjectClass,
@@ -101,41 +104,45 @@ fn must_be_sensitive(profile_settings: ProfileSettings, origin: Origin) -> bool 
 
 /// Returns whether unwrapped and decapsulated keys are extractable by default (PKCS#11 3.2 section 5.18). The client could have
 /// the key elsewhere, too, so that reveals nothing. Under `strict` they aren't extractable nevertheless.
-pub(crate) fn may_leave_again(profile_settings: ProfileSettings) -> bool {
+pub(crate) fn is_extractable_by_default(profile_settings: ProfileSettings) -> bool {
     profile_settings.profile == Profile::Standard
 }
 
 /// Returns how `C_SetAttributeValue` can change an attribute.
-pub fn motion(
+pub fn mutability(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
     class: ObjectClass,
     key: Option<KeyType>,
-) -> Option<Motion> {
+) -> Option<Mutability> {
     let rule = rule(attribute, class, key)?;
     Some(if in_vendor_tables(profile_settings, key).is_some() {
-        cloudhsm_attributes::motion(attribute, class, profile_settings.cloudhsm_options)
+        cloudhsm_attributes::mutability(attribute, class, profile_settings.cloudhsm_options)
     } else {
         restricted(profile_settings, attribute, rule.set)
     })
 }
 
 /// Returns how `C_CopyObject` can change an attribute in the copy.
-pub fn difference(
+pub fn copy_mutability(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
     class: ObjectClass,
     key: Option<KeyType>,
-) -> Option<Motion> {
+) -> Option<Mutability> {
     rule(attribute, class, key).map(|rule| restricted(profile_settings, attribute, rule.copy))
 }
 
-fn restricted(profile_settings: ProfileSettings, attribute: AttributeType, motion: Motion) -> Motion {
-    if profile_settings.is_strict() && strict::is_usage(attribute) { Motion::Down } else { motion }
+fn restricted(
+    profile_settings: ProfileSettings,
+    attribute: AttributeType,
+    mutability: Mutability,
+) -> Mutability {
+    if profile_settings.is_strict() && strict::is_usage(attribute) { Mutability::Down } else { mutability }
 }
 
 /// Returns whether `C_GetAttributeValue` returns an attribute of such objects.
-pub fn is_told(
+pub fn is_readable(
     profile_settings: ProfileSettings,
     attribute: AttributeType,
     class: ObjectClass,
@@ -146,7 +153,7 @@ pub fn is_told(
     }
 
     match in_vendor_tables(profile_settings, key) {
-        Some(key) => cloudhsm_attributes::is_told(attribute, class, key),
+        Some(key) => cloudhsm_attributes::is_readable(attribute, class, key),
         None => rule(attribute, class, key).is_some(),
     }
 }
@@ -207,8 +214,10 @@ pub(super) fn cells(
 fn default_of(profile_settings: ProfileSettings, rule: &Rule, key: Option<KeyType>) -> Fallback {
     let standard = profile_settings.profile == Profile::Standard;
     match (rule.fallback, key) {
-        (Fallback::Able, Some(key)) if standard && supports_usage(rule.attribute, key) => Fallback::True,
-        (Fallback::Able, _) => Fallback::False,
+        (Fallback::IfSupported, Some(key)) if standard && supports_usage(rule.attribute, key) => {
+            Fallback::True
+        }
+        (Fallback::IfSupported, _) => Fallback::False,
         _ if rule.attribute == AttributeType::SENSITIVE && !standard => Fallback::True,
         (fallback, _) => fallback,
     }

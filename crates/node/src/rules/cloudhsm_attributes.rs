@@ -8,7 +8,7 @@
 use strongroom_model::{AttributeType, CloudHsmOptions, HsmType, KeyType, ObjectClass};
 
 use super::apply::Origin;
-use super::table::{Fallback, Motion};
+use super::table::{Fallback, Mutability};
 
 /// What AWS's tables say about an attribute in a template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,7 +132,7 @@ pub(super) fn letter(attribute: A, class: ObjectClass, key: KeyType, origin: Ori
 }
 
 /// Returns whether `C_GetAttributeValue` returns an attribute of such keys.
-pub(super) fn is_told(attribute: A, class: ObjectClass, key: KeyType) -> bool {
+pub(super) fn is_readable(attribute: A, class: ObjectClass, key: KeyType) -> bool {
     let row = ROWS.iter().find(|row| row.attributes.contains(&attribute));
     column(class, key).zip(row).is_some_and(|(column, row)| row.get[column] != b'N')
 }
@@ -165,18 +165,18 @@ pub(super) const fn fixed_in_certificates(attribute: A) -> Option<Fallback> {
 
 /// Returns how cloudhsm-cli can change an attribute; AWS's library can't change any (AWS CloudHSM User Guide, "Key attributes for
 /// CloudHSM CLI": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>).
-pub(super) fn motion(attribute: A, class: ObjectClass, cloudhsm_options: CloudHsmOptions) -> Motion {
+pub(super) fn mutability(attribute: A, class: ObjectClass, cloudhsm_options: CloudHsmOptions) -> Mutability {
     let newer = cloudhsm_options.hsm == HsmType::Hsm2m;
     match attribute {
-        A::LABEL | A::ENCRYPT | A::DECRYPT | A::SIGN | A::VERIFY | A::WRAP | A::UNWRAP => Motion::Free,
-        A::WRAP_TEMPLATE | A::UNWRAP_TEMPLATE => Motion::Free,
-        A::ID if newer => Motion::Free,
-        A::DERIVE if newer && class != ObjectClass::PublicKey => Motion::Free,
-        A::EXTRACTABLE if newer => Motion::Down,
-        A::MODIFIABLE | A::DESTROYABLE => Motion::Down,
-        A::WRAP_WITH_TRUSTED => Motion::Up,
-        A::TRUSTED => Motion::Officer,
-        _ => Motion::Fixed,
+        A::LABEL | A::ENCRYPT | A::DECRYPT | A::SIGN | A::VERIFY | A::WRAP | A::UNWRAP => Mutability::Free,
+        A::WRAP_TEMPLATE | A::UNWRAP_TEMPLATE => Mutability::Free,
+        A::ID if newer => Mutability::Free,
+        A::DERIVE if newer && class != ObjectClass::PublicKey => Mutability::Free,
+        A::EXTRACTABLE if newer => Mutability::Down,
+        A::MODIFIABLE | A::DESTROYABLE => Mutability::Down,
+        A::WRAP_WITH_TRUSTED => Mutability::Up,
+        A::TRUSTED => Mutability::Officer,
+        _ => Mutability::Fixed,
     }
 }
 

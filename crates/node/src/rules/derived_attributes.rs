@@ -25,9 +25,9 @@ const GUARDS: [(A, bool); 3] = [(A::SENSITIVE, true), (A::EXTRACTABLE, false), (
 
 /// Returns whether a mechanism can reveal the base key piece by piece, or encrypts with it (docs/reference/attacks.md, A13 and A14). `strict`
 /// has no such mechanisms.
-pub(crate) fn is_reducing(algorithm: Algorithm) -> bool {
+pub(crate) fn can_reveal_base_key(algorithm: Algorithm) -> bool {
     // With key sizes of zero, those of TLS return bytes of keys as initialisation vectors.
-    keeps_bytes(algorithm)
+    copies_base_key_bytes(algorithm)
         || matches!(
             algorithm,
             Algorithm::EncryptData
@@ -40,7 +40,7 @@ pub(crate) fn is_reducing(algorithm: Algorithm) -> bool {
 
 /// Returns whether the derived key contains bytes of the base keys. A user would still have them after a base key is unshared or
 /// destroyed.
-pub(crate) fn keeps_bytes(algorithm: Algorithm) -> bool {
+pub(crate) fn copies_base_key_bytes(algorithm: Algorithm) -> bool {
     matches!(
         algorithm,
         Algorithm::ConcatenateKey
@@ -53,11 +53,11 @@ pub(crate) fn keeps_bytes(algorithm: Algorithm) -> bool {
 
 impl AttributeInheritance {
     /// Returns the rule for a mechanism.
-    pub(crate) fn of(algorithm: Algorithm) -> Self {
+    pub(crate) fn for_algorithm(algorithm: Algorithm) -> Self {
         match algorithm {
             // PKCS#11 3.2 section 6.43.
             Algorithm::ExtractBits => Self::AtLeastBase(&[A::SENSITIVE]),
-            _ if keeps_bytes(algorithm) => Self::AtLeastBase(&[]),
+            _ if copies_base_key_bytes(algorithm) => Self::AtLeastBase(&[]),
             Algorithm::TlsKdf | Algorithm::Ike1Extended => Self::AtLeastBase(ALL_GUARDS),
             Algorithm::KbkdfCounter | Algorithm::KbkdfFeedback | Algorithm::KbkdfDoublePipeline => {
                 Self::DefaultFromBase
@@ -133,7 +133,7 @@ mod tests {
             (Algorithm::ExtractBits, &[A::SENSITIVE]),
             (Algorithm::TlsKdf, &[A::SENSITIVE, A::EXTRACTABLE]),
         ] {
-            let inheritance = AttributeInheritance::of(algorithm);
+            let inheritance = AttributeInheritance::for_algorithm(algorithm);
             // One protected key among several is enough.
             for bases in [[&protected, &open], [&open, &protected]] {
                 let mut template = Attributes::new();
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn sp800_108_takes_defaults_from_the_base_key() {
-        let inheritance = AttributeInheritance::of(Algorithm::KbkdfCounter);
+        let inheritance = AttributeInheritance::for_algorithm(Algorithm::KbkdfCounter);
         let mut template = Attributes::new().with(A::SENSITIVE, false);
         inheritance.apply(&[&key(true, true)], &mut template).unwrap();
         assert_eq!((template.bool(A::SENSITIVE), template.bool(A::EXTRACTABLE)), (Some(false), Some(true)));
@@ -186,7 +186,7 @@ mod tests {
         use strongroom_model::{MECHANISMS, Profile, ProfileSettings};
 
         let there = |profile, kind| crate::rules::allowed(ProfileSettings::of(profile), kind).is_some();
-        let reducing: Vec<_> = MECHANISMS.iter().filter(|spec| is_reducing(spec.algorithm)).collect();
+        let reducing: Vec<_> = MECHANISMS.iter().filter(|spec| can_reveal_base_key(spec.algorithm)).collect();
         assert!(reducing.len() >= 13, "{}", reducing.len());
         for spec in reducing {
             assert!(there(Profile::Standard, spec.kind), "{}", spec.name);

@@ -8,7 +8,7 @@ use super::table::rule;
 
 /// Returns the value of an attribute that an object doesn't store, or `None` if it doesn't have the
 /// attribute.
-pub(crate) fn implied(attribute: A, stored: &Attributes) -> Option<Value> {
+pub(crate) fn implied_value(attribute: A, stored: &Attributes) -> Option<Value> {
     let bits = |number: A| {
         let number = stored.bytes(number)?;
         let first = number.iter().position(|byte| *byte != 0)?;

@@ -1,6 +1,6 @@
 //! The mechanisms of each profile, with their purposes and key sizes.
 //!
-//! `standard` has all mechanisms. `strict` lacks broken ones and those that can reveal the base key ([`is_reducing`]), and wraps
+//! `standard` has all mechanisms. `strict` lacks broken ones and those that can reveal the base key ([`can_reveal_base_key`]), and wraps
 //! only with those in [`STRICT_WRAPS`]. `cloudhsm` has only those in [`CLOUDHSM`] and [`CLOUDHSM_JCE`], so a new mechanism isn't
 //! there by mistake.
 
@@ -15,7 +15,7 @@ use strongroom_model::{
 };
 
 use self::cloudhsm::{CLOUDHSM, CLOUDHSM_JCE};
-use super::derived_attributes::is_reducing;
+use super::derived_attributes::can_reveal_base_key;
 
 /// A mechanism of a profile.
 #[derive(Clone, Copy, Debug)]
@@ -285,7 +285,7 @@ fn allowed_row(profile_settings: ProfileSettings, spec: &'static MechanismSpec) 
         Profile::Standard | Profile::Strict if spec.kind.is_cloudhsm_alias() => None,
         Profile::Standard => Some(all),
         Profile::Strict if STRICT_WRAPS.contains(&spec.kind.0) => Some(all),
-        Profile::Strict if is_broken(spec) || is_reducing(spec.algorithm) => None,
+        Profile::Strict if is_broken(spec) || can_reveal_base_key(spec.algorithm) => None,
         Profile::Strict => Some(Allowed { purposes: without(WRAP), ..all }).filter(Allowed::has_purpose),
         Profile::CloudHsm => {
             let cloudhsm_options = profile_settings.cloudhsm_options;

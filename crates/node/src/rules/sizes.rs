@@ -79,7 +79,7 @@ pub(crate) fn check_imported(
         return Err(profile_settings.recode(error, ReturnCode::ATTRIBUTE_VALUE_INVALID));
     }
     // AWS's library leaves the size of a private RSA key to the HSM, which has its own limits and code.
-    let bits = attributes.bytes(A::MODULUS).map_or(0, bits);
+    let bits = attributes.bytes(A::MODULUS).map_or(0, bit_length);
     if !profile_settings.is_fips() && SHORT_IMPORTED_RSA_BITS.contains(&bits) && bits.is_multiple_of(RSA_STEP)
     {
         return Ok(());
@@ -118,7 +118,7 @@ fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attribut
     let exponent = attributes.bytes(A::PUBLIC_EXPONENT).map(number);
     match key {
         KeyType::Rsa if profile_settings.is_strict() => {
-            let short = attributes.bytes(A::MODULUS).map(bits).filter(|bits| *bits < 1024);
+            let short = attributes.bytes(A::MODULUS).map(bit_length).filter(|bits| *bits < 1024);
             let unusual = exponent.filter(|e| *e != Some(F4)).map(|_| KeyDefect::Exponent);
             unusual.or(short.map(|_| KeyDefect::Size))
         }
@@ -127,7 +127,8 @@ fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attribut
             if exponent.flatten().is_some_and(|e| e < F4 || e % 2 == 0) {
                 return Some(KeyDefect::Exponent);
             }
-            let bits = attributes.bytes(A::MODULUS).map(bits).or_else(|| attributes.ulong(A::MODULUS_BITS));
+            let bits =
+                attributes.bytes(A::MODULUS).map(bit_length).or_else(|| attributes.ulong(A::MODULUS_BITS));
             bits.filter(|bits| !CLOUDHSM_RSA_BITS.contains(bits) || !bits.is_multiple_of(RSA_STEP))
                 .map(|_| KeyDefect::Size)
         }
@@ -143,14 +144,14 @@ fn defect(profile_settings: ProfileSettings, key: KeyType, attributes: &Attribut
             let odd = |attribute| {
                 attributes.bytes(attribute).is_none_or(|number| number.last().is_some_and(|low| low % 2 == 1))
             };
-            let base = attributes.bytes(A::BASE).map(bits);
+            let base = attributes.bytes(A::BASE).map(bit_length);
             let primes = leniency::prime_bits(key);
             let fits = |bits: u64| u32::try_from(bits).is_ok_and(|bits| primes.contains(&bits));
             let sound = odd(A::PRIME)
                 && odd(A::SUBPRIME)
-                && attributes.bytes(A::PRIME).map(bits).is_none_or(fits)
+                && attributes.bytes(A::PRIME).map(bit_length).is_none_or(fits)
                 && base.is_none_or(|base| {
-                    base > 1 && attributes.bytes(A::PRIME).map(bits).is_none_or(|prime| base <= prime)
+                    base > 1 && attributes.bytes(A::PRIME).map(bit_length).is_none_or(|prime| base <= prime)
                 });
             (!sound).then_some(KeyDefect::Size)
         }
@@ -165,7 +166,7 @@ fn number(bytes: &[u8]) -> Option<u64> {
 }
 
 /// Returns the length of a big-endian number in bits.
-pub(crate) fn bits(bytes: &[u8]) -> u64 {
+pub(crate) fn bit_length(bytes: &[u8]) -> u64 {
     let bytes = without_leading_zeros(bytes);
     bytes.first().map_or(0, |first| bytes.len() as u64 * 8 - u64::from(first.leading_zeros()))
 }

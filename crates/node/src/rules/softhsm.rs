@@ -9,7 +9,7 @@ use strongroom_model::{
 };
 
 use super::apply::{Origin, Subject};
-use super::table::Motion;
+use super::table::Mutability;
 
 /// The type of SoftHSM's certificates for OpenPGP.
 const CKC_OPENPGP: u64 = 0x8050_4750;
@@ -25,9 +25,11 @@ pub(super) const fn default_of(attribute: A) -> Option<bool> {
 }
 
 /// Returns how an attribute can change, given the rule of `standard`.
-pub(super) const fn motion(attribute: A, class: ObjectClass, usual: Motion) -> Motion {
+pub(super) const fn mutability(attribute: A, class: ObjectClass, usual: Mutability) -> Mutability {
     match (attribute, class, usual) {
-        (A::PUBLIC_KEY_INFO, ObjectClass::PrivateKey, _) | (A::DESTROYABLE, _, Motion::Down) => Motion::Free,
+        (A::PUBLIC_KEY_INFO, ObjectClass::PrivateKey, _) | (A::DESTROYABLE, _, Mutability::Down) => {
+            Mutability::Free
+        }
         _ => usual,
     }
 }
@@ -61,10 +63,10 @@ pub(crate) fn created(class: ObjectClass, key_type: KeyType, template: &Attribut
             added.set(A::VALUE_LEN, value.len() as u64);
         }
         (ObjectClass::PublicKey, KeyType::Rsa) => {
-            added.set(A::MODULUS_BITS, template.bytes(A::MODULUS).map_or(0, super::bits));
+            added.set(A::MODULUS_BITS, template.bytes(A::MODULUS).map_or(0, super::bit_length));
         }
         (ObjectClass::PrivateKey, KeyType::Dh) => {
-            added.set(A::VALUE_BITS, template.bytes(A::VALUE).map_or(0, super::bits));
+            added.set(A::VALUE_BITS, template.bytes(A::VALUE).map_or(0, super::bit_length));
         }
         (ObjectClass::PrivateKey, KeyType::Rsa) => {
             let optional =

@@ -10,7 +10,7 @@ use super::apply::Origin;
 ///
 /// Decryption, raw signatures and key agreement undo the wrapping (docs/reference/attacks.md, A1 and A22). Encryption reveals the keystream
 /// that GCM wraps with, and GMAC its subkey (A25). An extractable key could be unwrapped again with these usages (A16).
-pub const UNLIKE_WRAPPING: [A; 8] = [
+pub const INCOMPATIBLE_WITH_WRAP: [A; 8] = [
     A::ENCRYPT,
     A::DECRYPT,
     A::SIGN,
@@ -23,7 +23,7 @@ pub const UNLIKE_WRAPPING: [A; 8] = [
 
 /// Returns the pairs of attributes that together reveal wrapped keys (docs/reference/attacks.md, A1 to A3).
 pub fn conflicts() -> impl Iterator<Item = (A, A)> {
-    UNLIKE_WRAPPING.into_iter().map(|other| (A::WRAP, other)).chain([(A::UNWRAP, A::ENCRYPT)])
+    INCOMPATIBLE_WITH_WRAP.into_iter().map(|other| (A::WRAP, other)).chain([(A::UNWRAP, A::ENCRYPT)])
 }
 
 /// Returns whether an attribute is a usage. Usages can only be removed after a key is created: two copies with one usage each
@@ -74,8 +74,8 @@ pub(super) fn check(origin: Origin, attributes: &Attributes) -> Result<()> {
 /// # Errors
 ///
 /// `CKR_TEMPLATE_INCONSISTENT`.
-pub(crate) fn check_halves(public: &Attributes, private: &Attributes) -> Result<()> {
-    let other = UNLIKE_WRAPPING.into_iter().find(|attribute| private.bool(*attribute) == Some(true));
+pub(crate) fn check_key_pair(public: &Attributes, private: &Attributes) -> Result<()> {
+    let other = INCOMPATIBLE_WITH_WRAP.into_iter().find(|attribute| private.bool(*attribute) == Some(true));
     match other {
         Some(other) if public.bool(A::WRAP) == Some(true) => Err(inconsistent(format!(
             "under the profile `strict` a pair can't have CKA_WRAP in the public key and {other} in the private key"
@@ -89,7 +89,7 @@ pub(crate) fn check_halves(public: &Attributes, private: &Attributes) -> Result<
 /// # Errors
 ///
 /// `CKR_ATTRIBUTE_VALUE_INVALID`.
-pub(super) fn check_added(old: &Attributes, template: &Attributes) -> Result<()> {
+pub(super) fn check_added_usages(old: &Attributes, template: &Attributes) -> Result<()> {
     let mut new = old.clone();
     for (attribute, value) in template.iter().filter(|(attribute, _)| is_usage(*attribute)) {
         new.set(attribute, value.clone());
@@ -150,7 +150,7 @@ fn is_known(key: &Attributes) -> bool {
 /// # Errors
 ///
 /// `CKR_TEMPLATE_INCONSISTENT`.
-pub(crate) fn keep_trust(trusted: bool, template: Attributes) -> Result<Attributes> {
+pub(crate) fn inherit_wrap_with_trusted(trusted: bool, template: Attributes) -> Result<Attributes> {
     match template.bool(A::WRAP_WITH_TRUSTED) {
         Some(true) => Ok(template),
         _ if !trusted => Ok(template),

@@ -26,7 +26,7 @@ pub enum Supply {
 
 /// How an attribute can change later. Other changes give `CKR_ATTRIBUTE_READ_ONLY`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Motion {
+pub enum Mutability {
     /// Not at all.
     Fixed,
     /// In any way.
@@ -49,7 +49,7 @@ pub enum Fallback {
     /// True.
     True,
     /// Under `standard` true if the key type supports the usage, else false.
-    Able,
+    IfSupported,
     /// Empty: no bytes or no mechanisms.
     Empty,
     /// Zero.
@@ -74,9 +74,9 @@ pub struct Rule {
     /// `C_DeriveKey`.
     pub derive: Supply,
     /// `C_SetAttributeValue`.
-    pub set: Motion,
+    pub set: Mutability,
     /// `C_CopyObject`.
-    pub copy: Motion,
+    pub copy: Mutability,
     /// The default value.
     pub fallback: Fallback,
 }
@@ -120,8 +120,8 @@ pub enum Kind {
 }
 
 use AttributeType as A;
-use Fallback::{Able, Absent, Empty, False, True, Zero};
-use Motion::{Down, Fixed, Free, Officer, Up};
+use Fallback::{Absent, Empty, False, IfSupported, True, Zero};
+use Mutability::{Down, Fixed, Free, Officer, Up};
 use ObjectClass::{
     Certificate, Data, DomainParameters, HwFeature, Mechanism, PrivateKey, Profile, PublicKey, SecretKey,
     Trust, Validation,
@@ -239,25 +239,25 @@ pub static RULES: &[Rule] = &[
     row(A::SUBJECT,                 PAIR,        ANY,  May,   May,     May,   Never, Free,    Free,    Empty),
     row(A::PUBLIC_KEY_INFO,         PAIR,        ANY,  Same,  Same,    Same,  Same,  Fixed,   Fixed,   Absent),
 
-    row(A::ENCRYPT,                 PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::VERIFY,                  PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::VERIFY_RECOVER,          PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::WRAP,                    PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
+    row(A::ENCRYPT,                 PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::VERIFY,                  PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::VERIFY_RECOVER,          PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::WRAP,                    PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
     row(A::TRUSTED,                 PUBLIC,      ANY,  May,   May,     May,   May,   Officer, Officer, False),
     row(A::WRAP_TEMPLATE,           PUBLIC,      ANY,  May,   May,     May,   May,   Fixed,   Fixed,   Absent),
 
-    row(A::DECRYPT,                 PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::SIGN,                    PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::SIGN_RECOVER,            PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::UNWRAP,                  PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    Able),
+    row(A::DECRYPT,                 PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::SIGN,                    PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::SIGN_RECOVER,            PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::UNWRAP,                  PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
     row(A::ALWAYS_AUTHENTICATE,     PRIVATE,     ANY,  May,   May,     May,   May,   Fixed,   Fixed,   False),
 
-    row(A::ENCRYPT,                 SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::DECRYPT,                 SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::SIGN,                    SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::VERIFY,                  SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::WRAP,                    SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::UNWRAP,                  SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
+    row(A::ENCRYPT,                 SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::DECRYPT,                 SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::SIGN,                    SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::VERIFY,                  SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::WRAP,                    SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::UNWRAP,                  SECRET,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
     row(A::TRUSTED,                 SECRET,      ANY,  May,   May,     May,   May,   Officer, Officer, False),
     row(A::WRAP_TEMPLATE,           SECRET,      ANY,  May,   May,     May,   May,   Fixed,   Fixed,   Absent),
 
@@ -291,8 +291,8 @@ pub static RULES: &[Rule] = &[
     row(A::VALUE,                   PUBLIC,      SETS, Must,  Never,   Never, Never, Fixed,   Fixed,   Absent),
     row(A::VALUE,                   PRIVATE,     SETS, May,   Never,   Never, Never, Fixed,   Fixed,   Absent),
     row(A::SEED,                    PRIVATE,     SETS, May,   Never,   Never, Never, Fixed,   Fixed,   Absent),
-    row(A::ENCAPSULATE,             PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    Able),
-    row(A::DECAPSULATE,             PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    Able),
+    row(A::ENCAPSULATE,             PUBLIC,      ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
+    row(A::DECAPSULATE,             PRIVATE,     ANY,  May,   May,     May,   May,   Free,    Free,    IfSupported),
     row(A::ENCAPSULATE_TEMPLATE,    PUBLIC,      ANY,  May,   May,     May,   May,   Fixed,   Fixed,   Absent),
     row(A::DECAPSULATE_TEMPLATE,    PRIVATE,     ANY,  May,   May,     May,   May,   Fixed,   Fixed,   Absent),
 
@@ -340,7 +340,7 @@ pub(crate) fn rules(
     const KINDS: usize = Kind::Secret as usize + 2;
     static SELECTED: [[OnceLock<Vec<&Rule>>; KINDS]; ALL.len()] =
         [const { [const { OnceLock::new() }; KINDS] }; ALL.len()];
-    let kind = key.map(Kind::of);
+    let kind = key.map(Kind::from_key_type);
     let selected = &SELECTED[class as usize][kind.map_or(0, |kind| kind as usize + 1)];
     selected
         .get_or_init(|| RULES.iter().filter(|rule| rule.applies_to(class, kind)).collect())
@@ -377,7 +377,7 @@ pub(crate) fn supports_usage(attribute: AttributeType, key: KeyType) -> bool {
 }
 
 impl Kind {
-    fn of(key: KeyType) -> Self {
+    fn from_key_type(key: KeyType) -> Self {
         match key {
             KeyType::Rsa => Self::Rsa,
             KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery => Self::Ec,
@@ -409,8 +409,8 @@ const fn row(
     generate: Supply,
     unwrap: Supply,
     derive: Supply,
-    set: Motion,
-    copy: Motion,
+    set: Mutability,
+    copy: Mutability,
     fallback: Fallback,
 ) -> Rule {
     Rule { attribute, classes, keys, create, generate, unwrap, derive, set, copy, fallback }

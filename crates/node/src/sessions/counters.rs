@@ -15,18 +15,18 @@ pub(crate) struct SessionKeys {
 
 /// A session key that counts until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Counted {
+pub(crate) struct SessionKeyGuard {
     keys: Arc<SessionKeys>,
     asymmetric: usize,
 }
 
 impl SessionKeys {
     /// Counts one more.
-    pub(crate) fn add(self: &Arc<Self>, class: ObjectClass) -> Counted {
+    pub(crate) fn add(self: &Arc<Self>, class: ObjectClass) -> SessionKeyGuard {
         let asymmetric = usize::from(class != ObjectClass::SecretKey);
         self.all.fetch_add(1, Ordering::Relaxed);
         self.asymmetric.fetch_add(asymmetric, Ordering::Relaxed);
-        Counted { keys: Arc::clone(self), asymmetric }
+        SessionKeyGuard { keys: Arc::clone(self), asymmetric }
     }
 
     /// Returns how many keys there are, and how many of them are public or private keys.
@@ -35,7 +35,7 @@ impl SessionKeys {
     }
 }
 
-impl Drop for Counted {
+impl Drop for SessionKeyGuard {
     fn drop(&mut self) {
         self.keys.all.fetch_sub(1, Ordering::Relaxed);
         self.keys.asymmetric.fetch_sub(self.asymmetric, Ordering::Relaxed);
@@ -52,7 +52,7 @@ pub(crate) struct Memory {
 
 /// Memory that a client uses until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Held {
+pub(crate) struct MemoryReservation {
     memory: Arc<Memory>,
     bytes: usize,
 }
@@ -63,19 +63,19 @@ impl Memory {
     /// # Errors
     ///
     /// `CKR_DEVICE_MEMORY`.
-    pub(crate) fn hold(self: &Arc<Self>, bytes: usize, for_user: bool) -> Result<Held> {
-        let mut held = Held { memory: Arc::clone(self), bytes: 0 };
+    pub(crate) fn reserve(self: &Arc<Self>, bytes: usize, for_user: bool) -> Result<MemoryReservation> {
+        let mut held = MemoryReservation { memory: Arc::clone(self), bytes: 0 };
         held.resize(bytes, for_user)?;
         Ok(held)
     }
 }
 
-impl Held {
+impl MemoryReservation {
     /// Changes the size of the reserved memory. Changes nothing if there's too little.
     ///
     /// # Errors
     ///
-    /// As [`Memory::hold`].
+    /// As [`Memory::reserve`].
     pub(crate) fn resize(&mut self, bytes: usize, for_user: bool) -> Result<()> {
         if bytes > self.bytes {
             let (more, most) = (bytes - self.bytes, if for_user { MAX_HELD } else { MAX_HELD / 2 });
@@ -92,7 +92,7 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.memory.used.fetch_sub(self.bytes, Ordering::Relaxed);
     }

@@ -24,7 +24,7 @@ impl Node {
     pub fn occupancy(&self) -> Occupancy {
         let mut occupancy = Occupancy { logins: self.login_count(), ..Occupancy::default() };
         for process_group in self.process_groups() {
-            process_group.add_to(&mut occupancy);
+            process_group.add_occupancy(&mut occupancy);
         }
         occupancy
     }

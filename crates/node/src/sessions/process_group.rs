@@ -10,7 +10,7 @@ use strongroom_wire::{Hello, InstanceId, StreamKind};
 
 use crate::keys::crypt::PartLimit;
 use crate::objects::stored_object::StoredObject;
-use crate::sessions::counters::{Counted, Held};
+use crate::sessions::counters::{MemoryReservation, SessionKeyGuard};
 use crate::sessions::occupancy::Occupancy;
 use crate::state::Index;
 
@@ -20,7 +20,7 @@ use crate::state::Index;
 pub(crate) struct ProcessGroup {
     inner: RwLock<Inner>,
     /// Locked while a session object is changed, destroyed or made a token object.
-    pub(crate) persisting: Mutex<()>,
+    pub(crate) persist_lock: Mutex<()>,
 }
 
 #[derive(Default)]
@@ -30,7 +30,7 @@ struct Inner {
     objects: BTreeMap<Handle, SessionObject>,
     index: Index,
     /// Multi-part operations by random numbers, so that a number from before a restart doesn't name another operation.
-    streams: HashMap<u64, Arc<Running>>,
+    streams: HashMap<u64, Arc<MultiPartOperation>>,
     /// Keys that a session can use once, because its user has just given the password for that.
     confirmed: Vec<(SessionId, Handle)>,
 }
@@ -39,8 +39,8 @@ struct SessionObject {
     owner: SessionId,
     object: Arc<StoredObject>,
     /// Set for keys.
-    _counted: Option<Counted>,
-    held: Held,
+    _counted: Option<SessionKeyGuard>,
+    held: MemoryReservation,
 }
 
 /// A PKCS#11 session of an instance.
@@ -51,7 +51,7 @@ pub(crate) struct SessionId {
 }
 
 /// A multi-part operation.
-pub(crate) struct Running {
+pub(crate) struct MultiPartOperation {
     owner: SessionId,
     pub(crate) kind: StreamKind,
     /// The user who began it. The operation ends if another user logs in, or nobody is logged in.
@@ -59,7 +59,7 @@ pub(crate) struct Running {
     pub(crate) key: Handle,
     pub(crate) limit: PartLimit,
     /// The stream and the memory that it uses; `None` after its end.
-    pub(crate) stream: Mutex<Option<(Stream, Held)>>,
+    pub(crate) stream: Mutex<Option<(Stream, MemoryReservation)>>,
 }
 
 impl ProcessGroup {
@@ -68,7 +68,7 @@ impl ProcessGroup {
     }
 
     /// Returns whether a process is connected.
-    pub(crate) fn has(&self, instance: InstanceId) -> bool {
+    pub(crate) fn has_process(&self, instance: InstanceId) -> bool {
         self.inner.read().connections.contains_key(&instance)
     }
 
@@ -93,7 +93,7 @@ impl ProcessGroup {
     }
 
     /// Adds what the group occupies.
-    pub(crate) fn add_to(&self, occupancy: &mut Occupancy) {
+    pub(crate) fn add_occupancy(&self, occupancy: &mut Occupancy) {
         let inner = self.inner.read();
         let of_objects = inner.objects.values().map(|entry| entry.owner);
         let owners: Vec<_> = of_objects.chain(inner.streams.values().map(|running| running.owner)).collect();
@@ -135,8 +135,8 @@ impl ProcessGroup {
         handle: Handle,
         owner: SessionId,
         object: Arc<StoredObject>,
-        counted: Option<Counted>,
-        held: Held,
+        counted: Option<SessionKeyGuard>,
+        held: MemoryReservation,
     ) -> Result<()> {
         let mut inner = self.inner.write();
         if inner.objects.len() >= limits::MAX_SESSION_OBJECTS {
@@ -211,13 +211,13 @@ impl ProcessGroup {
         }
     }
 
-    pub(crate) fn begin(
+    pub(crate) fn start_operation(
         &self,
         owner: SessionId,
         kind: StreamKind,
         user: Option<strongroom_model::UserName>,
         key: Handle,
-        stream: (Stream, Held),
+        stream: (Stream, MemoryReservation),
         limit: PartLimit,
     ) -> Result<u64> {
         let mut inner = self.inner.write();
@@ -233,13 +233,13 @@ impl ProcessGroup {
         let number = u64::from_le_bytes(strongroom_crypto::random::bytes());
         inner.streams.insert(
             number,
-            Arc::new(Running { owner, kind, user, key, limit, stream: Mutex::new(Some(stream)) }),
+            Arc::new(MultiPartOperation { owner, kind, user, key, limit, stream: Mutex::new(Some(stream)) }),
         );
         Ok(number)
     }
 
     /// Returns an operation, if the process began it.
-    pub(crate) fn running(&self, number: u64, instance: InstanceId) -> Option<Arc<Running>> {
+    pub(crate) fn operation(&self, number: u64, instance: InstanceId) -> Option<Arc<MultiPartOperation>> {
         self.inner.read().streams.get(&number).filter(|running| running.owner.instance == instance).cloned()
     }
 
@@ -260,7 +260,7 @@ impl ProcessGroup {
         at.map(|at| inner.confirmed.swap_remove(at)).is_some()
     }
 
-    pub(crate) fn end(&self, number: u64, instance: InstanceId) {
+    pub(crate) fn end_operation(&self, number: u64, instance: InstanceId) {
         let mut inner = self.inner.write();
         if inner.streams.get(&number).is_some_and(|running| running.owner.instance == instance) {
             inner.streams.remove(&number);

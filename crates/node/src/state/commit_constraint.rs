@@ -56,10 +56,10 @@ impl CommitConstraint {
         let untouched = |key: &RecordKey| !own.0.contains_key(key) && !before.0.contains_key(key);
         match self {
             Self::NothingOf(user) => {
-                let is_of = |record: &Option<Record>| matches!(record, Some(Record::Object(object)) if object.is_of(user));
-                !written().any(|(_, record)| is_of(record))
+                let has_user = |record: &Option<Record>| matches!(record, Some(Record::Object(object)) if object.has_user(user));
+                !written().any(|(_, record)| has_user(record))
                     && !state.objects().any(|(handle, object)| {
-                        object.value.is_of(user) && untouched(&RecordKey::Object(handle))
+                        object.value.has_user(user) && untouched(&RecordKey::Object(handle))
                     })
             }
             Self::NothingBut(kept) => {
@@ -97,7 +97,7 @@ impl CommitConstraint {
 impl Counted {
     /// Returns how many there are.
     pub(crate) fn count(self, state: &Replica) -> usize {
-        let of = |classes: &[ObjectClass]| classes.iter().map(|class| state.count_of(*class)).sum();
+        let of = |classes: &[ObjectClass]| classes.iter().map(|class| state.count_by_class(*class)).sum();
         match self {
             Self::Users => state.users().count(),
             Self::Objects => state.object_count(),

@@ -24,12 +24,12 @@ pub struct MaskingKeys(RwLock<Arc<MaskingKeySet>>);
 /// The masking keys at one moment.
 pub struct MaskingKeySet {
     current: Arc<SealingKey>,
-    former: Vec<Arc<SealingKey>>,
+    previous: Vec<Arc<SealingKey>>,
     pub(crate) tickets: SealingKey,
     /// The ticket keys of a replacement that isn't complete. They are still valid for all logins.
     outgoing_tickets: Vec<SealingKey>,
     /// Earlier ticket keys. They may have leaked, so they are valid only for `kept_logins`.
-    former_tickets: Vec<SealingKey>,
+    previous_tickets: Vec<SealingKey>,
     pub(crate) kept_logins: HashSet<LoginId>,
 }
 
@@ -51,19 +51,19 @@ impl MaskingKeys {
     /// `CKR_DEVICE_ERROR` if one has a wrong length.
     pub fn adopt(&self, current: &Blob, stored: &FormerKeys) -> Result<()> {
         let read = |keys: &[FormerKey]| -> Result<Vec<_>> {
-            keys.iter().map(|former| SealingKey::from_bytes(former.key.clone())).collect()
+            keys.iter().map(|previous| SealingKey::from_bytes(previous.key.clone())).collect()
         };
         let outgoing = read(&stored.masking)?;
         let mut new = MaskingKeySet {
             outgoing_tickets: outgoing.iter().map(MaskingKeySet::ticket_key).collect(),
-            former_tickets: read(&stored.tickets)?,
+            previous_tickets: read(&stored.tickets)?,
             kept_logins: stored.logins.as_chunks().0.iter().copied().collect(),
             ..MaskingKeySet::new(SealingKey::from_bytes(current.clone())?)
         };
         let mut ring = self.0.write();
         for key in ring.all().cloned().chain(outgoing.into_iter().map(Arc::new)) {
             if new.all().all(|known| known.to_bytes() != key.to_bytes()) {
-                new.former.push(key);
+                new.previous.push(key);
             }
         }
         *ring = Arc::new(new);
@@ -85,9 +85,9 @@ impl MaskingKeySet {
         Self {
             tickets: Self::ticket_key(&current),
             current: Arc::new(current),
-            former: Vec::new(),
+            previous: Vec::new(),
             outgoing_tickets: Vec::new(),
-            former_tickets: Vec::new(),
+            previous_tickets: Vec::new(),
             kept_logins: HashSet::new(),
         }
     }
@@ -108,17 +108,17 @@ impl MaskingKeySet {
     ///
     /// Its error for the current key.
     pub fn open<T>(&self, open: impl Fn(&SealingKey) -> Result<T>) -> Result<T> {
-        open(&self.current).or_else(|error| self.former.iter().find_map(|key| open(key).ok()).ok_or(error))
+        open(&self.current).or_else(|error| self.previous.iter().find_map(|key| open(key).ok()).ok_or(error))
     }
 
     /// Seals a record's key material under the current key. Returns whether the record has changed.
     pub fn remask(&self, record: &mut Record) -> bool {
         let remasked = match record {
             Record::Object(object) => {
-                let new = self.former.iter().find_map(|former| object.remasked(former, &self.current));
+                let new = self.previous.iter().find_map(|previous| object.remasked(previous, &self.current));
                 new.map(|new| Record::Object(Arc::new(new)))
             }
-            Record::Identity(identity) if !self.former.is_empty() => {
+            Record::Identity(identity) if !self.previous.is_empty() => {
                 identity.remasked(self).ok().map(|new| Record::Identity(Arc::new(new)))
             }
             _ => None,
@@ -129,11 +129,11 @@ impl MaskingKeySet {
     /// Opens a ticket. Also returns whether it's valid only for one of `kept_logins`.
     pub(crate) fn open_ticket(&self, context: &[u8], sealed: &[u8]) -> Option<(Blob, bool)> {
         let for_all = once(&self.tickets).chain(&self.outgoing_tickets).map(|key| (key, false));
-        let mut keys = for_all.chain(self.former_tickets.iter().map(|key| (key, true)));
+        let mut keys = for_all.chain(self.previous_tickets.iter().map(|key| (key, true)));
         keys.find_map(|(key, is_former)| Some((key.open(context, sealed).ok()?, is_former)))
     }
 
     fn all(&self) -> impl Iterator<Item = &Arc<SealingKey>> {
-        once(&self.current).chain(&self.former)
+        once(&self.current).chain(&self.previous)
     }
 }

@@ -112,7 +112,7 @@ impl Replica {
             }
             RecordKey::Token(id) => self.tokens.get(id).map(|found| found.as_record(Record::Token)),
             RecordKey::Failures(node, role, name) => {
-                self.failures_on(*node, *role, name).map(|found| found.as_record(Record::Failures))
+                self.node_failures(*node, *role, name).map(|found| found.as_record(Record::Failures))
             }
             RecordKey::Identity => self.identity.as_ref().map(|found| found.as_record(Record::Identity)),
             RecordKey::ClientTrust => {
@@ -128,7 +128,7 @@ impl Replica {
             let (version, record) = found.as_record(Record::Object);
             (RecordKey::Object(*handle), version, record)
         });
-        let others = self.keys_but_objects().filter_map(|key| {
+        let others = self.non_object_keys().filter_map(|key| {
             let (version, record) = self.get(&key)?;
             Some((key, version, record))
         });
@@ -137,10 +137,10 @@ impl Replica {
 
     /// Returns the keys of all records, in no order.
     pub fn keys(&self) -> impl Iterator<Item = RecordKey> {
-        self.keys_but_objects().chain(self.objects.keys().map(|handle| RecordKey::Object(*handle)))
+        self.non_object_keys().chain(self.objects.keys().map(|handle| RecordKey::Object(*handle)))
     }
 
-    fn keys_but_objects(&self) -> impl Iterator<Item = RecordKey> {
+    fn non_object_keys(&self) -> impl Iterator<Item = RecordKey> {
         let policy = self.policy.iter().map(|_| RecordKey::Policy);
         let users = self.users.keys().map(|(role, name)| RecordKey::User(*role, name.clone()));
         let revocations = self.revocations.keys().map(|instance| RecordKey::Revocation(*instance));
@@ -198,7 +198,7 @@ impl Replica {
     }
 
     /// Returns the number of token objects of a class.
-    pub(crate) fn count_of(&self, class: ObjectClass) -> usize {
+    pub(crate) fn count_by_class(&self, class: ObjectClass) -> usize {
         self.index.count(AttributeType::CLASS, class.to_ck())
     }
 
@@ -239,12 +239,12 @@ impl Replica {
     }
 
     /// Returns how many failed logins a node has counted, under profiles where each node has its own count.
-    pub(crate) fn failures_on(&self, node: NodeId, role: Role, name: &UserName) -> Option<&Versioned<u32>> {
+    pub(crate) fn node_failures(&self, node: NodeId, role: Role, name: &UserName) -> Option<&Versioned<u32>> {
         self.failures.get(&(node, role, name.clone()))
     }
 
     /// Returns the nodes with own counts of a user's failed logins, and the versions of these records.
-    pub(crate) fn failures_of(
+    pub(crate) fn failure_records(
         &self,
         role: Role,
         name: &UserName,

@@ -22,7 +22,7 @@ impl Caller<'_> {
             Error::new(ReturnCode::ACTION_PROHIBITED, "the cluster is already active: log in as an officer")
         };
         if self.node.replica.read().is_initialized() {
-            return Err(self.worded_as(ALREADY_ACTIVE, active()));
+            return Err(self.with_vendor_message(ALREADY_ACTIVE, active()));
         }
         if self.node.replica.read().identity().is_some_and(|identity| identity.is_awaiting()) {
             return Err(Error::new(
@@ -37,7 +37,7 @@ impl Caller<'_> {
         let first = self.first_policy();
         self.commit(|replica| {
             if replica.is_initialized() {
-                return Err(self.worded_as(ALREADY_ACTIVE, active()));
+                return Err(self.with_vendor_message(ALREADY_ACTIVE, active()));
             }
             let change = Change::default().and_user(Role::Admin, &officer, None, Some(Arc::clone(&user)));
             // Only a cluster that was created without a policy lacks one.

@@ -12,7 +12,7 @@ use crate::users::ticket::Principal;
 
 /// The users of this node's connections.
 #[derive(Default)]
-pub(crate) struct Present {
+pub(crate) struct ConnectedUsers {
     next: AtomicU64,
     principals: Mutex<HashMap<u64, Principal>>,
 }
@@ -20,8 +20,8 @@ pub(crate) struct Present {
 /// The number of a connection.
 pub(crate) struct ConnectionId(u64);
 
-impl Present {
-    pub(crate) fn enter(&self) -> ConnectionId {
+impl ConnectedUsers {
+    pub(crate) fn new_connection_id(&self) -> ConnectionId {
         ConnectionId(self.next.fetch_add(1, Ordering::Relaxed))
     }
 
@@ -39,7 +39,7 @@ impl Node {
     /// Returns whether a user has a valid login on a connection to this node. Connections to other nodes don't count.
     pub fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
         let principals: Vec<Principal> = {
-            let principals = self.auth.present.principals.lock();
+            let principals = self.auth.connected_users.principals.lock();
             let same = |principal: &&Principal| principal.role == role && principal.user == *user;
             principals.values().filter(same).cloned().collect()
         };
@@ -50,7 +50,8 @@ impl Node {
 
     /// Returns the number of processes whose valid logins are on connections to this node.
     pub(crate) fn login_count(&self) -> usize {
-        let principals: Vec<Principal> = self.auth.present.principals.lock().values().cloned().collect();
+        let principals: Vec<Principal> =
+            self.auth.connected_users.principals.lock().values().cloned().collect();
         let now = self.clock.now();
         let replica = self.replica.read();
         let valid =
@@ -60,12 +61,13 @@ impl Node {
 
     /// Returns the ids of the logins on connections to this node.
     pub fn login_ids(&self) -> Vec<LoginId> {
-        self.auth.present.principals.lock().values().map(Principal::id).collect()
+        self.auth.connected_users.principals.lock().values().map(Principal::id).collect()
     }
 
     /// Returns the users with a valid login on a connection to this node.
     pub fn logged_in(&self) -> BTreeSet<(Role, UserName)> {
-        let users: BTreeSet<_> = self.auth.present.principals.lock().values().map(Principal::who).collect();
+        let users: BTreeSet<_> =
+            self.auth.connected_users.principals.lock().values().map(Principal::role_and_name).collect();
         users.into_iter().filter(|(role, user)| self.is_logged_in(*role, user)).collect()
     }
 }

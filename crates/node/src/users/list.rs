@@ -52,7 +52,7 @@ impl Node {
     /// as on AWS CloudHSM.
     pub(crate) fn recorded_failures(&self, replica: &Replica, role: Role, name: &UserName) -> u32 {
         match replica.profile() {
-            Profile::CloudHsm => replica.failures_on(self.id, role, name).map_or(0, |count| count.value),
+            Profile::CloudHsm => replica.node_failures(self.id, role, name).map_or(0, |count| count.value),
             Profile::Standard | Profile::Strict => {
                 replica.user(role, name).map_or(0, |user| user.value.failures)
             }

@@ -20,14 +20,14 @@ const SOFTHSM_REVOCATION_SECONDS: u64 = 60;
 impl Caller<'_> {
     /// Logs a user in with a password.
     pub(crate) fn login(&self, login: &Login) -> Result<Principal> {
-        let name = self.named(login.role, login.user.as_ref())?;
+        let name = self.login_name(login.role, login.user.as_ref())?;
         let epoch = self.authenticate(login.role, &name, &login.password, None)?;
         self.principal_of(login.role, &name, epoch)
     }
 
     /// Logs a user in with a password and a second factor. The signatures are ignored if the user has no second factor.
     pub(crate) fn login_with_key(&self, login: &Login, signed: &[SignedChallenge]) -> Result<Principal> {
-        let name = self.named(login.role, login.user.as_ref())?;
+        let name = self.login_name(login.role, login.user.as_ref())?;
         let epoch = self.authenticate(login.role, &name, &login.password, Some(signed))?;
         self.principal_of(login.role, &name, epoch)
     }
@@ -38,7 +38,7 @@ impl Caller<'_> {
         let renewed = principal.renewed(&self.node.replica.read(), self.hello, self.node.clock.now());
         renewed.ok_or_else(|| {
             // The login has ended since the node checked it.
-            self.node.settle_logout(principal);
+            self.node.wait_for_logout(principal);
             ReturnCode::USER_NOT_LOGGED_IN.into()
         })
     }
@@ -47,7 +47,7 @@ impl Caller<'_> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let instance = self.session.instance;
         let seconds =
-            if self.node.replaces_softhsm() { SOFTHSM_REVOCATION_SECONDS } else { limits::TICKET_SECONDS };
+            if self.node.is_softhsm_mode() { SOFTHSM_REVOCATION_SECONDS } else { limits::TICKET_SECONDS };
         let expires = self.node.clock.now() + seconds;
         self.commit(|replica| {
             let record = Record::Revocation(Revocation { expires });
@@ -59,7 +59,7 @@ impl Caller<'_> {
     }
 
     /// Returns the user who logs in: the one that the PIN names, else the first officer or the default crypto user.
-    pub(crate) fn named(&self, role: Role, user: Option<&UserName>) -> Result<UserName> {
+    pub(crate) fn login_name(&self, role: Role, user: Option<&UserName>) -> Result<UserName> {
         if matches!(role, Role::UnactivatedAdmin | Role::Appliance) {
             return Err(Error::new(
                 ReturnCode::USER_TYPE_INVALID,
@@ -98,7 +98,7 @@ impl Caller<'_> {
     /// `CKR_USER_NOT_LOGGED_IN`, `CKR_OPERATION_NOT_INITIALIZED` for a key without that attribute, and those of a login.
     pub(crate) fn confirm(&self, key: Handle, password: &[u8]) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        let located = self.locate(key).map_err(|error| KeyRole::Key.absent(error))?;
+        let located = self.locate(key).map_err(|error| KeyRole::Key.map_missing_key(error))?;
         if !located.object.is(A::ALWAYS_AUTHENTICATE) {
             let message = "the key doesn't have CKA_ALWAYS_AUTHENTICATE, so it needs no login for each use";
             return Err(Error::new(ReturnCode::OPERATION_NOT_INITIALIZED, message));
@@ -145,7 +145,7 @@ impl Caller<'_> {
             let right_password = password::verify(given, &user.password, self.node.hash_cost);
             right_password & (!user.mfa || self.answers(role, name, &user, signed.unwrap_or_default()))
         };
-        if user.never_locks || self.node.replaces_softhsm() {
+        if user.never_locks || self.node.is_softhsm_mode() {
             return if is_right() { Ok(user.epoch) } else { Err(self.incorrect(role, name)) };
         }
         let recorded = || self.node.recorded_failures(&self.node.replica.read(), role, name);
@@ -170,7 +170,7 @@ impl Caller<'_> {
     fn answers(&self, role: Role, name: &UserName, user: &User, signed: &[SignedChallenge]) -> bool {
         let key = user.public_key.as_ref().map(|key| ApproverKey::from_spki(key));
         let Some(Ok(key)) = key else { return false };
-        self.answered(ChallengeKind::Login, role, name, &key, signed).is_ok()
+        self.verify_challenge(ChallengeKind::Login, role, name, &key, signed).is_ok()
     }
 
     /// Replaces a hash that is cheaper than this node's, such as one from the backup of a temporary cluster. The epoch stays, so the
@@ -307,7 +307,7 @@ impl Caller<'_> {
             return Some(Change::default().and_user(role, name, Some(user), Some(counted.into())));
         }
         let node = self.node.id;
-        let old = replica.failures_on(node, role, name);
+        let old = replica.node_failures(node, role, name);
         let expect = old.map_or(Expect::Absent, |old| Expect::Version(old.version));
         let record = (count > 0).then_some(Record::Failures(count));
         Some(Change::of(RecordKey::Failures(node, role, name.clone()), expect, record))
@@ -317,7 +317,7 @@ impl Caller<'_> {
         let earlier = self.extras.earlier_login;
         if earlier != EarlierLogin::None {
             // A ticket with a revision before the last logout would be void on all other machines.
-            self.must_have_logouts()?;
+            self.require_logouts()?;
         }
         // The logout also ends the earlier ticket, which may come from any machine.
         let machine = self.node.cluster_handle.machine().filter(|_| earlier != EarlierLogin::MayHold);
@@ -339,8 +339,8 @@ impl Caller<'_> {
 
 impl Node {
     /// If a logout has ended a login, waits until no node serves its ticket any more. Only then may an answer reveal the logout.
-    pub(crate) fn settle_logout(&self, principal: &Principal) {
-        let logout = principal.logout(&self.replica.read());
+    pub(crate) fn wait_for_logout(&self, principal: &Principal) {
+        let logout = principal.logout_revision(&self.replica.read());
         if let Some(revision) = logout {
             self.cluster_handle.settle_logout(revision, &principal.origin());
         }

@@ -9,26 +9,26 @@ use strongroom_model::{Role, UserName};
 /// The logins that this node is checking, and the failed ones that it couldn't commit.
 #[derive(Default)]
 pub(crate) struct LoginThrottle {
-    tallies: Mutex<HashMap<Whom, Tally>>,
+    tallies: Mutex<HashMap<UserKey, LoginCounts>>,
     done: Condvar,
     commits: Mutex<()>,
 }
 
-type Whom = (Role, UserName);
+type UserKey = (Role, UserName);
 
 /// The counts of one user. Only existing users have them, so there are few.
 #[derive(Clone, Copy, Default)]
-struct Tally {
+struct LoginCounts {
     /// The user's epoch. A new password changes it, which invalidates the counts.
     epoch: u64,
     uncommitted: u32,
-    under_way: u32,
+    in_progress: u32,
 }
 
 /// A login that the node is checking. It ends when this is dropped.
 pub(super) struct LoginAttempt<'a> {
     login_throttle: &'a LoginThrottle,
-    whom: Whom,
+    user_key: UserKey,
     pub(super) epoch: u64,
 }
 
@@ -45,21 +45,21 @@ impl LoginThrottle {
         limit: u32,
         recorded: impl Fn() -> u32,
     ) -> Option<LoginAttempt<'_>> {
-        let whom = (role, name.clone());
+        let user_key = (role, name.clone());
         let mut tallies = self.tallies.lock();
         loop {
-            let tally = tallies.entry(whom.clone()).or_default();
+            let tally = tallies.entry(user_key.clone()).or_default();
             if tally.epoch != epoch {
                 tally.epoch = epoch;
                 tally.uncommitted = 0;
             }
             let count = recorded().saturating_add(tally.uncommitted);
-            if count.saturating_add(tally.under_way) < limit {
-                tally.under_way += 1;
-                return Some(LoginAttempt { login_throttle: self, whom, epoch });
+            if count.saturating_add(tally.in_progress) < limit {
+                tally.in_progress += 1;
+                return Some(LoginAttempt { login_throttle: self, user_key, epoch });
             }
             if count >= limit {
-                forget_if_idle(&mut tallies, &whom);
+                forget_if_idle(&mut tallies, &user_key);
                 return None;
             }
             self.done.wait(&mut tallies);
@@ -68,11 +68,12 @@ impl LoginThrottle {
 
     /// Begins to commit failed logins that are counted only in memory; returns `None` if there are none.
     pub(super) fn begin_commit(&self, role: Role, name: &UserName, epoch: u64) -> Option<LoginAttempt<'_>> {
-        let whom = (role, name.clone());
+        let user_key = (role, name.clone());
         let mut tallies = self.tallies.lock();
-        let tally = tallies.get_mut(&whom).filter(|tally| tally.epoch == epoch && tally.uncommitted > 0)?;
-        tally.under_way += 1;
-        Some(LoginAttempt { login_throttle: self, whom, epoch })
+        let tally =
+            tallies.get_mut(&user_key).filter(|tally| tally.epoch == epoch && tally.uncommitted > 0)?;
+        tally.in_progress += 1;
+        Some(LoginAttempt { login_throttle: self, user_key, epoch })
     }
 
     /// Returns how many failed logins of a user with this epoch aren't committed. Must not be called with a lock on the replica,
@@ -91,7 +92,7 @@ impl LoginAttempt<'_> {
     }
 
     pub(super) fn uncommitted(&self) -> u32 {
-        self.login_throttle.uncommitted(self.whom.0, &self.whom.1, self.epoch)
+        self.login_throttle.uncommitted(self.user_key.0, &self.user_key.1, self.epoch)
     }
 
     /// Sets how many failed logins aren't committed.
@@ -103,24 +104,24 @@ impl LoginAttempt<'_> {
         }
     }
 
-    fn tally<'t>(&self, tallies: &'t mut HashMap<Whom, Tally>) -> &'t mut Tally {
-        tallies.get_mut(&self.whom).expect("a tally stays while a login is under way")
+    fn tally<'t>(&self, tallies: &'t mut HashMap<UserKey, LoginCounts>) -> &'t mut LoginCounts {
+        tallies.get_mut(&self.user_key).expect("a tally stays while a login is under way")
     }
 }
 
 impl Drop for LoginAttempt<'_> {
     fn drop(&mut self) {
         let mut tallies = self.login_throttle.tallies.lock();
-        self.tally(&mut tallies).under_way -= 1;
-        forget_if_idle(&mut tallies, &self.whom);
+        self.tally(&mut tallies).in_progress -= 1;
+        forget_if_idle(&mut tallies, &self.user_key);
         drop(tallies);
         self.login_throttle.done.notify_all();
     }
 }
 
-fn forget_if_idle(tallies: &mut HashMap<Whom, Tally>, whom: &Whom) {
-    if tallies.get(whom).is_some_and(|tally| tally.uncommitted == 0 && tally.under_way == 0) {
-        tallies.remove(whom);
+fn forget_if_idle(tallies: &mut HashMap<UserKey, LoginCounts>, user_key: &UserKey) {
+    if tallies.get(user_key).is_some_and(|tally| tally.uncommitted == 0 && tally.in_progress == 0) {
+        tallies.remove(user_key);
     }
 }
 
@@ -165,7 +166,7 @@ mod tests {
         assert!(!can_commit(1));
         old.set_uncommitted(2);
         assert!(can_commit(1) && !can_commit(2));
-        assert_eq!(throttle.tallies.lock()[&(ROLE, app())].under_way, 1);
+        assert_eq!(throttle.tallies.lock()[&(ROLE, app())].in_progress, 1);
         let new = throttle.begin(ROLE, &app(), 2, 6, || 0).unwrap();
         old.set_uncommitted(3);
         assert_eq!(new.uncommitted(), 0);

@@ -27,12 +27,12 @@ impl Caller<'_> {
                 "the role of a new user must be admin or crypto-user",
             ));
         }
-        self.policy_must_not_be_stale()?;
+        self.check_policy_not_stale()?;
         self.check_new_password(&login.password)?;
         let user = Arc::new(User::with_password(&login.password, self.node.hash_cost)?);
         self.commit(|replica| {
-            let approval = self.officers_approval(replica, Service::User)?;
-            Ok((self.new_user(replica, role, &name, &user)?.approved(approval), ()))
+            let approval = self.check_officer_approval(replica, Service::User)?;
+            Ok((self.new_user(replica, role, &name, &user)?.with_approval(approval), ()))
         })?;
         Ok(Response::Done)
     }
@@ -63,13 +63,13 @@ impl Caller<'_> {
     /// Deletes a user with its quorum tokens and failed logins, and unshares the keys that are shared with it: a later user with
     /// the same name mustn't get them.
     pub(crate) fn delete_user(&self, role: Role, name: &UserName) -> Result<Response> {
-        self.policy_must_not_be_stale()?;
+        self.check_policy_not_stale()?;
         self.check_logged_out(role, name)?;
         self.commit(|replica| {
-            let approval = self.officers_approval(replica, Service::User)?;
+            let approval = self.check_officer_approval(replica, Service::User)?;
             let user = self
                 .user(replica, role, name)
-                .map_err(|error| self.worded_as("Specified user does not exist", error))?;
+                .map_err(|error| self.with_vendor_message("Specified user does not exist", error))?;
             let refused = |why| Err(Error::new(ReturnCode::ACTION_PROHIBITED, why));
             let officers = replica.users().filter(|(role, ..)| *role == Role::Admin).count();
             if role == Role::Admin && officers == 1 {
@@ -97,7 +97,7 @@ impl Caller<'_> {
                 let default_user = next.map(|(_, other, _)| other.clone());
                 change = change.and_policy(replica, Policy { default_user, ..(**policy).clone() });
             }
-            Ok((change.approved(approval), ()))
+            Ok((change.with_approval(approval), ()))
         })?;
         Ok(Response::Done)
     }
@@ -110,7 +110,7 @@ impl Caller<'_> {
         let own = (principal.role, &principal.user) == (role, name);
         self.check_new_password(&login.password)?;
         if !own || deregister {
-            self.policy_must_not_be_stale()?;
+            self.check_policy_not_stale()?;
         }
         if !own {
             self.check_logged_out(role, name)?;
@@ -136,7 +136,7 @@ impl Caller<'_> {
         let unlocks = !own || Permission::ManageUsers.is_granted(Some(role), self.profile);
         self.commit(|replica| {
             let approval =
-                if own { Approved::default() } else { self.officers_approval(replica, Service::User)? };
+                if own { Approved::default() } else { self.check_officer_approval(replica, Service::User)? };
             let old = self.user(replica, role, name)?;
             if epoch.is_some_and(|epoch| epoch != old.value.epoch) {
                 return Err(Error::new(
@@ -160,7 +160,7 @@ impl Caller<'_> {
             if unlocks {
                 change = change.without_failures(replica, role, name);
             }
-            Ok((change.approved(approval), ()))
+            Ok((change.with_approval(approval), ()))
         })
     }
 
@@ -198,7 +198,7 @@ fn without_shares(replica: &Replica, mut change: Change, name: &UserName) -> Res
                 "{name} can't be deleted: too few users could approve operations of key {handle}; share the key with another user first"
             ));
         }
-        let object = object.with_attributes(object.attributes.clone()).with_terms(terms);
+        let object = object.with_attributes(object.attributes.clone()).with_acl(terms);
         let (expect, object) = (Expect::Version(record.version), Record::Object(Arc::new(object)));
         change = change.and(RecordKey::Object(handle), expect, Some(object));
     }

@@ -19,8 +19,8 @@ impl Caller<'_> {
         if self.node.replica.read().user(role, name).is_some_and(|user| user.value.mfa) {
             return Err(has_second_factor());
         }
-        self.policy_must_not_be_stale()?;
-        let key = self.proven(own)?;
+        self.check_policy_not_stale()?;
+        let key = self.verify_key_possession(own)?;
         self.commit(|replica| {
             let user = self.own_user(replica)?;
             if user.value.mfa {
@@ -38,11 +38,11 @@ impl Caller<'_> {
     pub(crate) fn change_mfa(&self, role: Role, name: &UserName, key: Option<&OwnKey>) -> Result<Response> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let own = (principal.role, &principal.user) == (role, name);
-        self.policy_must_not_be_stale()?;
-        let key = key.map(|key| self.proven(key)).transpose()?;
+        self.check_policy_not_stale()?;
+        let key = key.map(|key| self.verify_key_possession(key)).transpose()?;
         self.commit(|replica| {
             let approval =
-                if own { Approved::default() } else { self.officers_approval(replica, Service::User)? };
+                if own { Approved::default() } else { self.check_officer_approval(replica, Service::User)? };
             let user = if own { self.own_user(replica)? } else { self.user(replica, role, name)? };
             if let Some(key) = &key {
                 check_key_is_new(replica, role, name, key)?;
@@ -59,16 +59,22 @@ impl Caller<'_> {
             let changed = User { public_key: key.clone(), mfa: key.is_some(), ..(*user.value).clone() };
             let mut change = Change::default().and_user(role, name, Some(user), Some(Arc::new(changed)));
             change.checks.extend(checks);
-            Ok((change.approved(approval), ()))
+            Ok((change.with_approval(approval), ()))
         })?;
         Ok(Response::Done)
     }
 
     /// Returns the public key as SPKI, if the caller proves that it has the private key.
-    fn proven(&self, own: &OwnKey) -> Result<Blob> {
+    fn verify_key_possession(&self, own: &OwnKey) -> Result<Blob> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let key = ApproverKey::from_spki(&own.public_key)?;
-        self.answered(ChallengeKind::Registration, principal.role, &principal.user, &key, &own.proof)?;
+        self.verify_challenge(
+            ChallengeKind::Registration,
+            principal.role,
+            &principal.user,
+            &key,
+            &own.proof,
+        )?;
         key.to_spki().map(Blob::from)
     }
 }

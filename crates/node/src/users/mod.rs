@@ -21,7 +21,7 @@ use crate::node::PasswordLimits;
 use crate::quorum::Challenges;
 use crate::state::{Change, Expect, Policy, Record, RecordKey, Replica, User, Versioned};
 
-pub(crate) use connected_users::{ConnectionId, Present};
+pub(crate) use connected_users::{ConnectedUsers, ConnectionId};
 pub(crate) use login_throttle::LoginThrottle;
 
 /// The appliance user. CloudHSM's nodes copy state as this user; here it's only in the list of users.
@@ -38,7 +38,7 @@ pub(crate) struct NodeAuthState {
     /// Wrong passwords that aren't committed.
     pub(crate) login_throttle: LoginThrottle,
     /// The users who are logged in on its connections.
-    pub(crate) present: Present,
+    pub(crate) connected_users: ConnectedUsers,
     /// The challenges that users sign.
     pub(crate) challenges: Challenges,
 }
@@ -46,7 +46,7 @@ pub(crate) struct NodeAuthState {
 impl Caller<'_> {
     /// Checks that neither the policy nor the caller's record is stale on the node. Otherwise it would decide for the
     /// whole cluster by rules that no longer hold: ask for fewer approvals, or serve a deleted officer (docs/reference/attacks.md, A34).
-    pub(crate) fn policy_must_not_be_stale(&self) -> Result<()> {
+    pub(crate) fn check_policy_not_stale(&self) -> Result<()> {
         let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
         let own = RecordKey::User(principal.role, principal.user.clone());
         self.node.cluster_handle.must_not_be_stale(&[RecordKey::Policy, own])
@@ -59,7 +59,7 @@ impl Caller<'_> {
     /// Checks that a new user can have a name. Two users never have the same name, even with different roles.
     fn check_new_name(&self, replica: &Replica, name: &UserName) -> Result<()> {
         if replica.users().any(|(_, taken, _)| taken == name) {
-            return Err(self.worded_as("User already exists", taken(name)));
+            return Err(self.with_vendor_message("User already exists", taken(name)));
         }
         check_name(replica.profile(), name)
     }
@@ -150,7 +150,7 @@ impl Change {
 
     /// Deletes the failed logins that nodes have counted for a user.
     fn without_failures(self, replica: &Replica, role: Role, name: &UserName) -> Self {
-        replica.failures_of(role, name).fold(self, |change, (node, version)| {
+        replica.failure_records(role, name).fold(self, |change, (node, version)| {
             change.and(RecordKey::Failures(node, role, name.clone()), Expect::Version(version), None)
         })
     }

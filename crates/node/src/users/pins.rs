@@ -10,7 +10,7 @@ use crate::state::{Change, CommitConstraint, Expect, Policy, RecordKey, User};
 
 impl Caller<'_> {
     pub(crate) fn init_token(&self, password: &[u8], label: String) -> Result<Response> {
-        self.must_be_standard("C_InitToken")?;
+        self.check_standard_profile("C_InitToken")?;
         self.check_new_password(password)?;
         if label.len() > 32 {
             return Err(Error::new(
@@ -35,7 +35,7 @@ impl Caller<'_> {
             }
             // Deleting all users needs the same approvals as deleting one. `C_InitToken` can't bring approvals, so it fails
             // if they're needed.
-            let approved = self.officers_approval(replica, Service::User)?;
+            let approved = self.check_officer_approval(replica, Service::User)?;
             let policy = Policy {
                 label: label.clone(),
                 profile: Profile::Standard,
@@ -64,14 +64,14 @@ impl Caller<'_> {
                 Some(Arc::clone(&user)),
             );
             // New users mustn't get objects that were created in the meantime.
-            Ok((change.approved(approved).demanding(CommitConstraint::NothingBut(kept)), ()))
+            Ok((change.with_approval(approved).demanding(CommitConstraint::NothingBut(kept)), ()))
         })?;
         Ok(Response::Done)
     }
 
     pub(crate) fn init_pin(&self, user: Option<UserName>, password: &[u8]) -> Result<Response> {
-        self.must_be_standard("C_InitPIN")?;
-        self.policy_must_not_be_stale()?;
+        self.check_standard_profile("C_InitPIN")?;
+        self.check_policy_not_stale()?;
         self.check_new_password(password)?;
         let name = match user.or_else(|| self.node.info().default_user) {
             Some(name) => name,
@@ -85,14 +85,14 @@ impl Caller<'_> {
     }
 
     pub(crate) fn set_pin(&self, login: &Login, new: &[u8]) -> Result<Response> {
-        let name = self.named(login.role, login.user.as_ref())?;
+        let name = self.login_name(login.role, login.user.as_ref())?;
         self.check_new_password(new)?;
         let epoch = self.authenticate(login.role, &name, &login.password, None)?;
         self.replace_password(login.role, &name, new, Some(epoch), false)?;
         Ok(Response::Done)
     }
 
-    fn must_be_standard(&self, what: &str) -> Result<()> {
+    fn check_standard_profile(&self, what: &str) -> Result<()> {
         if self.node.profile() == Profile::Standard {
             Ok(())
         } else {

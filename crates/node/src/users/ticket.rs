@@ -63,17 +63,17 @@ impl Principal {
 
     /// Returns whether the user still has the same password and hasn't logged out.
     pub(crate) fn is_valid(&self, replica: &Replica) -> bool {
-        self.version(replica).is_some()
+        self.user_version(replica).is_some()
     }
 
     /// Returns the version of the user's record; `None` if the login isn't valid any more.
-    pub(crate) fn version(&self, replica: &Replica) -> Option<Revision> {
+    pub(crate) fn user_version(&self, replica: &Replica) -> Option<Revision> {
         let user = replica.user(self.role, &self.user).filter(|user| user.value.epoch == self.epoch)?;
-        self.logout(replica).is_none().then_some(user.version)
+        self.logout_revision(replica).is_none().then_some(user.version)
     }
 
     /// Returns the revision of the logout that has ended the login.
-    pub(crate) fn logout(&self, replica: &Replica) -> Option<Revision> {
+    pub(crate) fn logout_revision(&self, replica: &Replica) -> Option<Revision> {
         replica.revoked_at(self.instance).filter(|revoked| self.revision < *revoked)
     }
 
@@ -83,7 +83,7 @@ impl Principal {
     }
 
     /// Returns the role and the name of the user.
-    pub(crate) fn who(&self) -> (Role, UserName) {
+    pub(crate) fn role_and_name(&self) -> (Role, UserName) {
         (self.role, self.user.clone())
     }
 
@@ -105,7 +105,7 @@ impl Principal {
     }
 
     /// Creates a ticket for the login.
-    pub(crate) fn ticket(&self, masking: &MaskingKeys) -> Result<Ticket> {
+    pub(crate) fn to_ticket(&self, masking: &MaskingKeys) -> Result<Ticket> {
         let mut body = postcard::to_vec(self).map_err(|_| ReturnCode::HOST_MEMORY)?;
         body.extend(self.machine.iter().flatten());
         Ok(Ticket { expires: self.expires, sealed: Blob::from(masking.ring().tickets.seal(CONTEXT, &body)) })
@@ -116,7 +116,12 @@ impl Principal {
     /// # Errors
     ///
     /// `CKR_USER_NOT_LOGGED_IN` if it's another cluster's or another client's, or has expired.
-    pub(crate) fn of(ticket: &Ticket, masking: &MaskingKeys, hello: &Hello, now: u64) -> Result<Self> {
+    pub(crate) fn from_ticket(
+        ticket: &Ticket,
+        masking: &MaskingKeys,
+        hello: &Hello,
+        now: u64,
+    ) -> Result<Self> {
         let refused =
             |why| Error::new(ReturnCode::USER_NOT_LOGGED_IN, format!("the ticket {why}: log in again"));
         let ring = masking.ring();
@@ -149,13 +154,13 @@ mod tests {
     fn tickets_are_compatible_with_earlier_daemons() {
         type Earlier = (Role, UserName, u64, InstanceId, InstanceId, Revision, u64);
         let (key, id) = (MaskingKeys::new(SealingKey::generate()), InstanceId([1; 16]));
-        let read = |ticket: &Ticket| Principal::of(ticket, &key, &Hello::new(id), 0).unwrap();
+        let read = |ticket: &Ticket| Principal::from_ticket(ticket, &key, &Hello::new(id), 0).unwrap();
         let earlier: Earlier = (Role::CryptoUser, "app".parse().unwrap(), 2, id, id, 3, 4);
         let sealed = Blob::from(key.ring().tickets.seal(CONTEXT, &postcard::to_vec(&earlier).unwrap()));
         let principal = read(&Ticket { expires: 4, sealed });
         assert_eq!((principal.revision, principal.machine), (3, None));
 
-        let ticket = Principal { machine: Some([5; 16]), ..principal }.ticket(&key).unwrap();
+        let ticket = Principal { machine: Some([5; 16]), ..principal }.to_ticket(&key).unwrap();
         assert_eq!(read(&ticket).machine, Some([5; 16]));
         let body = key.ring().tickets.open(CONTEXT, &ticket.sealed).unwrap();
         assert_eq!(postcard::from_bytes::<Earlier>(&body).unwrap(), earlier);

@@ -9,7 +9,7 @@ use strongroom_model::{
     ProfileSettings, Quirk, Quirks, ReturnCode, Shape, Value, ck,
 };
 use strongroom_node::rules::{
-    Fallback, Motion, Origin, Supply, cell, conflicts, difference, exists, is_told, motion,
+    Fallback, Mutability, Origin, Supply, cell, conflicts, copy_mutability, exists, is_readable, mutability,
 };
 use strongroom_wire::{AttributeResult, Request};
 
@@ -184,7 +184,7 @@ fn templates_hold_what_the_table_says() {
                         wrong.push(format!("{place}: {found}, not {wanted:?}"));
                     }
                     if let Ok(object) = made {
-                        let told = is_told(profile_settings, attribute, way.class, way.key);
+                        let told = is_readable(profile_settings, attribute, way.class, way.key);
                         let answer = kit.app.attribute(object, attribute);
                         let empty = attribute == A::CHECK_VALUE || attribute.is_key_material();
                         let right = match told {
@@ -223,7 +223,7 @@ fn check_default(kit: &mut Kit, profile_settings: ProfileSettings, way: &Way, ob
         "{profile_settings:?} {:?} {:?} {:?}: {attribute} is {answer:?}",
         way.origin, way.class, way.key
     );
-    if !is_told(profile_settings, attribute, way.class, way.key) {
+    if !is_readable(profile_settings, attribute, way.class, way.key) {
         assert_eq!(answer, AttributeResult::Invalid, "{place}");
         return;
     }
@@ -242,7 +242,7 @@ fn check_default(kit: &mut Kit, profile_settings: ProfileSettings, way: &Way, ob
         Fallback::True => Value::Bool(true),
         Fallback::False => Value::Bool(false),
         Fallback::Zero => Value::Ulong(0),
-        Fallback::Absent | Fallback::Able | Fallback::Empty => return,
+        Fallback::Absent | Fallback::IfSupported | Fallback::Empty => return,
     };
     assert!(way.base.contains(attribute) || answer == AttributeResult::Value(wanted), "{place}");
 }
@@ -269,14 +269,14 @@ fn attributes_change_as_the_table_says() {
                     let same = before == AttributeResult::Value(value.clone());
                     // These attributes exist but aren't shown.
                     let hidden = before == AttributeResult::Invalid
-                        && difference(profile_settings, attribute, way.class, way.key).is_some();
+                        && copy_mutability(profile_settings, attribute, way.class, way.key).is_some();
                     let copied = kit.app.code(Request::Copy { handle: object, template: template.clone() });
                     if way.class == ObjectClass::Certificate && profile_settings.has(Quirk::VendorTemplates) {
                         assert_eq!(copied, ReturnCode::ACTION_PROHIBITED, "copy, {place}");
                     } else {
                         check_move(
                             profile_settings,
-                            difference(profile_settings, attribute, way.class, way.key),
+                            copy_mutability(profile_settings, attribute, way.class, way.key),
                             attribute,
                             &value,
                             same,
@@ -295,7 +295,7 @@ fn attributes_change_as_the_table_says() {
                             .code(Request::SetAttributes { handle: shared, template: template.clone() });
                         check_move(
                             profile_settings,
-                            motion(profile_settings, attribute, way.class, way.key),
+                            mutability(profile_settings, attribute, way.class, way.key),
                             attribute,
                             &value,
                             same,
@@ -309,7 +309,7 @@ fn attributes_change_as_the_table_says() {
                     let moved = kit.app.code(Request::SetAttributes { handle: object, template });
                     check_move(
                         profile_settings,
-                        motion(profile_settings, attribute, way.class, way.key),
+                        mutability(profile_settings, attribute, way.class, way.key),
                         attribute,
                         &value,
                         same,
@@ -328,7 +328,7 @@ fn attributes_change_as_the_table_says() {
 #[allow(clippy::too_many_arguments, reason = "all that a change depends on")]
 fn check_move(
     profile_settings: ProfileSettings,
-    motion: Option<Motion>,
+    mutability: Option<Mutability>,
     attribute: A,
     value: &Value,
     same: bool,
@@ -338,23 +338,23 @@ fn check_move(
     place: &str,
 ) {
     let strict = profile_settings.profile == Profile::Strict;
-    let wanted = match motion {
+    let wanted = match mutability {
         None => vec![foreign(profile_settings)],
         Some(_) if same => vec![ReturnCode::OK],
-        Some(Motion::Officer) if officer => vec![ReturnCode::OK],
+        Some(Mutability::Officer) if officer => vec![ReturnCode::OK],
         // `attributes.rs` has the exact codes.
-        Some(Motion::Fixed) if matches!(attribute, A::CHECK_VALUE | A::PUBLIC_KEY_INFO) => {
+        Some(Mutability::Fixed) if matches!(attribute, A::CHECK_VALUE | A::PUBLIC_KEY_INFO) => {
             vec![ReturnCode::ATTRIBUTE_READ_ONLY, ReturnCode::ATTRIBUTE_VALUE_INVALID]
         }
-        Some(Motion::Fixed | Motion::Officer) => vec![ReturnCode::ATTRIBUTE_READ_ONLY],
+        Some(Mutability::Fixed | Mutability::Officer) => vec![ReturnCode::ATTRIBUTE_READ_ONLY],
         Some(_) if officer => vec![ReturnCode::ATTRIBUTE_READ_ONLY],
-        Some(Motion::Up) if *value == Value::Bool(false) => vec![ReturnCode::ATTRIBUTE_READ_ONLY],
+        Some(Mutability::Up) if *value == Value::Bool(false) => vec![ReturnCode::ATTRIBUTE_READ_ONLY],
         // Usages that conflict with the object's other usages.
-        Some(Motion::Down) if *value == Value::Bool(true) && strict => {
+        Some(Mutability::Down) if *value == Value::Bool(true) && strict => {
             vec![ReturnCode::ATTRIBUTE_READ_ONLY, ReturnCode::ATTRIBUTE_VALUE_INVALID]
         }
-        Some(Motion::Down) if *value == Value::Bool(true) => vec![ReturnCode::ATTRIBUTE_READ_ONLY],
-        Some(Motion::Free | Motion::Up | Motion::Down) => vec![ReturnCode::OK],
+        Some(Mutability::Down) if *value == Value::Bool(true) => vec![ReturnCode::ATTRIBUTE_READ_ONLY],
+        Some(Mutability::Free | Mutability::Up | Mutability::Down) => vec![ReturnCode::OK],
     };
     let stays = hidden && found == ReturnCode::OK;
     assert!(wanted.contains(&found) || stays, "{place}: {found}, not {wanted:?}");

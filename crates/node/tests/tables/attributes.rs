@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use strongroom_model::ObjectClass;
-use strongroom_node::rules::{Fallback, Kind, Motion, RULES, Supply, UNLIKE_WRAPPING};
+use strongroom_node::rules::{Fallback, INCOMPATIBLE_WITH_WRAP, Kind, Mutability, RULES, Supply};
 
 use crate::cloudhsm_attributes;
 use crate::rows::{Row, merged};
@@ -67,7 +67,8 @@ pub(crate) fn page() -> String {
              the object has none. Without a restriction, `CKA_ALLOWED_MECHANISMS` and the attributes that hold a template are empty.\n\
              `CKA_NAME_HASH_ALGORITHM` is `CKM_SHA_1` unless the template has it.\n\n\
              ## Under `strict`\n\nThe rules of `standard` apply, and also these:\n\n";
-    let unlike: Vec<String> = UNLIKE_WRAPPING.iter().map(|attribute| format!("`{attribute}`")).collect();
+    let unlike: Vec<String> =
+        INCOMPATIBLE_WITH_WRAP.iter().map(|attribute| format!("`{attribute}`")).collect();
     let _ = writeln!(
         page,
         "- A key with `CKA_WRAP`, and the private key of a public key with it, can't have\n  {}.\n  Unwrapping is their only \
@@ -133,13 +134,13 @@ fn supply(supply: Supply) -> &'static str {
     }
 }
 
-pub(crate) fn movement(motion: Motion) -> &'static str {
-    match motion {
-        Motion::Fixed => "fixed",
-        Motion::Free => "free",
-        Motion::Up => "up",
-        Motion::Down => "down",
-        Motion::Officer => "officer",
+pub(crate) fn movement(mutability: Mutability) -> &'static str {
+    match mutability {
+        Mutability::Fixed => "fixed",
+        Mutability::Free => "free",
+        Mutability::Up => "up",
+        Mutability::Down => "down",
+        Mutability::Officer => "officer",
     }
 }
 
@@ -148,7 +149,7 @@ fn fallback(fallback: Fallback) -> &'static str {
         Fallback::Absent => "none",
         Fallback::False => "false",
         Fallback::True => "true",
-        Fallback::Able => "if able",
+        Fallback::IfSupported => "if able",
         Fallback::Empty => "empty",
         Fallback::Zero => "0",
     }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use strongroom_model::{
     AttributeType, CloudHsmOptions, HsmType, KeyType, ObjectClass, Profile, ProfileSettings,
 };
-use strongroom_node::rules::{COLUMNS, letters, motion};
+use strongroom_node::rules::{COLUMNS, letters, mutability};
 
 use crate::attributes::movement;
 use crate::rows::{Row, merged};
@@ -62,7 +62,7 @@ fn table(column: usize, class: ObjectClass, key: KeyType) -> String {
     let rows = rows.into_iter().map(|(attribute, letters)| {
         let cells: Vec<_> = supported.iter().map(|operation| in_template(letters[*operation])).collect();
         let get = readability(attribute, letters[OPERATIONS.len()]);
-        let set = mutability(attribute, class, key);
+        let set = mutability_text(attribute, class, key);
         Row { name: format!("`{attribute}`"), cells: format!("{} | {get} | {set}", cells.join(" | ")) }
     });
     header + &merged(rows)
@@ -89,10 +89,10 @@ fn readability(attribute: AttributeType, letter: u8) -> &'static str {
     }
 }
 
-fn mutability(attribute: AttributeType, class: ObjectClass, key: KeyType) -> String {
+fn mutability_text(attribute: AttributeType, class: ObjectClass, key: KeyType) -> String {
     let [newer, older] = [HsmType::Hsm2m, HsmType::Hsm1].map(|hsm| {
         let options = CloudHsmOptions { hsm, ..CloudHsmOptions::default() };
-        motion(ProfileSettings::new(Profile::CloudHsm, options), attribute, class, Some(key))
+        mutability(ProfileSettings::new(Profile::CloudHsm, options), attribute, class, Some(key))
             .map_or("fixed", movement)
     });
     // `hsm1.medium` has no ML-DSA.

@@ -13,7 +13,7 @@ use strongroom_wire::Response;
 
 use self::plans::{Plan, check_missing_len, default_key_type, needs_len, plans};
 use crate::access::Caller;
-use crate::keys::generation::{expect_class, imposed};
+use crate::keys::generation::{apply_key_template, check_class};
 use crate::keys::key_access::{AuthorizedKey, KeyRole};
 use crate::objects::stored_object::{StoredObject, key_type_of};
 use crate::rules::{self, AttributeInheritance, Origin, softhsm};
@@ -34,7 +34,7 @@ const FROM_PRIVATE: [(A, A); 10] = [
 
 impl Caller<'_> {
     /// Carries out `C_DeriveKey`. The caller must be able to use the keys in the parameters like the base key.
-    pub(crate) fn derive(
+    pub(crate) fn derive_key(
         &self,
         mechanism: &Mechanism,
         base: Handle,
@@ -53,9 +53,9 @@ impl Caller<'_> {
         for handle in mechanism.params.keys() {
             used.push(usable(handle)?);
         }
-        let bases: Vec<_> = used.iter().map(AuthorizedKey::object_shared).collect();
+        let bases: Vec<_> = used.iter().map(AuthorizedKey::shared_object).collect();
         for base in &bases {
-            self.check_derivation_base(base, rules::keeps_bytes(algorithm))?;
+            self.check_derivation_base(base, rules::copies_base_key_bytes(algorithm))?;
         }
         let is_agreement =
             algorithm == Algorithm::DhDerive || matches!(mechanism.params, Params::Ecdh { kdf: None, .. });
@@ -69,9 +69,9 @@ impl Caller<'_> {
             .into_iter()
             .map(|plan| self.prepare(algorithm, &mechanism.params, &bases, plan))
             .collect::<Result<Vec<_>>>()?;
-        let terms = self.derived_terms(&bases, &plans)?;
+        let terms = self.derived_acl(&bases, &plans)?;
 
-        let keys = AuthorizedKey::keys(used, self)?;
+        let keys = AuthorizedKey::into_keys(used, self)?;
         let lens: Vec<_> = plans.iter().filter_map(|plan| plan.len).collect();
         let further = match algorithm {
             Algorithm::KbkdfCounter | Algorithm::KbkdfFeedback | Algorithm::KbkdfDoublePipeline => {
@@ -87,7 +87,7 @@ impl Caller<'_> {
         if derived.keys.len() != plans.len() {
             return Err(ReturnCode::GENERAL_ERROR.into());
         }
-        let inheritance = AttributeInheritance::of(algorithm);
+        let inheritance = AttributeInheritance::for_algorithm(algorithm);
         let made = plans.into_iter().zip(derived.keys);
         let objects = made
             .map(|(plan, value)| {
@@ -96,7 +96,7 @@ impl Caller<'_> {
                 } else {
                     self.derived_object(plan, value, inheritance, &bases)
                 };
-                Ok(object?.with_terms(terms.clone()))
+                Ok(object?.with_acl(terms.clone()))
             })
             .collect::<Result<Vec<_>>>()?;
         let usual = objects.len() == 1 && derived.written.is_empty();
@@ -128,22 +128,22 @@ impl Caller<'_> {
         }
         let material = Attributes::new().with(A::VALUE, value);
         let key = Key::from_attributes(ObjectClass::SecretKey, KeyType::GenericSecret, &material)?;
-        Ok(Some(AuthorizedKey::of_data(handle, located.object, key, allowed)))
+        Ok(Some(AuthorizedKey::from_data_object(handle, located.object, key, allowed)))
     }
 
     /// Derives the public key of a private key (PKCS#11 3.2 section 6.43).
     fn derive_public(&self, private: AuthorizedKey, template: Attributes) -> Result<Response> {
         let class = ObjectClass::PublicKey;
-        let of = private.object_shared();
+        let of = private.shared_object();
         if of.class() != ObjectClass::PrivateKey {
             return Err(Error::new(
                 ReturnCode::KEY_TYPE_INCONSISTENT,
                 "a public key can only be derived from a private key",
             ));
         }
-        let given = imposed(&of, A::DERIVE_TEMPLATE, template)?;
-        expect_class(&given, class)?;
-        let info = private.key(self)?.public_key_info()?;
+        let given = apply_key_template(&of, A::DERIVE_TEMPLATE, template)?;
+        check_class(&given, class)?;
+        let info = private.into_key(self)?.public_key_info()?;
         let (key_type, mut material) = crypto::from_public_key_info(&info)?;
         rules::check_template(self.subject(class, Some(key_type)), Origin::Derive, &given)?;
         let mut template = given;
@@ -156,7 +156,7 @@ impl Caller<'_> {
             material.set(A::SUBJECT, subject.clone());
         }
         self.check_creation(class, &template)?;
-        let new = self.foreign(class, key_type, Origin::Derive, &template, material, None)?;
+        let new = self.build_external_key(class, key_type, Origin::Derive, &template, material, None)?;
         Ok(Response::Object(self.store(new)?))
     }
 
@@ -169,9 +169,9 @@ impl Caller<'_> {
         mut plan: Plan,
     ) -> Result<Plan> {
         for base in bases {
-            plan.template = imposed(base, A::DERIVE_TEMPLATE, plan.template)?;
+            plan.template = apply_key_template(base, A::DERIVE_TEMPLATE, plan.template)?;
         }
-        expect_class(&plan.template, plan.class)?;
+        check_class(&plan.template, plan.class)?;
         rules::check_agreement(self.profile_settings, params, &plan.template)?;
         let given = plan.template.clone();
         let template = &mut plan.template;
@@ -208,19 +208,19 @@ impl Caller<'_> {
         }
         plan.len = plan.len.or(stated);
         let subject = self.subject(plan.class, plan.key_type);
-        rules::must_exist(subject)?;
+        rules::check_supported(subject)?;
         let given = if plan.class == ObjectClass::Data { without_len(given) } else { given };
         rules::check_template(subject, Origin::Derive, &given)?;
         let attributes: Vec<_> = bases.iter().map(|base| &base.attributes).collect();
         if plan.class.is_key() {
-            AttributeInheritance::of(algorithm).apply(&attributes, &mut plan.template)?;
+            AttributeInheritance::for_algorithm(algorithm).apply(&attributes, &mut plan.template)?;
         }
         self.check_creation(plan.class, &plan.template)?;
         Ok(plan)
     }
 
     /// Returns the terms of the derived keys: those of the quorum-protected base key.
-    fn derived_terms(&self, bases: &[Arc<StoredObject>], plans: &[Plan]) -> Result<KeyTerms> {
+    fn derived_acl(&self, bases: &[Arc<StoredObject>], plans: &[Plan]) -> Result<KeyTerms> {
         let mut protected = bases.iter().filter(|base| base.is_quorum_protected());
         let Some(first) = protected.next() else { return Ok(KeyTerms::default()) };
         if protected.any(|other| other.terms != first.terms || other.owner != first.owner) {
@@ -230,7 +230,7 @@ impl Caller<'_> {
             ));
         }
         let on_token = plans.iter().all(|plan| plan.template.bool(A::TOKEN) == Some(true));
-        self.inherited_terms(first, on_token)
+        self.inherited_acl(first, on_token)
     }
 
     /// Builds a derived key with SoftHSM's check value. After a key agreement, that covers the whole secret.
@@ -268,7 +268,7 @@ impl Caller<'_> {
                 Attributes::new().with(A::CLASS, plan.class.to_ck()).with(A::VALUE, Value::Bytes(value));
             let subject = self.subject(plan.class, None);
             let attributes = rules::build(subject, Origin::Derive, &plan.template, &material)?;
-            return self.assemble(attributes, None);
+            return self.new_object(attributes, None);
         };
         if matches!(key_type, KeyType::Des | KeyType::Des2 | KeyType::Des3) {
             set_parity(&mut value);
@@ -276,7 +276,7 @@ impl Caller<'_> {
         let bases: Vec<_> = bases.iter().map(|base| &base.attributes).collect();
         let stated = Attributes::new().with(A::VALUE, Value::Bytes(value));
         let history = |sensitive, extractable| inheritance.history(&bases, sensitive, extractable);
-        self.foreign(plan.class, key_type, Origin::Derive, &plan.template, stated, Some(&history))
+        self.build_external_key(plan.class, key_type, Origin::Derive, &plan.template, stated, Some(&history))
     }
 }
 

@@ -16,8 +16,8 @@ use super::token;
 use crate::access::Caller;
 
 /// The time for answering a challenge, in seconds.
-const LIFETIME: u64 = 600;
-/// The most answered challenges that a node stores; it deletes each after [`LIFETIME`].
+const MAX_CHALLENGE_AGE_SECONDS: u64 = 600;
+/// The most answered challenges that a node stores; it deletes each after [`MAX_CHALLENGE_AGE_SECONDS`].
 const MAX_ANSWERED: usize = 16_384;
 
 /// A node's challenges.
@@ -78,7 +78,10 @@ impl Caller<'_> {
         }
         Err(Error::new(
             ReturnCode::SIGNATURE_INVALID,
-            "no signed challenge is valid on this node: request one, sign it with the key, and use it within 600 seconds",
+            format!(
+                "no signed challenge is valid on this node: request one, sign it with the key, and use it within \
+                 {MAX_CHALLENGE_AGE_SECONDS} seconds"
+            ),
         ))
     }
 }
@@ -98,7 +101,7 @@ impl Challenges {
     fn own<'a>(&self, purpose: &Purpose<'_>, data: &'a [u8], now: u64) -> Option<&'a [u8; PART_LEN]> {
         let part: &[u8; PART_LEN] = data.try_into().ok()?;
         let is_own = self.nonce(purpose, part)[..] == part[NONCE];
-        (is_own && now.saturating_sub(data::time(part)) < LIFETIME).then_some(part)
+        (is_own && now.saturating_sub(data::time(part)) < MAX_CHALLENGE_AGE_SECONDS).then_some(part)
     }
 
     fn use_up(&self, part: &[u8; PART_LEN], now: u64) -> Result<()> {
@@ -107,13 +110,16 @@ impl Challenges {
         if answered.len() >= MAX_ANSWERED {
             return Err(Error::new(
                 ReturnCode::DEVICE_MEMORY,
-                format!("{MAX_ANSWERED} challenges were answered in the last 600 seconds: try again later"),
+                format!(
+                    "{MAX_ANSWERED} challenges were answered in the last {MAX_CHALLENGE_AGE_SECONDS} seconds: \
+                     try again later"
+                ),
             ));
         }
         let mut nonce = [0; 16];
         nonce.copy_from_slice(&part[NONCE]);
         // Stored for longer than the challenge is valid, in case the clock is set back.
-        match answered.insert(nonce, now.max(data::time(part)) + LIFETIME) {
+        match answered.insert(nonce, now.max(data::time(part)) + MAX_CHALLENGE_AGE_SECONDS) {
             None => Ok(()),
             Some(_) => Err(Error::new(
                 ReturnCode::SIGNATURE_INVALID,

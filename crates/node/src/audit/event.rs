@@ -1,4 +1,4 @@
-//! Events, and the trait for storing them.
+//! The events of the audit log, and the trait that stores them.
 
 use strongroom_model::{FIRST_OFFICER, Handle, Result, Role, UserName};
 
@@ -7,57 +7,60 @@ use super::opcode::{self, Opcode};
 use crate::state::Replica;
 use crate::users::appliance_user;
 
-/// The session handle of events that no client caused, such as copying an object from another node. Clients have higher ones.
+/// The session handle of events that no client caused, such as the arrival of an object from another node.
+/// The session handles of clients are higher.
 pub const NODE_SESSION: u32 = 0x0100_4001;
 
-/// An event. It never contains key material or passwords.
+/// One entry of the audit log. An event never contains key material or passwords.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// The command.
+    /// The command that was executed.
     pub opcode: Opcode,
-    /// [`NODE_SESSION`], or the number that the node gave to a client.
+    /// The session handle that the node assigned to the client, or [`NODE_SESSION`].
     pub session: u32,
     /// The user who was logged in.
     pub actor: Option<(Role, UserName)>,
-    /// The result.
+    /// The result of the command.
     pub outcome: HsmReturn,
-    /// The handles of the private or secret key and of the public key that it concerns; 0 for none.
+    /// The handles of the affected keys: first the private or secret key, then the public key. A missing key
+    /// has the handle 0.
     pub keys: Option<(u64, u64)>,
-    /// The user that it concerns. The name is missing if the request had none and the role has no default user.
+    /// The affected user. The name is `None` if the request had no name and the role has no default user.
     pub user: Option<(Role, Option<UserName>)>,
-    /// What the other fields have no place for.
+    /// Free text for details that don't fit into the other fields.
     pub note: Option<String>,
 }
 
-/// Storage for the events of a node.
+/// The storage for a node's audit events.
 pub trait AuditSink: Send + Sync {
-    /// Checks that there's space for the events of one more request. If this fails, the node doesn't carry out a request
-    /// that it would have to record.
+    /// Checks that there's space for the events of one more request. If this check fails, the node rejects
+    /// requests that it would have to record.
     ///
     /// # Errors
     ///
     /// `CKR_DEVICE_MEMORY` if the space is used up, `CKR_DEVICE_ERROR` if the log can't be written.
     fn reserve(&self) -> Result<()>;
 
-    /// Stores events durably and in order. The node calls this before it answers the request.
+    /// Stores events durably and in order. The node calls this method before it responds to the request.
     ///
     /// # Errors
     ///
-    /// `CKR_DEVICE_ERROR` if writing failed. The sink keeps the events and writes them together with the next ones.
+    /// `CKR_DEVICE_ERROR` if writing failed. The sink then keeps the events, and retries them in its next
+    /// write.
     fn write(&self, events: &[Event]) -> Result<()>;
 }
 
-/// The kinds of nodes, which differ in the first events of their logs.
+/// How a node joined its cluster, which determines the first events of the node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Beginning {
-    /// The first node of a new cluster.
+    /// The node is the first node of a new cluster.
     First,
-    /// A later node, which copied the cluster's state.
+    /// The node was added later, and has copied the cluster's state.
     Later,
 }
 
 impl Event {
-    /// Creates an event of the node itself, with success as its result.
+    /// Creates a successful event that no client caused.
     pub(crate) fn by_node(opcode: Opcode) -> Self {
         Self {
             opcode,
@@ -79,45 +82,50 @@ impl Event {
     }
 }
 
-/// Returns the first events of a log (AWS CloudHSM User Guide, "Interpreting HSM Audit Logs":
+/// Returns the first events of a new log (AWS CloudHSM User Guide, "Interpreting HSM Audit Logs":
 /// <https://github.com/awsdocs/aws-cloudhsm-user-guide>).
-pub fn beginning(how: Beginning, state: &Replica) -> Vec<Event> {
-    if how == Beginning::Later {
+pub fn beginning(kind: Beginning, replica: &Replica) -> Vec<Event> {
+    if kind == Beginning::Later {
         return vec![Event::by_node(opcode::RESTORE_BEGIN), Event::by_node(opcode::RESTORE_END)];
     }
-    let mut events = vec![Event::by_node(opcode::INIT_TOKEN), Event::by_node(opcode::GEN_PSWD_ENC_KEY)];
-    events.push(Event::by_node(opcode::CREATE_APPLIANCE_USER).about_user(Role::Appliance, &appliance_user()));
-    events.push(Event::by_node(opcode::INIT_DONE));
-    // A cluster that is created with users needs no activation.
-    for (role, name, _) in state.users() {
-        let made = match role {
+
+    let mut events = vec![
+        Event::by_node(opcode::INIT_TOKEN),
+        Event::by_node(opcode::GEN_PSWD_ENC_KEY),
+        Event::by_node(opcode::CREATE_APPLIANCE_USER).about_user(Role::Appliance, &appliance_user()),
+        Event::by_node(opcode::INIT_DONE),
+    ];
+
+    // A cluster that is created with users is never activated by a request, so the log starts with the events
+    // that activating it and creating its users would have caused.
+    for (role, name, _) in replica.users() {
+        events.push(match role {
             Role::Admin if name.as_str() == FIRST_OFFICER => {
                 Event::by_node(opcode::CHANGE_PSWD).about_user(Role::UnactivatedAdmin, name)
             }
             Role::Admin => Event::by_node(opcode::CREATE_CO).about_user(role, name),
             _ => Event::by_node(opcode::CREATE_USER).about_user(role, name),
-        };
-        events.push(made);
+        });
     }
     events
 }
 
-/// Returns the last event of a log, for a node that is removed from its cluster.
+/// Returns the last event in the log of a node that is removed from its cluster.
 pub fn end() -> Event {
     Event::by_node(opcode::END_MARKER_OPCODE)
 }
 
-/// Returns the event for a log that somebody has changed.
+/// Returns the event that reports a log which was tampered with. `note` describes the damage.
 pub fn log_damaged(note: String) -> Event {
     Event { note: Some(note), ..Event::by_node(opcode::LOG_DAMAGED) }
 }
 
-/// Returns the event for records that are deleted at the end of their retention.
+/// Returns the event that reports the deletion of audit records at the end of their retention period.
 pub fn log_expired(note: String) -> Event {
     Event { note: Some(note), ..Event::by_node(opcode::LOG_EXPIRED) }
 }
 
-/// Returns AWS CloudHSM's name and number of a role.
+/// Returns AWS CloudHSM's name and number for a role.
 pub const fn user_type(role: Role) -> (&'static str, u8) {
     match role {
         Role::CryptoUser => ("CN_CRYPTO_USER", 1),

@@ -7,27 +7,32 @@ use strongroom_model::{Error, Profile, ReturnCode};
 /// The result of a command: an HSM's return code and its text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HsmReturn {
-    /// 0 for success.
+    /// The HSM's return code, which is 0 for success.
     pub code: u32,
-    /// `HSM Return: SUCCESS`, or `HSM Error:` and the error.
+    /// `HSM Return: SUCCESS`, or `HSM Error:` followed by a description of the error.
     pub text: Cow<'static, str>,
 }
 
-/// The first of Strongroom's own codes. If AWS has published no code for an error, this is added to its PKCS#11 code.
-const OURS: u32 = 0x5000_0000;
-/// The code of `RET_MXN_AUTH_FAILED`. AWS has published its name but not its number.
+/// The start of Strongroom's own range of codes. An error for which AWS has published no code is logged as
+/// this number plus its PKCS#11 code.
+const STRONGROOM_CODE_BASE: u32 = 0x5000_0000;
+/// Strongroom's code for `RET_MXN_AUTH_FAILED`. AWS has published the name of that error, but not its number.
 const NO_QUORUM: u32 = 0x5001_0000;
+/// AWS's code and text for a request about a user who doesn't exist.
+const UNKNOWN_USER: (u32, &str) = (0x9d, "user isn't initialized or user with this name doesn't exist");
 
 impl HsmReturn {
-    /// Success.
+    /// The result of a successful command.
     pub const SUCCESS: Self = Self { code: 0, text: Cow::Borrowed("HSM Return: SUCCESS") };
 
-    /// Returns the HSM's code and text for an error. `unknown_user`: the request was about a user who doesn't exist, which the
-    /// error itself doesn't reveal. AWS's guide has the codes 157 and 163 ("Interpreting HSM Audit Logs":
-    /// <https://github.com/awsdocs/aws-cloudhsm-user-guide>); the others were observed.
-    pub(crate) fn from_error(error: &Error, unknown_user: bool, profile: Profile) -> Self {
+    /// Returns the HSM's code and text for an error. `is_unknown_user` is `true` if the request was about a
+    /// user who doesn't exist, which the error deliberately doesn't reveal.
+    ///
+    /// The codes 157 and 163 are from the AWS CloudHSM User Guide ("Interpreting HSM Audit Logs":
+    /// <https://github.com/awsdocs/aws-cloudhsm-user-guide>). AWS's other codes were observed on real clusters.
+    pub(crate) fn from_error(error: &Error, is_unknown_user: bool, profile: Profile) -> Self {
         let (code, text) = match error.code {
-            ReturnCode::PIN_INCORRECT | ReturnCode::USER_PIN_NOT_INITIALIZED if unknown_user => UNKNOWN_USER,
+            ReturnCode::PIN_INCORRECT if is_unknown_user => UNKNOWN_USER,
             ReturnCode::PIN_INCORRECT => (0xa3, "RET_USER_LOGIN_FAILURE"),
             ReturnCode::USER_PIN_NOT_INITIALIZED => UNKNOWN_USER,
             ReturnCode::OBJECT_HANDLE_INVALID
@@ -42,13 +47,14 @@ impl HsmReturn {
             ReturnCode::FUNCTION_REJECTED => (NO_QUORUM, "RET_MXN_AUTH_FAILED"),
             ReturnCode::ACTION_PROHIBITED => (0xc6, "key access is denied"),
             ReturnCode::USER_TYPE_INVALID => (0xdb, "invalid user type"),
-            code => return Self::ours(code),
+            code => return Self::from_pkcs11_code(code),
         };
         Self { code, text: Cow::Owned(format!("HSM Error: {text}")) }
     }
 
-    fn ours(code: ReturnCode) -> Self {
-        let number = u32::try_from(code.0).map_or(u32::MAX, |number| OURS.saturating_add(number));
+    fn from_pkcs11_code(code: ReturnCode) -> Self {
+        let number =
+            u32::try_from(code.0).map_or(u32::MAX, |number| STRONGROOM_CODE_BASE.saturating_add(number));
         Self { code: number, text: Cow::Owned(format!("HSM Error: {code}")) }
     }
 
@@ -58,12 +64,10 @@ impl HsmReturn {
     }
 }
 
-/// Returns whether a code means that a user's name or password was refused.
+/// Returns whether a code means that a user's name or password was rejected, or that the user is locked.
 pub fn is_failed_login(code: ReturnCode) -> bool {
     matches!(code, ReturnCode::PIN_INCORRECT | ReturnCode::PIN_LOCKED | ReturnCode::USER_PIN_NOT_INITIALIZED)
 }
-
-const UNKNOWN_USER: (u32, &str) = (0x9d, "user isn't initialized or user with this name doesn't exist");
 
 #[cfg(test)]
 mod tests {

@@ -1,22 +1,24 @@
 //! The opcodes of the audit log.
 //!
-//! Names that begin with `CN_` are those of AWS CloudHSM (AWS CloudHSM User Guide, "HSM audit log reference":
-//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm-audit-log-reference.html>). So are the numbers below 0x5000
-//! and that of `CN_END_MARKER_OPCODE`. AWS doesn't publish the other numbers, so Strongroom assigns them from 0x5000. Commands
-//! that only Strongroom has begin with `SR_` and are numbered from 0x5100.
+//! Names that begin with `CN_` are AWS CloudHSM's (AWS CloudHSM User Guide, "HSM audit log reference":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm-audit-log-reference.html>). The numbers below
+//! 0x5000, and the number of `CN_END_MARKER_OPCODE`, are AWS's as well. AWS doesn't publish the other
+//! numbers, so Strongroom assigns them from 0x5000.
+//!
+//! Commands that only Strongroom has begin with `SR_`, and are numbered from 0x5100.
 
 use strongroom_model::Role;
 
-/// A command in the log.
+/// Identifies the command that an event records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Opcode {
-    /// Its name.
+    /// The command's name in the log, such as `CN_LOGIN`.
     pub name: &'static str,
-    /// Its number.
+    /// The command's number in the log.
     pub number: u16,
     /// The category of the command.
     pub command: CommandType,
-    /// The further fields of its events.
+    /// The additional fields that the command's events have.
     pub log: LogType,
 }
 
@@ -42,20 +44,22 @@ impl CommandType {
 /// The fields of an event beyond those that all events have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LogType {
-    /// None.
+    /// No additional fields.
     Minimal,
-    /// The handles of keys.
+    /// The handles of the affected keys.
     Keys,
-    /// A user's name and type.
+    /// The name and type of the affected user.
     User,
-    /// A text; used for events about the log itself and the daemon's owner.
+    /// Free text, for events about the log itself and about the daemon's owner.
     Generic,
-    /// A shared key: its handle, and the user's name and type. AWS CloudHSM logs this command without a type.
+    /// The handle of a shared key, and the name and type of the user with whom it's shared. AWS CloudHSM logs
+    /// this command without a log type.
     Unknown,
 }
 
 impl LogType {
-    /// Returns AWS CloudHSM's name and number. AWS doesn't publish the number of `GENERIC_LOG`, so Strongroom uses 3.
+    /// Returns AWS CloudHSM's name and number. AWS doesn't publish the number of `GENERIC_LOG`, so Strongroom
+    /// uses 3.
     pub const fn label(self) -> (&'static str, u8) {
         match self {
             Self::Minimal => ("MINIMAL_LOG_ENTRY", 0),
@@ -79,7 +83,7 @@ macro_rules! opcodes {
             };
         )*
 
-        /// All opcodes.
+        /// Every opcode, in the order of their definitions.
         pub const ALL: &[Opcode] = &[$($constant),*];
     };
 }
@@ -93,9 +97,9 @@ opcodes! {
     CREATE_CO = CN_CREATE_CO 0x4 User;
     /// A password is changed.
     CHANGE_PSWD = CN_CHANGE_PSWD 0x9 User;
-    /// A user logs in, or uses this node with a login that another node granted.
+    /// A user logs in, or presents a ticket from another node to this node.
     LOGIN = CN_LOGIN 0xd User;
-    /// A user logs out here.
+    /// A user logs out on this node.
     LOGOUT = CN_LOGOUT 0xe User;
     /// An object is destroyed.
     DESTROY_OBJECT = CN_DESTROY_OBJECT 0x11 Keys;
@@ -111,30 +115,31 @@ opcodes! {
     UNWRAP_KEY = CN_UNWRAP_KEY 0x1b Keys;
     /// The first node generates the key that encrypts passwords.
     GEN_PSWD_ENC_KEY = CN_GEN_PSWD_ENC_KEY 0x1d Minimal;
-    /// The AES key that a key was wrapped or unwrapped with.
+    /// An AES key is used to wrap or unwrap another key.
     NIST_AES_WRAP = CN_NIST_AES_WRAP 0x1e Keys;
     /// The first node is initialized.
     INIT_DONE = CN_INIT_DONE 0x95 Minimal;
     /// A user is deleted.
     DELETE_USER = CN_DELETE_USER 0xa1 User;
-    /// A masked token object leaves this node: a new one for the other nodes, or any for a clone of the cluster.
+    /// A masked token object leaves this node. Either a new object is copied to the other nodes, or an object
+    /// is extracted for a clone of the cluster.
     EXTRACT_MASKED_OBJECT_USER = CN_EXTRACT_MASKED_OBJECT_USER 0xf0 Keys;
-    /// A masked token object arrives from another node, or from a cluster of which this one is a clone.
+    /// A masked token object arrives from another node, or from a clone of this cluster.
     INSERT_MASKED_OBJECT_USER = CN_INSERT_MASKED_OBJECT_USER 0xf1 Keys;
     /// The first node creates the appliance user.
     CREATE_APPLIANCE_USER = CN_CREATE_APPLIANCE_USER 0xfc User;
-    /// The node is removed from its cluster. It's the last event of a log.
+    /// The node is removed from its cluster. This is the last event of a log.
     END_MARKER_OPCODE = CN_END_MARKER_OPCODE 0xffff Minimal;
 
-    /// An application ended without logging out.
+    /// An application exited without logging out.
     APP_FINALIZE = CN_APP_FINALIZE 0x5000 User;
-    /// A forked process ended without logging out, while its parent goes on.
+    /// A forked child process exited without logging out.
     CLOSE_SESSION = CN_CLOSE_SESSION 0x5001 User;
     /// The number of approvals that a service needs is set.
     SET_M_VALUE = CN_SET_M_VALUE 0x5002 Minimal;
     /// A user requests a quorum token.
     GET_TOKEN = CN_GET_TOKEN 0x5003 Minimal;
-    /// A user presented an approver's signature. It approves the next event of the same session.
+    /// A user presents an approver's signature, which applies to the next event of the same session.
     APPROVE_TOKEN = CN_APPROVE_TOKEN 0x5004 User;
     /// Quorum tokens are deleted.
     DELETE_TOKEN = CN_DELETE_TOKEN 0x5005 Minimal;
@@ -144,7 +149,7 @@ opcodes! {
     MODIFY_OBJECT = CN_MODIFY_OBJECT 0x5007 Keys;
     /// A key is derived.
     DERIVE_KEY = CN_DERIVE_KEY 0x5008 Keys;
-    /// A new node begins to copy its cluster's state.
+    /// A new node starts to copy its cluster's state.
     RESTORE_BEGIN = CN_RESTORE_BEGIN 0x5009 Minimal;
     /// A new node has copied its cluster's state.
     RESTORE_END = CN_RESTORE_END 0x500a Minimal;
@@ -153,21 +158,21 @@ opcodes! {
 
     /// An object is copied.
     COPY_OBJECT = SR_COPY_OBJECT 0x5100 Keys;
-    /// A user registers the key that it approves with.
+    /// A user registers a key for signing approvals.
     REGISTER_APPROVER = SR_REGISTER_APPROVER 0x5101 User;
     /// A second factor is set or removed.
     CHANGE_MFA = SR_CHANGE_MFA 0x5102 User;
     /// The lifetimes of quorum tokens are set.
     SET_TOKEN_TIMEOUT = SR_SET_TOKEN_TIMEOUT 0x5103 Minimal;
-    /// A user is copied to the nodes that missed changes of it.
+    /// A user's record is copied to the nodes that missed a change of the record.
     REPLICATE_USER = SR_REPLICATE_USER 0x5104 User;
-    /// An authority of client certificates is registered.
+    /// A CA for client certificates is registered.
     REGISTER_TRUST_ANCHOR = SR_REGISTER_TRUST_ANCHOR 0x5105 Minimal;
-    /// An authority of client certificates is removed.
+    /// A CA for client certificates is removed.
     DEREGISTER_TRUST_ANCHOR = SR_DEREGISTER_TRUST_ANCHOR 0x5106 Minimal;
-    /// Certificates of clients become mandatory or optional.
+    /// Client certificates become mandatory or optional.
     SET_MTLS_ENFORCEMENT = SR_SET_MTLS_ENFORCEMENT 0x5107 Minimal;
-    /// A masked user leaves for a clone of the cluster.
+    /// A masked user is extracted for a clone of the cluster.
     EXTRACT_MASKED_USER = SR_EXTRACT_MASKED_USER 0x5108 User;
     /// The daemon's owner sets a user's password without a login.
     RESET_PASSWORD = SR_RESET_PASSWORD 0x5110 User;
@@ -187,17 +192,17 @@ opcodes! {
     DELETE_CLUSTER = SR_DELETE_CLUSTER 0x5117 Generic;
     /// The daemon's owner deletes a backup.
     DELETE_BACKUP = SR_DELETE_BACKUP 0x5118 Generic;
-    /// Somebody injects a fault or ends one, or loads or clears a fault plan.
+    /// A fault is injected or removed, or a fault plan is loaded or cleared.
     INJECT_FAULT = SR_INJECT_FAULT 0x5119 Generic;
-    /// The daemon's owner does something that has no opcode of its own.
+    /// The daemon's owner performs an action that has no opcode of its own.
     OWNER_ACTION = SR_OWNER_ACTION 0x511a Generic;
-    /// An action of the daemon's owner is refused, or fails.
+    /// An action of the daemon's owner is rejected, or fails.
     OWNER_ACTION_FAILED = SR_OWNER_ACTION_FAILED 0x511b Generic;
-    /// Records are deleted at the end of their retention.
+    /// Audit records are deleted at the end of their retention period.
     LOG_EXPIRED = SR_LOG_EXPIRED 0x51fd Generic;
-    /// Unauthenticated clients caused too many failures to log each one.
+    /// Some failures of unauthenticated clients weren't logged, because there were too many.
     FAILURES_OMITTED = SR_FAILURES_OMITTED 0x51fe Generic;
-    /// The node found that somebody had changed its log.
+    /// The node detected that its log was tampered with.
     LOG_DAMAGED = SR_LOG_DAMAGED 0x51ff Generic;
 }
 

@@ -1,15 +1,15 @@
-//! The events for what the daemon's owner does to a cluster without a login.
+//! The audit events for actions that the daemon's owner performs on a cluster without a login.
 
 use std::fmt;
 
 use strongroom_model::{Profile, ReturnCode, Role, UserName};
 
-use super::{Event, HsmReturn, opcode};
+use super::{Event, HsmReturn, Opcode, opcode};
 
-/// An action over the daemon's control socket, or an injected fault.
+/// An action that was requested over the daemon's control socket, or an injected fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnerAction {
-    /// A user got a new password.
+    /// A user's password was reset.
     ResetPassword {
         /// The user's role.
         role: Role,
@@ -20,60 +20,72 @@ pub enum OwnerAction {
     },
     /// A backup was created.
     CreateBackup {
-        /// The backup's id.
+        /// The ID of the new backup.
         id: String,
     },
     /// A backup was copied out of the home directory.
     ExportBackup {
-        /// The backup's id.
+        /// The ID of the exported backup.
         id: String,
     },
     /// A backup was deleted.
     DeleteBackup {
-        /// The backup's id.
+        /// The ID of the deleted backup.
         id: String,
     },
-    /// The cluster was restored.
+    /// The cluster was restored from a backup.
     RestoreBackup {
-        /// The backup's id.
+        /// The ID of the restored backup.
         id: String,
     },
-    /// The cluster got a new certificate.
+    /// The cluster's certificate was renewed.
     RenewCertificate,
-    /// The home directory got new root keys.
+    /// The root keys of the home directory were replaced.
     RotateRootKeys,
-    /// The cluster got a new masking key.
+    /// The cluster's masking key was replaced.
     ReplaceMaskingKey,
-    /// The cluster is deleted.
+    /// The cluster was deleted.
     DeleteCluster,
-    /// A fault was injected or ended. The text says which, and by whom.
+    /// A fault was injected or removed. The string is the whole message, and names the fault and who injected
+    /// it.
     InjectFault(String),
-    /// Something else was requested and done. The text is its infinitive, such as "invite a machine".
+    /// Another action succeeded. The string describes the action in the infinitive, such as "invite a
+    /// machine".
     Other(String),
-    /// Something was requested, but not done. The text is as for [`Self::Other`].
+    /// An action was rejected or failed. The string describes the action in the infinitive, such as "invite a
+    /// machine".
     Failed(String),
 }
 
 impl OwnerAction {
-    /// Returns the action's event.
+    /// Returns the audit event that records the action.
     pub fn event(&self) -> Event {
-        let event = |opcode| Event { note: Some(self.to_string()), ..Event::by_node(opcode) };
+        let event = Event { note: Some(self.to_string()), ..Event::by_node(self.opcode()) };
         match self {
-            Self::ResetPassword { role, user, .. } => event(opcode::RESET_PASSWORD).about_user(*role, user),
-            Self::CreateBackup { .. } => event(opcode::CREATE_BACKUP),
-            Self::ExportBackup { .. } => event(opcode::EXPORT_BACKUP),
-            Self::DeleteBackup { .. } => event(opcode::DELETE_BACKUP),
-            Self::RestoreBackup { .. } => event(opcode::RESTORE_BACKUP),
-            Self::RenewCertificate => event(opcode::RENEW_CERTIFICATE),
-            Self::RotateRootKeys => event(opcode::ROTATE_ROOT_KEYS),
-            Self::ReplaceMaskingKey => event(opcode::REPLACE_MASKING_KEY),
-            Self::DeleteCluster => event(opcode::DELETE_CLUSTER),
-            Self::InjectFault(_) => event(opcode::INJECT_FAULT),
-            Self::Other(_) => event(opcode::OWNER_ACTION),
-            Self::Failed(_) => Event {
-                outcome: HsmReturn::from_error(&ReturnCode::FUNCTION_FAILED.into(), false, Profile::Standard),
-                ..event(opcode::OWNER_ACTION_FAILED)
-            },
+            Self::ResetPassword { role, user, .. } => event.about_user(*role, user),
+            Self::Failed(_) => {
+                let outcome =
+                    HsmReturn::from_error(&ReturnCode::FUNCTION_FAILED.into(), false, Profile::Standard);
+                Event { outcome, ..event }
+            }
+            _ => event,
+        }
+    }
+
+    const fn opcode(&self) -> Opcode {
+        match self {
+            Self::ResetPassword { .. } => opcode::RESET_PASSWORD,
+            Self::CreateBackup { .. } => opcode::CREATE_BACKUP,
+            Self::ExportBackup { .. } => opcode::EXPORT_BACKUP,
+            Self::DeleteBackup { .. } => opcode::DELETE_BACKUP,
+            Self::RestoreBackup { .. } => opcode::RESTORE_BACKUP,
+            Self::RenewCertificate => opcode::RENEW_CERTIFICATE,
+            Self::RotateRootKeys => opcode::ROTATE_ROOT_KEYS,
+            Self::ReplaceMaskingKey => opcode::REPLACE_MASKING_KEY,
+            Self::DeleteCluster => opcode::DELETE_CLUSTER,
+            Self::InjectFault(_) => opcode::INJECT_FAULT,
+            Self::Other(_) => opcode::OWNER_ACTION,
+            Self::Failed(_) => opcode::OWNER_ACTION_FAILED,
         }
     }
 }
@@ -83,10 +95,11 @@ impl fmt::Display for OwnerAction {
         if !matches!(self, Self::InjectFault(_)) {
             f.write_str("the daemon's owner ")?;
         }
+
         match self {
             Self::ResetPassword { role, user, removed_mfa } => {
-                let also = if *removed_mfa { " and the second factor" } else { "" };
-                write!(f, "reset the password{also} of {role}:{user} without a login")
+                let second_factor = if *removed_mfa { " and the second factor" } else { "" };
+                write!(f, "reset the password{second_factor} of {role}:{user} without a login")
             }
             Self::CreateBackup { id } => write!(f, "created {id}"),
             Self::ExportBackup { id } => write!(f, "exported {id}"),
@@ -96,9 +109,9 @@ impl fmt::Display for OwnerAction {
             Self::RotateRootKeys => f.write_str("rotated the root keys"),
             Self::ReplaceMaskingKey => f.write_str("replaced the masking key"),
             Self::DeleteCluster => f.write_str("deleted the cluster"),
-            Self::InjectFault(text) => f.write_str(text),
-            Self::Other(what) => write!(f, "had the daemon {what}"),
-            Self::Failed(what) => write!(f, "tried to {what}"),
+            Self::InjectFault(message) => f.write_str(message),
+            Self::Other(action) => write!(f, "had the daemon {action}"),
+            Self::Failed(action) => write!(f, "tried to {action}"),
         }
     }
 }

@@ -12,23 +12,27 @@ use strongroom_model::{
 ///
 /// # Errors
 ///
-/// `CKR_ATTRIBUTE_VALUE_INVALID`, which is a guess.
+/// `CKR_ATTRIBUTE_VALUE_INVALID` if the label is too long. The code is a guess, because CloudHSM's code is
+/// unknown.
 pub(super) fn check_label(profile_settings: ProfileSettings, template: &Attributes) -> Result<()> {
-    let label = template.bytes(A::LABEL).filter(|_| profile_settings.has(Quirk::ShortLabels));
-    let length = label.map_or(0, |label| String::from_utf8_lossy(label).chars().count());
+    if !profile_settings.has(Quirk::ShortLabels) {
+        return Ok(());
+    }
+
+    let length = template.bytes(A::LABEL).map_or(0, |label| String::from_utf8_lossy(label).chars().count());
     if length <= CLOUDHSM_LABEL {
         return Ok(());
     }
-    let why = format!("the label has {length} characters, but CloudHSM allows at most {CLOUDHSM_LABEL}");
-    Err(Quirk::ShortLabels.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, why))
+    let message = format!("the label has {length} characters, but CloudHSM allows at most {CLOUDHSM_LABEL}");
+    Err(Quirk::ShortLabels.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, message))
 }
 
-/// Checks that a key of a type can be imported or unwrapped. Only the Java provider may import Ed25519 keys,
-/// and not in FIPS mode.
+/// Checks that a key of a type can be imported or unwrapped. Only the JCE provider may import Ed25519 keys,
+/// and only outside FIPS mode.
 ///
 /// # Errors
 ///
-/// `CKR_ATTRIBUTE_VALUE_INVALID`.
+/// `CKR_ATTRIBUTE_VALUE_INVALID` for an Ed25519 key that can't be imported.
 pub(super) fn check_import(profile_settings: ProfileSettings, key: Option<KeyType>) -> Result<()> {
     let is_allowed = key != Some(KeyType::EcEdwards)
         || !profile_settings.has(Quirk::VendorEddsa)
@@ -36,11 +40,13 @@ pub(super) fn check_import(profile_settings: ProfileSettings, key: Option<KeyTyp
     if is_allowed {
         return Ok(());
     }
-    let why = "CloudHSM imports Ed25519 keys only with the Java provider, and with `--mode NON_FIPS`";
-    Err(Quirk::VendorEddsa.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, why))
+
+    let message = "CloudHSM imports Ed25519 keys only with the Java provider, and with `--mode NON_FIPS`";
+    Err(Quirk::VendorEddsa.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, message))
 }
 
-/// Gives a public or private key CloudHSM's check value.
+/// Replaces the check value of a public or private key with CloudHSM's, which is computed from the public
+/// key.
 pub(super) fn replace_check_value(profile_settings: ProfileSettings, attributes: &mut Attributes) {
     if profile_settings.has(Quirk::VendorCli)
         && attributes.contains(A::KEY_TYPE)
@@ -50,17 +56,19 @@ pub(super) fn replace_check_value(profile_settings: ProfileSettings, attributes:
     }
 }
 
-/// Gives a private EC key the point of its public key.
+/// Adds the `CKA_EC_POINT` of the public key to the attributes of a private EC key.
 pub(super) fn add_point(attributes: &mut Attributes) -> Result<()> {
-    if let Some(info) = attributes.bytes(A::PUBLIC_KEY_INFO)
-        && let Some(point) = strongroom_crypto::from_public_key_info(info)?.1.remove(A::EC_POINT)
-    {
+    let Some(info) = attributes.bytes(A::PUBLIC_KEY_INFO) else { return Ok(()) };
+
+    let (_, mut public_key) = strongroom_crypto::from_public_key_info(info)?;
+    if let Some(point) = public_key.remove(A::EC_POINT) {
         attributes.set(A::EC_POINT, point);
     }
     Ok(())
 }
 
-/// Returns whether a template may have an attribute that the new key won't have.
+/// Returns whether CloudHSM accepts an attribute in a template, although the new key won't have that
+/// attribute.
 pub(super) fn is_ignored(
     profile_settings: ProfileSettings,
     class: ObjectClass,
@@ -71,37 +79,43 @@ pub(super) fn is_ignored(
         && matches!((class, attribute, value), (ObjectClass::PublicKey, A::EXTRACTABLE, Value::Bool(true)))
 }
 
-/// Checks that the hash of a mechanism is as strong as the curve of the key that signs. SHA-512 is enough for
-/// P-521.
+/// Checks that an ECDSA mechanism's hash is as long as the signing key's curve, as CloudHSM requires in FIPS
+/// mode. SHA-512 is enough for P-521. `curve_bits` is called only if the rule applies.
 ///
 /// # Errors
 ///
-/// `CKR_FUNCTION_FAILED`.
+/// `CKR_FUNCTION_FAILED` if the hash is too short.
 pub(crate) fn check_signing_hash(
     profile_settings: ProfileSettings,
     spec: &MechanismSpec,
     curve_bits: impl FnOnce() -> u32,
 ) -> Result<()> {
-    let applies = spec.algorithm == Algorithm::Ecdsa
-        && profile_settings.is_fips()
-        && profile_settings.has(Quirk::FipsStrength);
-    let Some(hash) = spec.hash.filter(|_| applies) else { return Ok(()) };
-    let curve_bits = curve_bits();
-    if hash.len() >= (curve_bits as usize / 8).min(Hash::Sha512.len()) {
+    if spec.algorithm != Algorithm::Ecdsa
+        || !profile_settings.is_fips()
+        || !profile_settings.has(Quirk::FipsStrength)
+    {
         return Ok(());
     }
-    let why = format!(
+    let Some(hash) = spec.hash else { return Ok(()) };
+
+    let curve_bits = curve_bits();
+    let min_hash_len = (curve_bits as usize / 8).min(Hash::Sha512.len());
+    if hash.len() >= min_hash_len {
+        return Ok(());
+    }
+
+    let message = format!(
         "in FIPS mode, CloudHSM doesn't sign with {} and a key of {curve_bits} bits: use a hash as long as the key",
         spec.name
     );
-    Err(Quirk::FipsStrength.refusal(ReturnCode::FUNCTION_FAILED, why))
+    Err(Quirk::FipsStrength.refusal(ReturnCode::FUNCTION_FAILED, message))
 }
 
-/// Checks the template for the result of a key agreement.
+/// Checks the template for a key from ECDH without a KDF. CloudHSM requires such a key to be extractable.
 ///
 /// # Errors
 ///
-/// `CKR_ATTRIBUTE_VALUE_INVALID`.
+/// `CKR_ATTRIBUTE_VALUE_INVALID` if the template sets `CKA_EXTRACTABLE` to false.
 pub(crate) fn check_agreement(
     profile_settings: ProfileSettings,
     params: &Params,
@@ -111,8 +125,8 @@ pub(crate) fn check_agreement(
         && matches!(params, Params::Ecdh { kdf: None, .. })
         && template.bool(A::EXTRACTABLE) == Some(false)
     {
-        let why = "on CloudHSM, a key from ECDH without a KDF must have CKA_EXTRACTABLE";
-        return Err(Quirk::ExtractableEcdh.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, why));
+        let message = "on CloudHSM, a key from ECDH without a KDF must have CKA_EXTRACTABLE";
+        return Err(Quirk::ExtractableEcdh.refusal(ReturnCode::ATTRIBUTE_VALUE_INVALID, message));
     }
     Ok(())
 }

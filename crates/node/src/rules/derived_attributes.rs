@@ -1,64 +1,41 @@
-//! The protection that a derived key takes from its base keys, for each mechanism (PKCS#11 3.2 chapter 6; docs/reference/attacks.md, A13 and
-//! A14).
+//! The protection that a derived key inherits from its base keys, for each mechanism (PKCS#11 3.2 chapter 6;
+//! docs/reference/attacks.md, A13 and A14).
 
 use strongroom_model::{Algorithm, AttributeType as A, Attributes, Error, Result, ReturnCode};
 
-/// How a derived key gets the attributes in [`GUARDS`].
+/// The attributes that protect a key, each with its protective value.
+const PROTECTIONS: [(A, bool); 3] =
+    [(A::SENSITIVE, true), (A::EXTRACTABLE, false), (A::WRAP_WITH_TRUSTED, true)];
+
+/// The attributes of [`PROTECTIONS`], without their values.
+const ALL_PROTECTIONS: &[A] = &[A::SENSITIVE, A::EXTRACTABLE, A::WRAP_WITH_TRUSTED];
+
+/// How a derived key gets the attributes in [`PROTECTIONS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AttributeInheritance {
-    /// From the template and the usual defaults, because nobody can compute the base key from the derived one.
+    /// The attributes come from the template and the profile's defaults, because the base key can't be
+    /// computed from the derived key.
     Independent,
-    /// From the template, else from the base key (NIST SP 800-108).
+    /// The attributes come from the template, and default to the base key's values (NIST SP 800-108).
     DefaultFromBase,
-    /// With at least the protection of each base key, because the derived key reveals something about them. A template that asks for
-    /// less of these attributes is refused; in others the protection wins over the template.
+    /// The derived key is at least as protected as each base key, because it reveals something about the base
+    /// keys.
+    ///
+    /// A template that weakens one of the listed attributes is rejected. For the other attributes, the
+    /// protective value silently overrides the template.
     AtLeastBase(&'static [A]),
-    /// The same as the base key (keys of a TLS connection).
+    /// The attributes must equal those of the base key. This applies to the keys of a TLS connection.
     SameAsBase,
 }
 
-/// All attributes in [`GUARDS`].
-const ALL_GUARDS: &[A] = &[A::SENSITIVE, A::EXTRACTABLE, A::WRAP_WITH_TRUSTED];
-
-/// The attributes that protect a key, with the value that protects it.
-const GUARDS: [(A, bool); 3] = [(A::SENSITIVE, true), (A::EXTRACTABLE, false), (A::WRAP_WITH_TRUSTED, true)];
-
-/// Returns whether a mechanism can reveal the base key piece by piece, or encrypts with it (docs/reference/attacks.md, A13 and A14). `strict`
-/// has no such mechanisms.
-pub(crate) fn can_reveal_base_key(algorithm: Algorithm) -> bool {
-    // With key sizes of zero, those of TLS return bytes of keys as initialisation vectors.
-    copies_base_key_bytes(algorithm)
-        || matches!(
-            algorithm,
-            Algorithm::EncryptData
-                | Algorithm::Ssl3KeyAndMac
-                | Algorithm::TlsKeyAndMac
-                | Algorithm::Tls12KeyAndMac
-                | Algorithm::TlsPrf
-        )
-}
-
-/// Returns whether the derived key contains bytes of the base keys. A user would still have them after a base key is unshared or
-/// destroyed.
-pub(crate) fn copies_base_key_bytes(algorithm: Algorithm) -> bool {
-    matches!(
-        algorithm,
-        Algorithm::ConcatenateKey
-            | Algorithm::ConcatenateData
-            | Algorithm::ConcatenateToData
-            | Algorithm::XorData
-            | Algorithm::ExtractBits
-    )
-}
-
 impl AttributeInheritance {
-    /// Returns the rule for a mechanism.
+    /// Returns the rule for a derivation algorithm.
     pub(crate) fn for_algorithm(algorithm: Algorithm) -> Self {
         match algorithm {
-            // PKCS#11 3.2 section 6.43.
+            // PKCS#11 3.2 section 6.43 has the rules for the mechanisms that copy bytes of the base key.
             Algorithm::ExtractBits => Self::AtLeastBase(&[A::SENSITIVE]),
             _ if copies_base_key_bytes(algorithm) => Self::AtLeastBase(&[]),
-            Algorithm::TlsKdf | Algorithm::Ike1Extended => Self::AtLeastBase(ALL_GUARDS),
+            Algorithm::TlsKdf | Algorithm::Ike1Extended => Self::AtLeastBase(ALL_PROTECTIONS),
             Algorithm::KbkdfCounter | Algorithm::KbkdfFeedback | Algorithm::KbkdfDoublePipeline => {
                 Self::DefaultFromBase
             }
@@ -70,45 +47,84 @@ impl AttributeInheritance {
         }
     }
 
-    /// Adds the inherited attributes to a template. The first of `bases` is the base key.
+    /// Adds the inherited attributes to a template. `bases` starts with the base key, followed by the keys
+    /// that the mechanism's parameters name.
     ///
     /// # Errors
     ///
-    /// `CKR_TEMPLATE_INCONSISTENT` for a template with other values.
+    /// `CKR_TEMPLATE_INCONSISTENT` if the template contradicts an inherited value, and the rule rejects such
+    /// templates.
     pub(crate) fn apply(self, bases: &[&Attributes], template: &mut Attributes) -> Result<()> {
-        for (attribute, best) in GUARDS {
-            let of_base = bases.first().and_then(|base| base.bool(attribute));
-            let any_best = bases.iter().any(|base| base.bool(attribute) == Some(best));
-            let (inherited, refuses) = match self {
-                Self::Independent => (None, false),
-                Self::DefaultFromBase => (of_base.filter(|_| !template.contains(attribute)), false),
-                Self::AtLeastBase(refused) => (any_best.then_some(best), refused.contains(&attribute)),
-                Self::SameAsBase => (of_base, true),
+        for (attribute, protective) in PROTECTIONS {
+            let base_value = bases.first().and_then(|base| base.bool(attribute));
+            let any_base_is_protected = bases.iter().any(|base| base.bool(attribute) == Some(protective));
+
+            let (inherited, rejects_conflict) = match self {
+                Self::DefaultFromBase if !template.contains(attribute) => (base_value, false),
+                Self::AtLeastBase(enforced) if any_base_is_protected => {
+                    (Some(protective), enforced.contains(&attribute))
+                }
+                Self::SameAsBase => (base_value, true),
+                Self::Independent | Self::DefaultFromBase | Self::AtLeastBase(_) => continue,
             };
             let Some(inherited) = inherited else { continue };
-            match template.bool(attribute) {
-                Some(given) if refuses && given != inherited => {
-                    return Err(Error::new(
-                        ReturnCode::TEMPLATE_INCONSISTENT,
-                        format!("{attribute} must be {inherited}, as in the base key"),
-                    ));
-                }
-                _ => {
-                    template.set(attribute, inherited);
-                }
+
+            if rejects_conflict && template.bool(attribute).is_some_and(|requested| requested != inherited) {
+                return Err(Error::new(
+                    ReturnCode::TEMPLATE_INCONSISTENT,
+                    format!("{attribute} must be {inherited}, as in the base key"),
+                ));
             }
+            template.set(attribute, inherited);
         }
         Ok(())
     }
 
-    /// Returns `CKA_ALWAYS_SENSITIVE` and `CKA_NEVER_EXTRACTABLE` of a derived key.
+    /// Returns the `CKA_ALWAYS_SENSITIVE` and `CKA_NEVER_EXTRACTABLE` of a derived key, given its
+    /// `CKA_SENSITIVE` and `CKA_EXTRACTABLE`.
     pub(crate) fn history(self, bases: &[&Attributes], sensitive: bool, extractable: bool) -> (bool, bool) {
-        let had = |history| {
-            let mut bases = bases.iter().map(|base: &&Attributes| base.bool(history) == Some(true));
-            if self == Self::DefaultFromBase { bases.any(|had| had) } else { bases.all(|had| had) }
-        };
-        (sensitive && had(A::ALWAYS_SENSITIVE), !extractable && had(A::NEVER_EXTRACTABLE))
+        let always_sensitive = sensitive && self.inherits_flag(bases, A::ALWAYS_SENSITIVE);
+        let never_extractable = !extractable && self.inherits_flag(bases, A::NEVER_EXTRACTABLE);
+        (always_sensitive, never_extractable)
     }
+
+    /// Returns whether enough base keys have a flag to pass it on: one base key for NIST SP 800-108, and
+    /// otherwise all.
+    fn inherits_flag(self, bases: &[&Attributes], flag: A) -> bool {
+        if self == Self::DefaultFromBase {
+            bases.iter().any(|base| base.bool(flag) == Some(true))
+        } else {
+            bases.iter().all(|base| base.bool(flag) == Some(true))
+        }
+    }
+}
+
+/// Returns whether a derivation can reveal the base key piece by piece, or encrypts with the base key
+/// (docs/reference/attacks.md, A13 and A14). The `strict` profile has no such mechanisms.
+pub(crate) fn can_reveal_base_key(algorithm: Algorithm) -> bool {
+    // With key sizes of zero, the TLS mechanisms return key bytes as initialization vectors.
+    copies_base_key_bytes(algorithm)
+        || matches!(
+            algorithm,
+            Algorithm::EncryptData
+                | Algorithm::Ssl3KeyAndMac
+                | Algorithm::TlsKeyAndMac
+                | Algorithm::Tls12KeyAndMac
+                | Algorithm::TlsPrf
+        )
+}
+
+/// Returns whether the derived key contains bytes of the base keys. A user would still have those bytes after
+/// a base key is unshared or destroyed.
+pub(crate) fn copies_base_key_bytes(algorithm: Algorithm) -> bool {
+    matches!(
+        algorithm,
+        Algorithm::ConcatenateKey
+            | Algorithm::ConcatenateData
+            | Algorithm::ConcatenateToData
+            | Algorithm::XorData
+            | Algorithm::ExtractBits
+    )
 }
 
 #[cfg(test)]

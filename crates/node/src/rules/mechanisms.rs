@@ -1,34 +1,37 @@
 //! The mechanisms of each profile, with their purposes and key sizes.
 //!
-//! `standard` has all mechanisms. `strict` lacks broken ones and those that can reveal the base key ([`can_reveal_base_key`]), and wraps
-//! only with those in [`STRICT_WRAPS`]. `cloudhsm` has only those in [`CLOUDHSM`] and [`CLOUDHSM_JCE`], so a new mechanism isn't
-//! there by mistake.
+//! - `standard` has all mechanisms.
+//! - `strict` omits the broken mechanisms, and those that can reveal the base key ([`can_reveal_base_key`]).
+//!   It wraps only with the mechanisms in [`STRICT_WRAP_MECHANISMS`].
+//! - `cloudhsm` has only the mechanisms in [`CLOUDHSM`] and [`CLOUDHSM_JCE`], so a new mechanism can't appear
+//!   there by mistake.
 
 mod cloudhsm;
+mod parameters;
 
 use strongroom_model::algorithm_sizes::GENERATED_IV;
 use strongroom_model::limits::{CLOUDHSM_RSA_BITS, CLOUDHSM_SECRET_LENGTHS};
 use strongroom_model::{
-    CloudHsmOptions, Error, Hash, HsmType, Kbkdf, KbkdfField, KeyType, Library, Mechanism, MechanismSpec,
-    MechanismType, Mode, NumberFormat, Params, Profile, ProfileSettings, Purposes, Quirk, Result, ReturnCode,
-    ck, mechanisms_and_aliases,
+    CloudHsmOptions, Error, Hash, HsmType, KeyType, Library, Mechanism, MechanismSpec, MechanismType, Mode,
+    Params, Profile, ProfileSettings, Purposes, Quirk, Result, ReturnCode, ck, mechanisms_and_aliases,
 };
 
 use self::cloudhsm::{CLOUDHSM, CLOUDHSM_JCE};
+use self::parameters::{check_parameters, tag_bits};
 use super::derived_attributes::can_reveal_base_key;
 
-/// A mechanism of a profile.
+/// A mechanism as a profile allows it.
 #[derive(Clone, Copy, Debug)]
 pub struct Allowed {
-    /// Its row in the mechanism table.
+    /// The mechanism's row of the mechanism table.
     pub spec: &'static MechanismSpec,
-    /// Its purposes under the profile; some of those in the row.
+    /// The purposes that the profile allows, which are a subset of those in `spec`.
     pub purposes: Purposes,
-    /// The smallest key, in the row's unit.
+    /// The minimum key size, in the same unit as in `spec`.
     pub min_key: u64,
-    /// The largest key, in the row's unit.
+    /// The maximum key size, in the same unit as in `spec`.
     pub max_key: u64,
-    /// The most data for one call, in bytes.
+    /// The maximum length of the data in one call, in bytes, if the profile has such a limit.
     pub max_data: Option<usize>,
 }
 
@@ -37,18 +40,16 @@ const SIGN: u64 = Purposes::SIGN | Purposes::VERIFY;
 const WRAP: u64 = Purposes::WRAP | Purposes::UNWRAP;
 const DERIVE: u64 = Purposes::DERIVE;
 const DIGEST: u64 = Purposes::DIGEST;
-const MAKE: u64 = Purposes::GENERATE;
-const PAIR: u64 = Purposes::GENERATE_PAIR;
-/// The shortest tag of a wrapped key under `strict`, in bits: the shortest for general use (NIST SP 800-38D section 5.2.1.2).
-const MIN_WRAP_TAG: u8 = 96;
-/// All purposes of mechanisms. Other flags of mechanisms describe hardware and curves.
-const USES: u64 = CIPHER
+const GENERATE: u64 = Purposes::GENERATE;
+const GENERATE_PAIR: u64 = Purposes::GENERATE_PAIR;
+/// The flags of a mechanism that are purposes. The other flags describe hardware and curves.
+const ALL_PURPOSES: u64 = CIPHER
     | SIGN
     | WRAP
     | DERIVE
     | DIGEST
-    | MAKE
-    | PAIR
+    | GENERATE
+    | GENERATE_PAIR
     | Purposes::ENCAPSULATE
     | Purposes::DECAPSULATE
     | ck::CKF_SIGN_RECOVER
@@ -58,10 +59,10 @@ const USES: u64 = CIPHER
     | ck::CKF_MESSAGE_SIGN
     | ck::CKF_MESSAGE_VERIFY;
 
-/// The mechanisms that wrap under `strict`. They detect changed wrapped keys, and their padding reveals nothing (docs/reference/attacks.md,
-/// A15c and A18).
+/// The mechanisms that can wrap with the `strict` profile. They detect a modified wrapped key, and have no
+/// padding oracle (docs/reference/attacks.md, A15c and A18).
 #[rustfmt::skip]
-static STRICT_WRAPS: &[u64] = {
+static STRICT_WRAP_MECHANISMS: &[u64] = {
     use strongroom_model::ck::*;
     &[
         CKM_AES_KEY_WRAP, CKM_AES_KEY_WRAP_PAD, CKM_AES_KEY_WRAP_KWP, CKM_AES_KEY_WRAP_PKCS7, CKM_AES_GCM, CKM_AES_CCM,
@@ -72,107 +73,114 @@ static STRICT_WRAPS: &[u64] = {
     ]
 };
 
-/// Returns a mechanism of a profile.
+impl Allowed {
+    /// Returns the minimum and maximum key size in the unit of `C_GetMechanismInfo`.
+    ///
+    /// That unit is the same as in the mechanism table, except for four mechanisms whose sizes PKCS#11 3.2
+    /// defines in bits (sections 6.8, 6.39 and 6.58). The `cloudhsm` profile doesn't make that exception.
+    pub fn stated_sizes(&self, profile: Profile) -> (u64, u64) {
+        let is_in_bits = matches!(
+            self.spec.kind,
+            MechanismType::GENERIC_SECRET_KEY_GEN
+                | MechanismType::CHACHA20
+                | MechanismType::SSL3_MD5_MAC
+                | MechanismType::SSL3_SHA1_MAC
+        );
+        let factor = if is_in_bits && profile != Profile::CloudHsm { 8 } else { 1 };
+        (self.min_key * factor, self.max_key * factor)
+    }
+
+    /// Checks that one call may have `len` bytes of data.
+    ///
+    /// # Errors
+    ///
+    /// `CKR_DATA_LEN_RANGE` if the data is too long.
+    pub(crate) fn check_data(&self, len: usize) -> Result<()> {
+        if let Some(max) = self.max_data
+            && len > max
+        {
+            let name = self.spec.name;
+            let message = format!(
+                "{name} accepts at most {max} bytes in one call under the profile cloudhsm, not {len}"
+            );
+            return Err(Quirk::DataLimits.refusal(ReturnCode::DATA_LEN_RANGE, message));
+        }
+        Ok(())
+    }
+
+    /// Returns a mechanism with all purposes and key sizes of its row.
+    fn unrestricted(spec: &'static MechanismSpec) -> Self {
+        Self { spec, purposes: spec.purposes, min_key: spec.min_key, max_key: spec.max_key, max_data: None }
+    }
+
+    /// Removes purposes from the mechanism. Returns `None` if no purpose is left.
+    fn without_purposes(self, removed: u64) -> Option<Self> {
+        let purposes = Purposes(self.purposes.0 & !removed);
+        if purposes.0 & ALL_PURPOSES == 0 {
+            return None;
+        }
+        Some(Self { purposes, ..self })
+    }
+}
+
+/// Returns a mechanism as a profile allows it, or `None` if the profile doesn't have the mechanism.
 pub fn allowed(profile_settings: ProfileSettings, kind: MechanismType) -> Option<Allowed> {
-    kind.spec().and_then(|spec| allowed_row(profile_settings, spec))
+    kind.spec().and_then(|spec| apply_profile(profile_settings, spec))
 }
 
 /// Returns all mechanisms of a profile, in the order of the mechanism table.
 pub fn all_allowed(profile_settings: ProfileSettings) -> impl Iterator<Item = Allowed> {
-    mechanisms_and_aliases().filter_map(move |spec| allowed_row(profile_settings, spec))
+    mechanisms_and_aliases().filter_map(move |spec| apply_profile(profile_settings, spec))
 }
 
 /// Checks that a profile allows a mechanism with its parameters for a purpose.
 ///
 /// # Errors
 ///
-/// `CKR_MECHANISM_INVALID`; `CKR_MECHANISM_PARAM_INVALID` for parameters that the profile doesn't allow.
+/// `CKR_MECHANISM_INVALID` if the profile doesn't have the mechanism for the purpose,
+/// `CKR_MECHANISM_PARAM_INVALID` if it doesn't allow the parameters.
 pub(crate) fn check_mechanism(
     profile_settings: ProfileSettings,
     mechanism: &Mechanism,
     purpose: u64,
 ) -> Result<Allowed> {
-    let allowed = allowed(profile_settings, mechanism.kind)
-        .filter(|row| row.purposes.contains(purpose))
-        .ok_or_else(|| missing(profile_settings, mechanism.kind, purpose))?;
-    let is_jce = profile_settings.library == Library::Jce;
-    let by_quirk = |quirk: Quirk, why| Err(quirk.refusal(ReturnCode::MECHANISM_PARAM_INVALID, why));
-    let refusal = match &mechanism.params {
-        Params::Kbkdf(params)
-            if mechanism.kind == MechanismType::CLOUDHSM_SP800_108_COUNTER_KDF
-                && !is_cloudhsm_kdf(params, if is_jce { &[8, 16, 24, 32] } else { &[16, 32] }) =>
-        {
-            "CloudHSM's KDF derives one key from a counter of 16 or 32 bits, bytes, and the key's length in 8 to 64 bits"
-        }
-        // The Java provider checks its own option for this.
-        Params::Ecdh { kdf: None, .. }
-            if profile_settings.has(Quirk::KdfRequired) && profile_settings.library == Library::Pkcs11 =>
-        {
-            return by_quirk(
-                Quirk::KdfRequired,
-                "CloudHSM needs an X9.63 KDF, or the client's option --enable-ecdh-without-kdf for CKD_NULL",
-            );
-        }
-        // docs/reference/attacks.md, A25.
-        Params::Gcm { iv, .. }
-            if !iv.is_empty()
-                && purpose & (Purposes::ENCRYPT | Purposes::WRAP) != 0
-                && profile_settings.has(Quirk::DrawnIv) =>
-        {
-            return by_quirk(Quirk::DrawnIv, "CloudHSM generates the initialization vector: leave it empty");
-        }
-        // Two keys that are wrapped with the same vector reveal each other, if one of them is known (docs/reference/attacks.md, A25).
-        Params::Gcm { iv, .. }
-            if !iv.is_empty() && purpose == ck::CKF_WRAP && profile_settings.is_strict() =>
-        {
-            "under the profile strict the node generates the initialization vector for wrapping: leave it empty"
-        }
-        Params::Ccm { .. } if purpose == ck::CKF_WRAP && profile_settings.is_strict() => {
-            "under the profile strict CCM can't wrap: use GCM with an empty initialization vector"
-        }
-        // A short tag can be guessed. An attacker could then unwrap the first byte of a key alone, find it out with a MAC, and
-        // go on byte by byte (docs/reference/attacks.md, A13 and A18).
-        params
-            if tag_bits(params).is_some_and(|bits| bits < MIN_WRAP_TAG)
-                && purpose & WRAP != 0
-                && profile_settings.is_strict() =>
-        {
-            "under the profile strict the tag of a wrapped key must have at least 96 bits"
-        }
-        Params::Pss { hash, mgf, .. }
-        | Params::Oaep { hash, mgf, .. }
-        | Params::RsaAesWrap { hash, mgf, .. }
-            if profile_settings.is_strict() && [hash, mgf].contains(&&Hash::Md5) =>
-        {
-            "the profile strict doesn't allow MD5"
-        }
-        Params::Oaep { hash, mgf, .. } | Params::RsaAesWrap { hash, mgf, .. }
-            if hash != mgf && profile_settings.has(Quirk::OaepSameHash) =>
-        {
-            return by_quirk(
-                Quirk::OaepSameHash,
-                "on CloudHSM, OAEP and its mask generation must use the same hash",
-            );
-        }
-        // AWS's guide recommends Ed25519ph for messages of any length.
-        Params::Eddsa { prehash: true, .. } => return Ok(Allowed { max_data: None, ..allowed }),
-        _ => return Ok(allowed),
+    let Some(allowed) = allowed_for(profile_settings, mechanism.kind, purpose) else {
+        return Err(unsupported_mechanism(profile_settings, mechanism.kind, purpose));
     };
-    Err(Error::new(ReturnCode::MECHANISM_PARAM_INVALID, refusal))
+    check_parameters(profile_settings, mechanism, purpose)?;
+
+    // Ed25519ph has no limit on the data, because AWS's guide recommends it for messages of any length.
+    if matches!(mechanism.params, Params::Eddsa { prehash: true, .. }) {
+        return Ok(Allowed { max_data: None, ..allowed });
+    }
+    Ok(allowed)
 }
 
-/// Returns the error for a mechanism that a profile doesn't have for a purpose.
-fn missing(profile_settings: ProfileSettings, kind: MechanismType, purpose: u64) -> Error {
-    let works_with = |cloudhsm_options| {
-        let settings = ProfileSettings { cloudhsm_options, ..profile_settings };
-        allowed(settings, kind).is_some_and(|row| row.purposes.contains(purpose))
+/// Returns the number of bytes by which a ciphertext is longer than its plaintext: the tag, and the
+/// initialization vector if a node generated it. A profile's limit on data doesn't count these bytes.
+pub(crate) fn ciphertext_overhead(mechanism: &Mechanism) -> usize {
+    let iv_len = match &mechanism.params {
+        Params::Gcm { iv, .. } if iv.is_empty() => GENERATED_IV,
+        _ => 0,
     };
+    iv_len + tag_bits(&mechanism.params).map_or(0, |bits| usize::from(bits / 8))
+}
+
+fn allowed_for(profile_settings: ProfileSettings, kind: MechanismType, purpose: u64) -> Option<Allowed> {
+    allowed(profile_settings, kind).filter(|allowed| allowed.purposes.contains(purpose))
+}
+
+/// Returns the error for a mechanism that a profile doesn't have for a purpose. If another option of the
+/// cluster would allow the mechanism, the message names that option.
+fn unsupported_mechanism(profile_settings: ProfileSettings, kind: MechanismType, purpose: u64) -> Error {
     let options = profile_settings.cloudhsm_options;
-    let refusal = |why: &str| {
-        Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} can't be used for this: {why}"))
-    };
-    if works_with(CloudHsmOptions { mode: Mode::NonFips, ..options }) {
-        let error = refusal(
+
+    let non_fips = CloudHsmOptions { mode: Mode::NonFips, ..options };
+    if allowed_for(ProfileSettings { cloudhsm_options: non_fips, ..profile_settings }, kind, purpose)
+        .is_some()
+    {
+        let error = mechanism_invalid(
+            kind,
             "the profile cloudhsm doesn't allow it in FIPS mode; create the cluster with `--mode NON_FIPS`",
         );
         return match (kind, purpose) {
@@ -183,131 +191,86 @@ fn missing(profile_settings: ProfileSettings, kind: MechanismType, purpose: u64)
             _ => error,
         };
     }
-    if works_with(CloudHsmOptions { quirks: options.quirks.with(Quirk::Sdk3Wraps, true), ..options }) {
-        let instead = if kind == MechanismType::AES_KEY_WRAP {
+
+    let sdk3_wraps = CloudHsmOptions { quirks: options.quirks.with(Quirk::Sdk3Wraps, true), ..options };
+    if allowed_for(ProfileSettings { cloudhsm_options: sdk3_wraps, ..profile_settings }, kind, purpose)
+        .is_some()
+    {
+        let replacement = if kind == MechanismType::AES_KEY_WRAP {
             MechanismType::CLOUDHSM_AES_KEY_WRAP_NO_PAD
         } else {
             MechanismType::CLOUDHSM_AES_KEY_WRAP_ZERO_PAD
         };
-        let why = format!("CloudHSM lists {kind}, but refuses it: use {instead} ({:#x})", instead.0);
-        return Quirk::Sdk3Wraps.refusal(ReturnCode::MECHANISM_INVALID, why);
+        let message =
+            format!("CloudHSM lists {kind}, but refuses it: use {replacement} ({:#x})", replacement.0);
+        return Quirk::Sdk3Wraps.refusal(ReturnCode::MECHANISM_INVALID, message);
     }
+
     if kind.spec().is_some_and(|spec| spec.purposes.contains(purpose)) {
-        return refusal(&format!("the profile {} doesn't allow it", profile_settings.profile));
+        return mechanism_invalid(
+            kind,
+            &format!("the profile {} doesn't allow it", profile_settings.profile),
+        );
     }
-    refusal("it has other purposes")
+    mechanism_invalid(kind, "it has other purposes")
 }
 
-/// Returns the length of the tag in bits, if the caller can choose it.
-const fn tag_bits(params: &Params) -> Option<u8> {
-    match params {
-        Params::Gcm { tag_bits, .. } => Some(*tag_bits),
-        Params::Ccm { mac_len, .. } => Some(mac_len.saturating_mul(8)),
+fn mechanism_invalid(kind: MechanismType, reason: &str) -> Error {
+    Error::new(ReturnCode::MECHANISM_INVALID, format!("{kind} can't be used for this: {reason}"))
+}
+
+/// Restricts a row of the mechanism table to what a profile allows.
+fn apply_profile(profile_settings: ProfileSettings, spec: &'static MechanismSpec) -> Option<Allowed> {
+    let unrestricted = Allowed::unrestricted(spec);
+    match profile_settings.profile {
+        Profile::Standard | Profile::Strict if spec.kind.is_cloudhsm_alias() => None,
+        Profile::Standard => Some(unrestricted),
+        Profile::Strict if STRICT_WRAP_MECHANISMS.contains(&spec.kind.0) => Some(unrestricted),
+        Profile::Strict if is_broken(spec) || can_reveal_base_key(spec.algorithm) => None,
+        Profile::Strict => unrestricted.without_purposes(WRAP),
+        Profile::CloudHsm => apply_cloudhsm(profile_settings, unrestricted),
+    }
+}
+
+/// Restricts a mechanism to the purposes, key sizes and data length that CloudHSM allows.
+fn apply_cloudhsm(profile_settings: ProfileSettings, mut allowed: Allowed) -> Option<Allowed> {
+    let jce_rows = if profile_settings.library == Library::Jce { CLOUDHSM_JCE } else { &[] };
+    let row = jce_rows.iter().chain(CLOUDHSM).find(|row| row.kind == allowed.spec.kind.0)?;
+
+    let options = profile_settings.cloudhsm_options;
+    if (row.needs_hsm2m && options.hsm != HsmType::Hsm2m)
+        || row.quirk.is_some_and(|quirk| !profile_settings.has(quirk))
+    {
+        return None;
+    }
+
+    if profile_settings.has(Quirk::VendorSizes)
+        && let Some((min_key, max_key)) = allowed.spec.key_type.and_then(cloudhsm_key_sizes)
+    {
+        allowed = Allowed { min_key, max_key, ..allowed };
+    }
+    if profile_settings.has(Quirk::DataLimits) {
+        allowed.max_data = row.max_data;
+    }
+
+    let purposes = if options.mode == Mode::Fips { row.fips } else { row.non_fips };
+    allowed.without_purposes(ALL_PURPOSES & !purposes)
+}
+
+/// Returns CloudHSM's minimum and maximum size for a key type, if they override those in the mechanism table.
+fn cloudhsm_key_sizes(key_type: KeyType) -> Option<(u64, u64)> {
+    match key_type {
+        KeyType::Rsa => Some(CLOUDHSM_RSA_BITS.into_inner()),
+        KeyType::GenericSecret => Some(CLOUDHSM_SECRET_LENGTHS.into_inner()),
+        KeyType::Ec => Some((224, 521)),
+        KeyType::EcEdwards => Some((255, 255)),
         _ => None,
     }
 }
 
-/// Returns how many bytes a ciphertext has in addition to the data: its tag, and an initialisation vector that a node generated.
-/// Limits count only the data.
-pub(crate) fn ciphertext_overhead(mechanism: &Mechanism) -> usize {
-    let vector = match &mechanism.params {
-        Params::Gcm { iv, .. } if iv.is_empty() => GENERATED_IV,
-        _ => 0,
-    };
-    vector + tag_bits(&mechanism.params).map_or(0, |bits| usize::from(bits / 8))
-}
-
-/// Returns whether CloudHSM's KDF accepts these parameters. `counters` are the sizes of counters in bits.
-fn is_cloudhsm_kdf(params: &Kbkdf, counters: &[u8]) -> bool {
-    let plain = |format: &NumberFormat, sizes: &[u8]| !format.little_endian && sizes.contains(&format.bits);
-    let fits = |field: &KbkdfField| match field {
-        KbkdfField::Counter(format) => plain(format, counters),
-        KbkdfField::Length { of_segments, format } => !of_segments && plain(format, &[8, 16, 32, 64]),
-        KbkdfField::Bytes(_) => true,
-        KbkdfField::Iteration | KbkdfField::Key(_) => false,
-    };
-    params.iv.is_empty() && params.further.is_empty() && params.fields.iter().all(fits)
-}
-
-impl Allowed {
-    /// Returns the smallest and the largest key in the unit of `C_GetMechanismInfo`. That's the row's, except for four mechanisms with
-    /// bits in PKCS#11 3.2 (sections 6.8, 6.39 and 6.58).
-    pub fn stated_sizes(&self, profile: Profile) -> (u64, u64) {
-        let in_bits = matches!(
-            self.spec.kind,
-            MechanismType::GENERIC_SECRET_KEY_GEN
-                | MechanismType::CHACHA20
-                | MechanismType::SSL3_MD5_MAC
-                | MechanismType::SSL3_SHA1_MAC
-        );
-        let unit = if in_bits && profile != Profile::CloudHsm { 8 } else { 1 };
-        (self.min_key * unit, self.max_key * unit)
-    }
-
-    fn has_purpose(&self) -> bool {
-        self.purposes.0 & USES != 0
-    }
-
-    /// Checks that one call can have so much data.
-    ///
-    /// # Errors
-    ///
-    /// `CKR_DATA_LEN_RANGE`.
-    pub(crate) fn check_data(&self, len: usize) -> Result<()> {
-        match self.max_data {
-            Some(most) if len > most => Err(Quirk::DataLimits.refusal(
-                ReturnCode::DATA_LEN_RANGE,
-                format!(
-                    "{} accepts at most {most} bytes in one call under the profile cloudhsm, not {len}",
-                    self.spec.name
-                ),
-            )),
-            _ => Ok(()),
-        }
-    }
-}
-
-/// Returns whether anybody can break the mechanism: MD5, and DES with a single key.
+/// Returns whether a mechanism is cryptographically broken, because it uses MD5 or single DES.
 fn is_broken(spec: &MechanismSpec) -> bool {
     spec.hash == Some(Hash::Md5) || spec.key_type == Some(KeyType::Des)
-}
-
-fn allowed_row(profile_settings: ProfileSettings, spec: &'static MechanismSpec) -> Option<Allowed> {
-    let all = Allowed {
-        spec,
-        purposes: spec.purposes,
-        min_key: spec.min_key,
-        max_key: spec.max_key,
-        max_data: None,
-    };
-    let without = |flags: u64| Purposes(spec.purposes.0 & !flags);
-    match profile_settings.profile {
-        Profile::Standard | Profile::Strict if spec.kind.is_cloudhsm_alias() => None,
-        Profile::Standard => Some(all),
-        Profile::Strict if STRICT_WRAPS.contains(&spec.kind.0) => Some(all),
-        Profile::Strict if is_broken(spec) || can_reveal_base_key(spec.algorithm) => None,
-        Profile::Strict => Some(Allowed { purposes: without(WRAP), ..all }).filter(Allowed::has_purpose),
-        Profile::CloudHsm => {
-            let cloudhsm_options = profile_settings.cloudhsm_options;
-            let added = if profile_settings.library == Library::Jce { CLOUDHSM_JCE } else { &[] };
-            let row = added.iter().chain(CLOUDHSM).find(|row| row.kind == spec.kind.0)?;
-            let wanted = if cloudhsm_options.mode == Mode::Fips { row.fips } else { row.non_fips };
-            let there = (!row.newer || cloudhsm_options.hsm == HsmType::Hsm2m)
-                && row.quirk.is_none_or(|quirk| profile_settings.has(quirk));
-            let purposes = without(USES & !wanted);
-            let (min_key, max_key) = match spec.key_type.filter(|_| profile_settings.has(Quirk::VendorSizes))
-            {
-                Some(KeyType::Rsa) => CLOUDHSM_RSA_BITS.into_inner(),
-                Some(KeyType::GenericSecret) => CLOUDHSM_SECRET_LENGTHS.into_inner(),
-                Some(KeyType::Ec) => (224, 521),
-                Some(KeyType::EcEdwards) => (255, 255),
-                _ => (spec.min_key, spec.max_key),
-            };
-            let max_data = row.max_data.filter(|_| profile_settings.has(Quirk::DataLimits));
-            let allowed = Allowed { spec, purposes, min_key, max_key, max_data };
-            Some(allowed).filter(|allowed| there && allowed.has_purpose())
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,42 +1,45 @@
-//! Limits on the users and token objects of a cluster.
+//! Limits on the number of users and token objects in a cluster.
 //!
-//! A node checks them before it does the work, to give a clear message, and again when it decides on the change. They are also
-//! constraints of that change, because other nodes may commit changes in between.
+//! A node checks a limit before it does the work of a request, so that it can return a clear message, and
+//! again when it builds the change. The limit also becomes a constraint of that change, because other nodes
+//! may commit changes in between.
 
 use strongroom_model::{Error, Limits, ObjectClass, Profile, ProfileSettings, Result, ReturnCode, limits};
 
 use crate::access::Caller;
 use crate::state::{CommitConstraint, Counted, Replica};
 
-/// The most users or objects of one kind.
+/// The maximum number of users, or of objects of one kind.
 pub(crate) struct ClusterLimit {
     counted: Counted,
-    most: usize,
-    /// Session keys of this node, which count towards the same limit.
+    max: usize,
+    /// The number of this node's session keys that count toward the limit.
     session_keys: usize,
 }
 
 impl ClusterLimit {
     /// Returns the limit on users.
     pub(crate) fn users(profile_settings: ProfileSettings) -> Self {
-        Self { counted: Counted::Users, most: Limits::under(profile_settings).users, session_keys: 0 }
+        Self { counted: Counted::Users, max: Limits::under(profile_settings).users, session_keys: 0 }
     }
 
     /// Returns the limit as a constraint of a change.
     pub(crate) fn constraint(&self) -> CommitConstraint {
-        CommitConstraint::AtMost(self.counted, self.most.saturating_sub(self.session_keys))
+        CommitConstraint::AtMost(self.counted, self.max.saturating_sub(self.session_keys))
     }
 
-    /// Checks that the cluster can have so many more.
+    /// Checks that the limit allows `additional` more users or objects.
     ///
     /// # Errors
     ///
-    /// `CKR_DEVICE_MEMORY`, and `CKR_FUNCTION_FAILED` for certificates, as on CloudHSM.
-    pub(crate) fn check(&self, replica: &Replica, new: usize) -> Result<()> {
-        if self.counted.count(replica) + self.session_keys + new <= self.most {
+    /// `CKR_DEVICE_MEMORY` if the limit would be exceeded. For certificates the code is
+    /// `CKR_FUNCTION_FAILED`, as on CloudHSM.
+    pub(crate) fn check(&self, replica: &Replica, additional: usize) -> Result<()> {
+        if self.counted.count(replica) + self.session_keys + additional <= self.max {
             return Ok(());
         }
-        let (code, what) = match self.counted {
+
+        let (code, detail) = match self.counted {
             Counted::Users => (ReturnCode::DEVICE_MEMORY, "users: delete some"),
             Counted::Objects => (ReturnCode::DEVICE_MEMORY, "token objects: destroy some"),
             Counted::Keys => (ReturnCode::DEVICE_MEMORY, "keys, session keys included: destroy some"),
@@ -45,48 +48,56 @@ impl ClusterLimit {
             }
             Counted::Certificates => (ReturnCode::FUNCTION_FAILED, "certificates: destroy some"),
         };
-        Err(Error::new(code, format!("the cluster has reached its limit of {} {what}", self.most)))
+        Err(Error::new(code, format!("the cluster has reached its limit of {} {detail}", self.max)))
     }
 
-    /// Checks that the cluster can have new token objects of these classes.
+    /// Checks that all `limits` allow one new token object for each entry of `classes`.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::check`].
-    pub(crate) fn check_objects(limits: &[Self], replica: &Replica, new: &[ObjectClass]) -> Result<()> {
-        limits.iter().try_for_each(|limit| {
-            let new = new.iter().filter(|class| limit.counted.includes(**class)).count();
-            limit.check(replica, new)
-        })
+    /// Returns the error of [`Self::check`] for the first limit that would be exceeded.
+    pub(crate) fn check_objects(limits: &[Self], replica: &Replica, classes: &[ObjectClass]) -> Result<()> {
+        for limit in limits {
+            let additional = classes.iter().filter(|class| limit.counted.includes(**class)).count();
+            limit.check(replica, additional)?;
+        }
+        Ok(())
     }
 }
 
 impl Caller<'_> {
-    /// Returns the limits for new objects of these classes. `persisted` is the class of a session key that the change makes a
-    /// token key, so that it isn't counted twice.
+    /// Returns the limits that apply to new objects of the given classes.
+    ///
+    /// If the request turns a session key into a token key, `persisted` is that key's class. The key is then
+    /// left out of the session keys, so that it isn't counted twice.
     pub(crate) fn object_limits(
         &self,
         classes: &[ObjectClass],
         persisted: Option<ObjectClass>,
     ) -> Vec<ClusterLimit> {
-        let Limits { keys, asymmetric_keys, .. } = Limits::under(self.profile_settings);
-        let certificates = match self.profile {
+        let Limits { keys: max_keys, asymmetric_keys: max_asymmetric_keys, .. } =
+            Limits::under(self.profile_settings);
+        let max_certificates = match self.profile {
             Profile::CloudHsm => limits::MAX_STORED_CERTIFICATES,
             Profile::Standard | Profile::Strict => limits::MAX_TOKEN_OBJECTS,
         };
         let (session_keys, asymmetric_session_keys) = self.node.session_keys.count();
-        let all = [
+
+        let mut applicable = Vec::new();
+        for (counted, max, mut session_keys) in [
             (Counted::Objects, limits::MAX_TOKEN_OBJECTS, 0),
-            (Counted::Keys, keys, session_keys),
-            (Counted::AsymmetricKeys, asymmetric_keys, asymmetric_session_keys),
-            (Counted::Certificates, certificates, 0),
-        ];
-        let applies =
-            |(counted, ..): &(Counted, usize, usize)| classes.iter().any(|class| counted.includes(*class));
-        let limit = |(counted, most, session_keys): (Counted, usize, usize)| {
-            let persisted = usize::from(persisted.is_some_and(|class| counted.includes(class)));
-            ClusterLimit { counted, most, session_keys: session_keys.saturating_sub(persisted) }
-        };
-        all.into_iter().filter(applies).map(limit).collect()
+            (Counted::Keys, max_keys, session_keys),
+            (Counted::AsymmetricKeys, max_asymmetric_keys, asymmetric_session_keys),
+            (Counted::Certificates, max_certificates, 0),
+        ] {
+            if !classes.iter().any(|class| counted.includes(*class)) {
+                continue;
+            }
+            if persisted.is_some_and(|class| counted.includes(class)) {
+                session_keys = session_keys.saturating_sub(1);
+            }
+            applicable.push(ClusterLimit { counted, max, session_keys });
+        }
+        applicable
     }
 }

@@ -1,11 +1,12 @@
-//! Decides which objects a caller can see and manage, and commits changes.
+//! The caller of a request. Decides which objects the caller can see and manage, and commits the caller's
+//! changes.
 
 use std::ops::Deref;
 use std::sync::Arc;
 
 use strongroom_model::{
-    AttributeType as A, Error, Handle, ObjectClass, ObjectLocation, Profile, ProfileSettings, Quirk, Result,
-    ReturnCode, Role, UserName,
+    AttributeType as A, Error, Handle, KeyType, ObjectClass, ObjectLocation, Profile, ProfileSettings, Quirk,
+    Result, ReturnCode, Role, UserName,
 };
 use strongroom_wire::{Extras, Hello};
 
@@ -20,37 +21,57 @@ use crate::state::{Change, CommitError, Replica, Revision};
 use crate::users::permissions::Permission;
 use crate::users::ticket::Principal;
 
-/// A request's caller and its context. Each kind of request has a method here, in the file of its subject.
+/// The number of times that a change is built and committed before conflicts make the request fail.
+const MAX_COMMIT_ATTEMPTS: usize = 64;
+
+/// The client that sent a request, and the request's context.
+///
+/// Each kind of request is handled by a method of this type, which is defined in the file of its subject.
 #[derive(Clone, Copy)]
 pub(crate) struct Caller<'a> {
     pub(crate) node: &'a Node,
     pub(crate) process_group: &'a ProcessGroup,
     pub(crate) hello: &'a Hello,
     pub(crate) session: SessionId,
+    /// The user who is logged in, if any.
     pub(crate) principal: Option<&'a Principal>,
-    /// Approvals as they came, and the terms of a key that the request creates.
+    /// The request's additions, such as unverified approvals and the ACL of a new key.
     pub(crate) extras: &'a Extras,
-    /// The approvals whose signatures are verified.
+    /// The request's approvals, after the verification of their signatures.
     pub(crate) approvals: &'a VerifiedApprovals,
-    /// The cluster's profile.
+    /// A shorthand for `profile_settings.profile`.
     pub(crate) profile: Profile,
-    /// The cluster's profile and its options.
+    /// The profile and the options that apply to the request.
     pub(crate) profile_settings: ProfileSettings,
-    /// Whether the node can use the cluster's state.
+    /// Tracks whether the node can use the cluster's state for this request.
     pub(crate) staleness: &'a RequestStaleness,
 }
 
 /// An object that the caller can see.
 pub(crate) struct Located {
     pub(crate) object: Arc<StoredObject>,
-    /// The revision that last wrote it; `None` for a session object.
+    /// The revision that last wrote the object, or `None` for a session object or a built-in object.
     pub(crate) version: Option<Revision>,
 }
 
-/// How often a change is decided again after conflicts with other changes.
-const ATTEMPTS: usize = 64;
+/// The reason why a request's change wasn't committed.
+enum CommitFailure {
+    /// The node rejected the request, or gave up after too many conflicts.
+    Rejected(Error),
+    /// The cluster failed to commit the change.
+    Failed(Error),
+}
 
-impl Caller<'_> {
+impl<'a> Caller<'a> {
+    /// Returns the user who is logged in.
+    ///
+    /// # Errors
+    ///
+    /// `CKR_USER_NOT_LOGGED_IN` if the client is unauthenticated.
+    pub(crate) fn require_login(&self) -> Result<&'a Principal> {
+        self.principal.ok_or_else(|| ReturnCode::USER_NOT_LOGGED_IN.into())
+    }
+
     fn role(&self) -> Option<Role> {
         self.principal.map(|principal| principal.role)
     }
@@ -60,39 +81,41 @@ impl Caller<'_> {
         permission.is_granted(self.role(), self.profile)
     }
 
-    /// Returns the name of the caller, if it can own objects, as a crypto user does.
+    /// Returns the caller's name if the caller can own objects, which only a crypto user can.
     pub(crate) fn crypto_user(&self) -> Option<&UserName> {
-        self.principal.filter(|_| self.may(Permission::OwnObjects)).map(|principal| &principal.user)
+        let principal = self.principal?;
+        if self.may(Permission::OwnObjects) { Some(&principal.user) } else { None }
     }
 
-    /// Finds an object that the caller can see. The answer for a hidden object is the same as for a handle without an object,
+    /// Finds an object that the caller can see. A hidden object causes the same error as an unused handle,
     /// and takes the same time (docs/reference/attacks.md, A28).
     ///
-    /// A caller that holds the replica's lock must use [`Self::locate_in`]. A second read lock would
-    /// deadlock with a waiting writer.
+    /// Code that already holds the replica's lock must use [`Self::locate_in`], because a second read lock
+    /// would deadlock with a waiting writer.
     pub(crate) fn locate(&self, handle: Handle) -> Result<Located> {
         self.locate_with(|| self.node.replica.read(), handle)
     }
 
-    /// As [`Self::locate`], in a replica that is locked already.
+    /// Like [`Self::locate`], but uses a replica that is already locked.
     pub(crate) fn locate_in(&self, replica: &Replica, handle: Handle) -> Result<Located> {
         self.locate_with(|| replica, handle)
     }
 
-    /// Calls `replica` only for a token object, so that a session object needs no lock.
+    /// Finds an object. `lock_replica` is called only for a token object, so that the lookup of a session
+    /// object doesn't lock the replica.
     fn locate_with<R: Deref<Target = Replica>>(
         &self,
-        replica: impl FnOnce() -> R,
+        lock_replica: impl FnOnce() -> R,
         handle: Handle,
     ) -> Result<Located> {
         let located = match handle.location() {
             ObjectLocation::Cluster if handle.0 >= Handle::FIRST_BUILT_IN => {
-                let found = self.built_in().into_iter().find(|(number, _)| *number == handle);
+                let found = self.built_in_objects().into_iter().find(|(other, _)| *other == handle);
                 found.map(|(_, object)| Located { object: Arc::new(object), version: None })
             }
             ObjectLocation::Cluster => {
                 self.require_single_records()?;
-                let replica = replica();
+                let replica = lock_replica();
                 let found = replica.object(handle).filter(|record| self.sees(&record.value));
                 self.staleness.observe(found.map_or(Revision::MAX, |record| record.version));
                 found.map(|record| Located {
@@ -107,6 +130,7 @@ impl Caller<'_> {
         };
         let mut located = located.ok_or(ReturnCode::OBJECT_HANDLE_INVALID)?;
 
+        // A forecast must see the key with the default attributes that it would have got on CloudHSM.
         if self.staleness.is_forecast
             && let Some(provenance) = located.object.provenance
         {
@@ -119,30 +143,33 @@ impl Caller<'_> {
     }
 
     /// Returns the objects that describe the token, such as its clock and its mechanisms.
-    pub(crate) fn built_in(&self) -> Vec<(Handle, StoredObject)> {
-        let all = builtin::objects(self.profile_settings, self.node.clock.now());
-        all.into_iter().map(|(handle, attributes)| (handle, StoredObject::built_in(attributes))).collect()
+    pub(crate) fn built_in_objects(&self) -> Vec<(Handle, StoredObject)> {
+        let objects = builtin::objects(self.profile_settings, self.node.clock.now());
+        objects.into_iter().map(|(handle, attributes)| (handle, StoredObject::built_in(attributes))).collect()
     }
 
-    /// Returns whether the caller can see an object. A crypto user can use each key that it sees.
+    /// Returns whether the caller can see an object. A crypto user can use every key that the user can see.
     pub(crate) fn sees(&self, object: &StoredObject) -> bool {
-        // On CloudHSM all objects are private, public keys too, so an unauthenticated client sees none.
-        let cloudhsm = self.profile == Profile::CloudHsm;
-        if !cloudhsm && !object.is(A::PRIVATE) {
+        // On CloudHSM all objects are private, including public keys, so an unauthenticated client sees none.
+        let is_cloudhsm = self.profile == Profile::CloudHsm;
+        if !is_cloudhsm && !object.is(A::PRIVATE) {
             return true;
         }
         if self.may(Permission::SeeOthersObjects) && object.class() != ObjectClass::Data {
             return true;
         }
 
-        self.crypto_user()
-            .is_some_and(|user| object.has_user(user) || cloudhsm && self.is_for_all_users(object))
+        let Some(user) = self.crypto_user() else { return false };
+        object.has_user(user) || (is_cloudhsm && self.is_for_all_users(object))
     }
 
-    /// Returns whether each crypto user can use an object on CloudHSM.
+    /// Returns whether CloudHSM lets every crypto user use an object.
     fn is_for_all_users(&self, object: &StoredObject) -> bool {
+        if object.owner.is_none() {
+            return true;
+        }
+
         match object.class() {
-            _ if object.owner.is_none() => true,
             ObjectClass::PublicKey => true,
             ObjectClass::Certificate => {
                 self.profile_settings.has(Quirk::PublicObjects) && !object.is(A::PRIVATE)
@@ -151,97 +178,99 @@ impl Caller<'_> {
         }
     }
 
-    /// Returns whether a search by the caller finds an object.
-    pub(crate) fn finds(&self, object: &StoredObject) -> bool {
-        let hides_others =
+    /// Returns whether the caller's searches can find an object.
+    pub(crate) fn can_find(&self, object: &StoredObject) -> bool {
+        let hides_other_users_objects =
             self.profile == Profile::CloudHsm && !self.profile_settings.has(Quirk::PublicObjects);
-        if hides_others
+        if hides_other_users_objects
             && object.owner.is_some()
             && self.crypto_user().is_some_and(|user| !object.has_user(user))
         {
             return false;
         }
+
         self.sees(object)
     }
 
-    /// Returns whether the caller owns an object, or the object has no owner.
+    /// Returns whether the caller has the rights of an object's owner. All callers have these rights for an
+    /// object without an owner, and in SoftHSM mode also for a public object.
     pub(crate) fn manages(&self, object: &StoredObject) -> bool {
         object.owner.as_ref().is_none_or(|owner| self.crypto_user() == Some(owner))
-            || self.node.is_softhsm_mode() && !object.is(A::PRIVATE)
+            || (self.node.is_softhsm_mode() && !object.is(A::PRIVATE))
     }
 
-    /// Checks that the caller owns an object, or that the object has no owner.
+    /// Checks that the caller has the rights of an object's owner, as defined by [`Self::manages`].
     ///
     /// # Errors
     ///
-    /// `CKR_ACTION_PROHIBITED`.
+    /// `CKR_ACTION_PROHIBITED` if the object belongs to another user.
     pub(crate) fn check_ownership(&self, object: &StoredObject) -> Result<()> {
         if self.manages(object) {
             return Ok(());
         }
 
         let error = Error::new(ReturnCode::ACTION_PROHIBITED, "only the owner of the object can do this");
-        // `vendor-cli` alone would change the message of stored clusters.
+
+        // AWS's message also needs the quirk `sharing-limits`, so that stored clusters which have only
+        // `vendor-cli` keep their message.
         if !self.profile_settings.has(Quirk::SharingLimits) {
             return Err(error);
         }
-        let text = "The current user does not have adequate key permissions to perform the key operation";
-        Err(self.with_vendor_message(text, error))
+        let message = "The current user does not have adequate key permissions to perform the key operation";
+        Err(self.with_vendor_message(message, error))
     }
 
-    /// Gives a refusal the text of AWS's cloudhsm-cli, where commands imitate that. Scripts compare it.
-    pub(crate) fn with_vendor_message(&self, text: &str, error: Error) -> Error {
-        if self.profile_settings.has(Quirk::VendorCli) { Error::verbatim(error.code, text) } else { error }
+    /// Replaces an error's message with the message of AWS's cloudhsm-cli, if the cluster imitates that tool.
+    /// Scripts compare these messages.
+    pub(crate) fn with_vendor_message(&self, message: &str, error: Error) -> Error {
+        if self.profile_settings.has(Quirk::VendorCli) { Error::verbatim(error.code, message) } else { error }
     }
 
-    /// Returns what the attribute rules need to know about an object of a class and type.
-    pub(crate) fn subject(&self, class: ObjectClass, key: Option<strongroom_model::KeyType>) -> Subject {
+    /// Returns the inputs of the attribute rules for an object of a class and key type.
+    pub(crate) fn subject(&self, class: ObjectClass, key: Option<KeyType>) -> Subject {
         let is_softhsm = self.node.imitates_softhsm() && key.is_none_or(softhsm::has_keys);
         Subject { class, key, profile_settings: self.profile_settings, role: self.role(), is_softhsm }
     }
 
-    /// Decides on a change by the current state, and commits it. Decides again if the state changes in between.
+    /// Builds a change from the current state, and commits it. If the state changes in between, `build` is
+    /// called again. Returns the value that `build` returned with the committed change.
     ///
-    /// A disconnected node can't commit. The reply then tells the client to ask another node, under every profile.
-    pub(crate) fn commit<T>(&self, decide: impl FnMut(&Replica) -> Result<(Change, T)>) -> Result<T> {
-        self.decide_and_commit(decide).map_err(|error| match error {
-            CommitFailure::Refused(error) => error,
+    /// A disconnected node can't commit. Under every profile, the reply then redirects the client to another
+    /// node.
+    pub(crate) fn commit<T>(&self, build: impl FnMut(&Replica) -> Result<(Change, T)>) -> Result<T> {
+        self.commit_with_retries(build).map_err(|failure| match failure {
+            CommitFailure::Rejected(error) => error,
             CommitFailure::Failed(error) => self.redirect_if_disconnected(error),
         })
     }
 
-    /// As [`Self::commit`], for an optional change. If it fails, the client isn't sent to another node.
+    /// Like [`Self::commit`], but for a change that the request can do without. A failure doesn't redirect
+    /// the client to another node.
     pub(crate) fn commit_if_possible<T>(
         &self,
-        decide: impl FnMut(&Replica) -> Result<(Change, T)>,
+        build: impl FnMut(&Replica) -> Result<(Change, T)>,
     ) -> Result<T> {
-        self.decide_and_commit(decide)
-            .map_err(|(CommitFailure::Refused(error) | CommitFailure::Failed(error))| error)
+        self.commit_with_retries(build)
+            .map_err(|(CommitFailure::Rejected(error) | CommitFailure::Failed(error))| error)
     }
 
-    fn decide_and_commit<T>(
+    fn commit_with_retries<T>(
         &self,
-        mut decide: impl FnMut(&Replica) -> Result<(Change, T)>,
+        mut build: impl FnMut(&Replica) -> Result<(Change, T)>,
     ) -> std::result::Result<T, CommitFailure> {
-        for _ in 0..ATTEMPTS {
-            let (change, outcome) = decide(&self.node.replica.read()).map_err(CommitFailure::Refused)?;
-            self.stop_if_dry_run().map_err(CommitFailure::Refused)?;
-            let _own = self.node.journal.track_commit(&change);
+        for _ in 0..MAX_COMMIT_ATTEMPTS {
+            let (change, outcome) = build(&self.node.replica.read()).map_err(CommitFailure::Rejected)?;
+            self.stop_if_dry_run().map_err(CommitFailure::Rejected)?;
+
+            let _commit_guard = self.node.journal.track_commit(&change);
             match self.node.cluster_handle.commit(change) {
                 Ok(_) => return Ok(outcome),
                 Err(CommitError::Conflict) => {}
                 Err(CommitError::Failed(error)) => return Err(CommitFailure::Failed(error)),
             }
         }
-        let message = "other requests keep changing the same record: try again later";
-        Err(CommitFailure::Refused(Error::new(ReturnCode::FUNCTION_FAILED, message)))
-    }
-}
 
-/// The reasons why a change isn't committed.
-enum CommitFailure {
-    /// The request isn't allowed.
-    Refused(Error),
-    /// The cluster failed to commit.
-    Failed(Error),
+        let message = "other requests keep changing the same record: try again later";
+        Err(CommitFailure::Rejected(Error::new(ReturnCode::FUNCTION_FAILED, message)))
+    }
 }

@@ -1,7 +1,11 @@
 //! A node: one HSM with its users, objects and sessions.
 //!
-//! A node does no I/O. It commits changes through a [`state::ClusterHandle`], and reads the time from a [`Clock`]. It doesn't
-//! trust clients: it checks roles, ownership, attributes, usages and limits for each request.
+//! A node does no I/O. It commits changes through a [`state::ClusterHandle`], and reads the time from a
+//! [`Clock`]. A node doesn't trust its clients: it checks roles, ownership, attributes, usages and limits for
+//! each request.
+//!
+//! A request enters at [`Connection::handle`], which authenticates the client and calls the request's
+//! handler. The handlers are grouped by subject in `keys`, `objects`, `quorum` and `users`.
 
 #![forbid(unsafe_code)]
 
@@ -21,10 +25,10 @@ mod sessions;
 pub mod state;
 mod users;
 
-pub use node::{Clock, Node, NodeParts, PasswordLimits, TokenHost};
+pub use node::{Clock, Node, NodeParts, TokenHost};
 pub use objects::name_collisions::NameCollision;
 pub use objects::stored_object::StoredObject;
 pub use overview::UserOverview;
 pub use requests::connection::Connection;
 pub use sessions::occupancy::Occupancy;
-pub use users::check_name;
+pub use users::{PasswordLimits, check_name};

@@ -1,8 +1,10 @@
-//! Masked keys and users: encrypted for the transfer to a clone of their cluster.
+//! Masks keys and users, which means encrypting them for the transfer to a clone of their cluster.
 //!
-//! Clusters are clones if one was restored from a backup of the other, or both from backups of a third. They have the same
-//! masking key. A masked object names the cluster that can insert it, and expires after some minutes. So nobody can use it
-//! later to restore a key that was destroyed or restricted.
+//! Two clusters are clones if one was restored from a backup of the other, or both from backups of a third
+//! cluster. Clones have the same masking key.
+//!
+//! Masked data names the cluster that can insert it, and expires after a few minutes. An attacker therefore
+//! can't use it later to restore a key that was destroyed or restricted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,46 +20,56 @@ use strongroom_model::{
 use strongroom_wire::{Response, encode_secret};
 
 use crate::access::{Caller, Located};
+use crate::keys::sharing::{has_enough_approvers, max_quorum};
 use crate::objects::stored_object::StoredObject;
-use crate::state::{CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, Replica, User};
+use crate::state::{CommitConstraint, Expect, MaskingKeySet, Record, RecordKey, User};
+use crate::users::existing_user;
 use crate::users::permissions::Permission;
 
-/// The encrypted content.
+/// The label for deriving the transfer key from the masking key.
+const TRANSFER_KEY_LABEL: &str = "masked objects";
+/// The associated data of a sealed [`MaskedKey`].
+const KEY_CONTEXT: &[u8] = b"masked object 3";
+/// The associated data of a key from version 0.5, which masks only the record, without the IDs of the key's
+/// users.
+const LEGACY_KEY_CONTEXT: &[u8] = b"masked object 2";
+/// The associated data of a sealed [`MaskedUser`].
+const USER_CONTEXT: &[u8] = b"masked user 2";
+
+/// The plaintext of masked data.
 #[derive(Serialize, Deserialize)]
 struct Masked<T> {
-    /// The serial number of the cluster that can insert it.
-    to: String,
-    /// When it was masked, in seconds since 1970.
-    made: u64,
+    /// The serial number of the cluster that can insert the content.
+    destination: String,
+    /// When the content was masked, in seconds since 1970.
+    created: u64,
     content: T,
 }
 
-/// A key, and who its users are. Its record has only their names, which other users can have in a clone.
+/// A key and the IDs of its users. The key's record has only the users' names, and in a clone those names may
+/// belong to different users.
 #[derive(Serialize, Deserialize)]
 struct MaskedKey {
-    /// The record as it is stored.
+    /// The key's record in its stored form.
     record: Blob,
-    /// The IDs of the owner and of the users who share the key, if they have one.
+    /// The IDs of the owner and of the users with whom the key is shared. Users without an ID are omitted.
     user_ids: BTreeMap<UserName, u64>,
 }
 
-/// A user, and the highest count of failed logins on a node, if each node has its own.
+/// A user and the user's count of failed logins.
 #[derive(Serialize, Deserialize)]
 struct MaskedUser {
     role: Role,
     name: UserName,
-    /// The record as it is stored.
-    user: Blob,
+    /// The user's record in its stored form.
+    record: Blob,
+    /// The highest count of failed logins on any node, under profiles where each node has its own count.
     failures: u32,
 }
 
-const OBJECT: &[u8] = b"masked object 3";
-/// A record without the IDs of its users, as version 0.5 masks it.
-const OBJECT_WITHOUT_IDS: &[u8] = b"masked object 2";
-const USER: &[u8] = b"masked user 2";
-
 impl Caller<'_> {
-    pub(crate) fn extract_masked(&self, handle: Handle, to: String) -> Result<Response> {
+    /// Masks a token key for the cluster with the serial number `destination`.
+    pub(crate) fn extract_masked(&self, handle: Handle, destination: String) -> Result<Response> {
         let Located { object, version } = self.locate(handle)?;
         if version.is_none() || !object.class().is_key() {
             return Err(Error::new(
@@ -67,82 +79,79 @@ impl Caller<'_> {
         }
         self.check_transfer(object.owner.as_ref())?;
 
-        let user_ids = {
-            let replica = self.node.replica.read();
-            let with_id =
-                |name: &UserName| Some((name.clone(), replica.user(Role::CryptoUser, name)?.value.id?));
-            object.owner.iter().chain(&object.terms.share_with).filter_map(with_id).collect()
-        };
+        let user_ids = self.user_ids(&object);
         let ring = self.node.masking.ring();
         let mut record = Record::Object(object);
         ring.remask(&mut record);
-        Ok(Response::Bytes(self.mask(&ring, OBJECT, to, MaskedKey { record: record.encode(), user_ids })?))
+
+        let content = MaskedKey { record: record.encode(), user_ids };
+        Ok(Response::Bytes(self.mask(&ring, KEY_CONTEXT, destination, content)?))
     }
 
     /// Stores a masked key with all its attributes, under a new handle.
     pub(crate) fn insert_masked(&self, masked: &[u8]) -> Result<Response> {
-        let MaskedKey { record, user_ids } = match self.unmask(OBJECT_WITHOUT_IDS, masked) {
+        let MaskedKey { record, user_ids } = match self.unmask(LEGACY_KEY_CONTEXT, masked) {
             Ok(record) => MaskedKey { record, user_ids: BTreeMap::new() },
-            Err(_) => self.unmask(OBJECT, masked)?,
+            Err(_) => self.unmask(KEY_CONTEXT, masked)?,
         };
         let Ok(Record::Object(object)) = Record::decode(NEWEST, &record) else {
             return Err(not_from_a_clone());
         };
         self.check_transfer(object.owner.as_ref())?;
         self.check_new_key_available()?;
-        let like = match object.attributes.bytes(A::UNIQUE_ID) {
-            Some(id) => Attributes::new().with(A::UNIQUE_ID, id),
-            None => return Err(not_from_a_clone()),
-        };
-        let there = {
-            let replica = self.node.replica.read();
-            replica.objects().find(|(_, found)| found.value.matches(&like)).map(|(handle, _)| handle)
-        };
-        if let Some(there) = there {
-            return Err(Error::new(
-                ReturnCode::ACTION_PROHIBITED,
-                format!("the cluster already has the key, with the handle {:#018x}", there.0),
-            ));
-        }
 
-        let object = Arc::new(self.for_present_users(&object, &user_ids)?);
+        let unique_id = object.attributes.bytes(A::UNIQUE_ID).ok_or_else(not_from_a_clone)?;
+        let same_key = Attributes::new().with(A::UNIQUE_ID, unique_id);
+        self.check_key_absent(&same_key)?;
+
+        let object = Arc::new(self.restrict_to_local_users(&object, &user_ids)?);
         let handle = self.new_token_handle()?;
         let info = object.info(handle);
         let objects = BTreeMap::from([(handle, object)]);
-        self.commit_new_objects(&objects, None, &[CommitConstraint::Unlike(handle, like)])?;
+        self.commit_new_objects(&objects, None, &[CommitConstraint::Unlike(handle, same_key)])?;
         Ok(Response::Object(info))
     }
 
-    pub(crate) fn extract_masked_user(&self, role: Role, name: &UserName, to: String) -> Result<Response> {
+    /// Masks a user for the cluster with the serial number `destination`.
+    pub(crate) fn extract_masked_user(
+        &self,
+        role: Role,
+        name: &UserName,
+        destination: String,
+    ) -> Result<Response> {
         self.check_policy_not_stale()?;
         self.node.cluster_handle.must_not_be_stale(&[RecordKey::User(role, name.clone())])?;
+
         let content = {
             let replica = self.node.replica.read();
-            let user = replica
-                .user(role, name)
-                .ok_or_else(|| Error::new(ReturnCode::ARGUMENTS_BAD, format!("there is no {role} {name}")))?;
-            let failures = failed_logins(&replica, role, name);
+            let user = existing_user(&replica, role, name)?;
+            let failures = replica.max_node_failures(role, name);
             let record = Record::User(Arc::clone(&user.value)).encode();
-            MaskedUser { role, name: name.clone(), user: record, failures }
+            MaskedUser { role, name: name.clone(), record, failures }
         };
-        Ok(Response::Bytes(self.mask(&self.node.masking.ring(), USER, to, content)?))
+        Ok(Response::Bytes(self.mask(&self.node.masking.ring(), USER_CONTEXT, destination, content)?))
     }
 
-    /// Creates a masked user with its password, key, second factor and failed logins.
+    /// Creates a masked user, with the user's password, key, second factor and count of failed logins.
     pub(crate) fn insert_masked_user(&self, role: Role, name: &UserName, masked: &[u8]) -> Result<Response> {
-        let content: MaskedUser = self.unmask(USER, masked)?;
-        if (content.role, &content.name) != (role, name) {
+        let content: MaskedUser = self.unmask(USER_CONTEXT, masked)?;
+        if content.role != role || content.name != *name {
             return Err(not_from_a_clone());
         }
-        let Ok(Record::User(user)) = Record::decode(NEWEST, &content.user) else {
+        let Ok(Record::User(user)) = Record::decode(NEWEST, &content.record) else {
             return Err(not_from_a_clone());
         };
         self.check_policy_not_stale()?;
-        // Clones share the key for tickets, so a new epoch invalidates those of the other cluster.
+
+        // Clones share the ticket key, so the user needs a new epoch to invalidate the other cluster's
+        // tickets.
         let epoch = u64::from_le_bytes(random::bytes());
         let user = Arc::new(User { epoch, ..(*user).clone() });
-        let alone = self.node.profile() == Profile::CloudHsm && content.failures > 0;
-        let members = if alone { self.node.cluster_handle.members().0 } else { Vec::new() };
+
+        // With the `cloudhsm` profile each node counts failed logins separately, so each node gets the count.
+        let has_node_failures = self.node.profile() == Profile::CloudHsm && content.failures > 0;
+        let members = if has_node_failures { self.node.cluster_handle.members().0 } else { Vec::new() };
+
         self.commit(|replica| {
             let approval = self.check_officer_approval(replica, Service::User)?;
             let mut change = self.new_user(replica, role, name, &user)?;
@@ -155,109 +164,129 @@ impl Caller<'_> {
         Ok(Response::Done)
     }
 
-    /// Returns a masked key without the shares of users whom this cluster doesn't have. Another user of the
-    /// same name counts as missing.
-    fn for_present_users(&self, key: &StoredObject, ids: &BTreeMap<UserName, u64>) -> Result<StoredObject> {
+    /// Returns the IDs of a key's owner and of the users with whom the key is shared.
+    fn user_ids(&self, key: &StoredObject) -> BTreeMap<UserName, u64> {
         let replica = self.node.replica.read();
-        let is_same = |name: &UserName| {
-            replica.user(Role::CryptoUser, name).map(|user| user.value.id == ids.get(name).copied())
-        };
+        key.users()
+            .filter_map(|name| Some((name.clone(), replica.user(Role::CryptoUser, name)?.value.id?)))
+            .collect()
+    }
 
-        // A user who could log in as the owner to extract the key gains nothing by inserting it.
+    /// Checks that no token object matches `same_key`, which is a template with the masked key's unique ID.
+    fn check_key_absent(&self, same_key: &Attributes) -> Result<()> {
+        let replica = self.node.replica.read();
+        if let Some((handle, _)) = replica.objects().find(|(_, object)| object.value.matches(same_key)) {
+            let message = format!("the cluster already has the key, with the handle {:#018x}", handle.0);
+            return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
+        }
+        Ok(())
+    }
+
+    /// Returns a copy of a masked key that is shared only with the users who also exist in this cluster. A
+    /// user with the same name but another ID counts as missing.
+    fn restrict_to_local_users(
+        &self,
+        key: &StoredObject,
+        ids: &BTreeMap<UserName, u64>,
+    ) -> Result<StoredObject> {
+        let replica = self.node.replica.read();
+
+        // If the caller is the owner, the ID may differ: a person who could log in as the owner to extract
+        // the key gains nothing by inserting it.
         if let Some(owner) = &key.owner
-            && is_same(owner) == Some(false)
+            && let Some(local_user) = replica.user(Role::CryptoUser, owner)
+            && local_user.value.id != ids.get(owner).copied()
             && self.crypto_user() != Some(owner)
         {
             let message = format!(
-                "this cluster's crypto user {owner} is another user than the key's owner {owner}: to give the key to \
-                 that user, log in as {owner} to both clusters"
+                "this cluster's crypto user {owner} is another user than the key's owner {owner}: to give the key \
+                 to that user, log in as {owner} to both clusters"
             );
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
 
-        let mut terms = key.terms.clone();
-        terms.share_with.retain(|user| is_same(user) == Some(true));
-        let needed = terms.manage_quorum.max(terms.use_quorum);
-        if 1 + terms.share_with.len() < usize::from(needed) {
-            let missing = key.terms.share_with.iter().filter(|user| !terms.share_with.contains(user));
-            let missing: Vec<_> = missing.map(UserName::as_str).collect();
+        let mut acl = key.terms.clone();
+        acl.share_with.retain(|name| {
+            replica.user(Role::CryptoUser, name).is_some_and(|user| user.value.id == ids.get(name).copied())
+        });
+
+        if !has_enough_approvers(&acl) {
+            let needed = max_quorum(&acl);
+            let missing = key.terms.share_with.iter().filter(|user| !acl.share_with.contains(user));
+            let missing = missing.map(UserName::as_str).collect::<Vec<_>>().join(", ");
             let message = format!(
-                "the key needs {needed} approvals, and too few of its users are in this cluster, which lacks {}: copy \
-                 them with `strongroom user replicate`",
-                missing.join(", ")
+                "the key needs {needed} approvals, and too few of its users are in this cluster, which lacks \
+                 {missing}: copy them with `strongroom user replicate`"
             );
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
 
-        Ok(key.with_attributes(key.attributes.clone()).with_acl(terms))
+        Ok(key.clone_with_acl(acl))
     }
 
-    /// Checks that the caller can transfer a key: its owner or an officer.
+    /// Checks that the caller may transfer a key. A key with an owner needs that owner or an officer.
     fn check_transfer(&self, owner: Option<&UserName>) -> Result<()> {
-        let may_transfer =
-            |owner| self.crypto_user() == Some(owner) || self.may(Permission::TransferOthersKeys);
-        match owner {
-            Some(owner) if !may_transfer(owner) => Err(Error::new(
-                ReturnCode::ACTION_PROHIBITED,
-                format!(
-                    "{owner} owns the key: log in as its owner or as an officer to send it to another cluster"
-                ),
-            )),
-            _ => Ok(()),
+        let Some(owner) = owner else { return Ok(()) };
+        if self.crypto_user() == Some(owner) || self.may(Permission::TransferOthersKeys) {
+            return Ok(());
         }
+
+        let message = format!(
+            "{owner} owns the key: log in as its owner or as an officer to send it to another cluster"
+        );
+        Err(Error::new(ReturnCode::ACTION_PROHIBITED, message))
     }
 
-    fn mask(&self, ring: &MaskingKeySet, kind: &[u8], to: String, content: impl Serialize) -> Result<Blob> {
-        if to.len() > limits::MAX_SERIAL {
+    /// Seals `content` together with its destination and the current time.
+    fn mask(
+        &self,
+        ring: &MaskingKeySet,
+        context: &[u8],
+        destination: String,
+        content: impl Serialize,
+    ) -> Result<Blob> {
+        if destination.len() > limits::MAX_SERIAL {
             return Err(Error::new(
                 ReturnCode::ARGUMENTS_BAD,
                 "the serial number of the cluster is too long",
             ));
         }
-        let masked = Masked { to, made: self.node.clock.now(), content };
-        let plain = encode_secret(&masked).map_err(|_| ReturnCode::HOST_MEMORY)?;
-        Ok(Blob::from(ring.current().derive("masked objects").seal(kind, &plain)))
+
+        let masked = Masked { destination, created: self.node.clock.now(), content };
+        let plaintext = encode_secret(&masked).map_err(|_| ReturnCode::HOST_MEMORY)?;
+        Ok(Blob::from(ring.current().derive(TRANSFER_KEY_LABEL).seal(context, &plaintext)))
     }
 
-    fn unmask<T: DeserializeOwned>(&self, kind: &[u8], sealed: &[u8]) -> Result<T> {
-        let key = self.node.masking.ring().current().derive("masked objects");
-        let plain = key.open(kind, sealed).map_err(|_| not_from_a_clone())?;
-        let Ok((Masked { to, made, content }, [])) = postcard::take_from_bytes::<Masked<T>>(&plain) else {
+    /// Unseals masked data, and checks that the data is meant for this cluster and hasn't expired.
+    fn unmask<T: DeserializeOwned>(&self, context: &[u8], sealed: &[u8]) -> Result<T> {
+        let key = self.node.masking.ring().current().derive(TRANSFER_KEY_LABEL);
+        let plaintext = key.open(context, sealed).map_err(|_| not_from_a_clone())?;
+        let Ok((masked, [])) = postcard::take_from_bytes::<Masked<T>>(&plaintext) else {
             return Err(not_from_a_clone());
         };
-        if to != self.node.serial() {
+
+        if masked.destination != self.node.serial() {
             return Err(Error::new(
                 ReturnCode::ACTION_PROHIBITED,
                 "the object was masked for another cluster: replicate it to this one",
             ));
         }
-        if self.node.clock.now().abs_diff(made) > limits::MASKED_SECONDS {
-            return Err(Error::new(
-                ReturnCode::ACTION_PROHIBITED,
-                format!(
-                    "the object was masked more than {} seconds ago, or the clusters' clocks differ: replicate it again",
-                    limits::MASKED_SECONDS
-                ),
-            ));
+        if self.node.clock.now().abs_diff(masked.created) > limits::MASKED_SECONDS {
+            let message = format!(
+                "the object was masked more than {} seconds ago, or the clusters' clocks differ: replicate it \
+                 again",
+                limits::MASKED_SECONDS
+            );
+            return Err(Error::new(ReturnCode::ACTION_PROHIBITED, message));
         }
-        Ok(content)
+        Ok(masked.content)
     }
-}
-
-/// Returns the highest count of failed logins on a node.
-fn failed_logins(replica: &Replica, role: Role, name: &UserName) -> u32 {
-    let nodes = replica.failure_records(role, name).map(|(node, _)| node);
-    nodes
-        .filter_map(|node| replica.node_failures(node, role, name))
-        .map(|count| count.value)
-        .max()
-        .unwrap_or(0)
 }
 
 fn not_from_a_clone() -> Error {
     Error::new(
         ReturnCode::ACTION_PROHIBITED,
-        "the object was masked by a cluster of which this one isn't a clone, or was modified in transit: create a clone with \
-         `strongroom backup restore`",
+        "the object was masked by a cluster of which this one isn't a clone, or was modified in transit: create \
+         a clone with `strongroom backup restore`",
     )
 }

@@ -6,17 +6,15 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::password::HashCost;
-use strongroom_model::{
-    Error, Handle, Limits, NodeId, Profile, ProfileSettings, Quirk, Result, ReturnCode, Role, limits,
-};
+use strongroom_model::{Error, Handle, Limits, NodeId, Profile, Result, ReturnCode, Role};
 use strongroom_wire::{ClusterInfo, Hello, InstanceId, Welcome, common_protocol};
 
-use crate::audit::{self, AuditSink, Beginning, Journal};
+use crate::audit::{self, AuditSink, Beginning, Event, Journal};
 use crate::requests::connection::Connection;
 use crate::sessions::counters::{Memory, SessionKeys};
 use crate::sessions::process_group::ProcessGroup;
 use crate::state::{ClusterHandle, Committed, MaskingKeys, RecordKey, Replica, Revision, Update};
-use crate::users::NodeAuthState;
+use crate::users::{NodeAuthState, PasswordLimits};
 
 /// A source of the time.
 pub trait Clock: Send + Sync {
@@ -24,26 +22,28 @@ pub trait Clock: Send + Sync {
     fn now(&self) -> u64;
 }
 
-/// What the nodes of a token in SoftHSM's place need of their daemon.
+/// The services that a node needs from its daemon in SoftHSM mode.
 pub trait TokenHost: Send + Sync {
-    /// Returns whether clients imitate another device. Its twin builds on the rules of `standard`.
+    /// Returns whether the token has a twin, which makes its clients imitate another device. A twin builds on
+    /// the rules of the `standard` profile instead of SoftHSM's rules.
     fn has_twin(&self) -> bool;
 
-    /// Decrypts what a PIN protects, if it's right. A node calls this before it checks that PIN, and holds no
-    /// lock meanwhile.
+    /// Decrypts the data that a PIN protects, if the PIN is correct. The node calls this method before it
+    /// checks the PIN, and holds no lock during the call.
     ///
     /// # Errors
     ///
-    /// The token is damaged.
+    /// Fails if the token is corrupt.
     fn unlock(&self, role: Role, pin: &[u8]) -> Result<()>;
 }
 
-/// The parts of a new node.
+/// The arguments of [`Node::new`].
 pub struct NodeParts {
     /// The node's number.
     pub id: NodeId,
-    /// How often the node has started, this time included; below [`Handle::MAX_BOOTS`]. It's part of the handles of session
-    /// objects, so that none is used again.
+    /// The number of times that the node has started, including this start. It must be below
+    /// [`Handle::MAX_BOOTS`]. The handles of session objects contain this number, so that a restarted node
+    /// never reuses a handle.
     pub boot: u64,
     /// The cluster's name.
     pub cluster: String,
@@ -51,17 +51,17 @@ pub struct NodeParts {
     pub serial: String,
     /// The connection to the cluster.
     pub cluster_handle: Arc<dyn ClusterHandle>,
-    /// The clock.
+    /// The source of the time for tickets, quorum tokens and challenges.
     pub clock: Arc<dyn Clock>,
     /// The cost of password hashes.
     pub hash_cost: HashCost,
     /// The cluster's masking key.
     pub masking: Arc<MaskingKeys>,
-    /// The cluster's state at the start.
+    /// The cluster's state when the node starts.
     pub replica: Replica,
 }
 
-/// One HSM.
+/// One emulated HSM. It holds a replica of the cluster's state, and the session objects of its clients.
 pub struct Node {
     pub(crate) id: NodeId,
     boot: u64,
@@ -73,33 +73,35 @@ pub struct Node {
     pub(crate) masking: Arc<MaskingKeys>,
     pub(crate) replica: RwLock<Replica>,
     pub(crate) journal: Journal,
-    /// State of users that isn't replicated.
+    /// The authentication state that isn't replicated to other nodes.
     pub(crate) auth: NodeAuthState,
     process_groups: Mutex<HashMap<InstanceId, Arc<ProcessGroup>>>,
+    /// The serial number for the handle of the next session object.
     next_session_object: AtomicU64,
-    /// The session objects with lower numbers ended in [`Self::lose_session_state`].
+    /// Session objects with a serial number below this value were deleted by [`Self::lose_session_state`].
     lost_session_objects: AtomicU64,
     /// The session keys of all clients.
     pub(crate) session_keys: Arc<SessionKeys>,
     /// The memory that all clients use between their calls.
     pub(crate) memory: Arc<Memory>,
-    /// The number of connected processes; changed only while `process_groups` is locked.
+    /// The number of connected processes. It changes only while `process_groups` is locked.
     clients: AtomicUsize,
-    /// Whether the daemon's log says that the node is disconnected.
+    /// Whether the daemon's log last reported the node as disconnected.
     disconnected: AtomicBool,
-    /// Whether the node has crashed.
+    /// Whether [`Self::crash`] was called.
     crashed: AtomicBool,
-    /// Whether the daemon limits the node to the capacity of an HSM.
+    /// Whether the daemon limits the node to the capacity of a real HSM.
     is_limited: AtomicBool,
-    /// Set if the node serves a token in SoftHSM's place.
+    /// The daemon's services for the token. This is set only in SoftHSM mode.
     pub(crate) token_host: OnceLock<Arc<dyn TokenHost>>,
 }
 
 impl Node {
-    /// Creates a node.
+    /// Creates a node without clients and without an audit log.
     pub fn new(parts: NodeParts) -> Arc<Self> {
         let NodeParts { id, boot, cluster, serial, cluster_handle, clock, hash_cost, masking, replica } =
             parts;
+
         Arc::new(Self {
             id,
             boot,
@@ -125,17 +127,18 @@ impl Node {
         })
     }
 
-    /// Simulates a crash: for connections that end from now on, the node neither deletes quorum tokens nor writes to its audit
-    /// log.
+    /// Simulates a crash. When a connection closes after this call, the node neither deletes the client's
+    /// quorum tokens nor writes to its audit log.
     pub fn crash(&self) {
         self.crashed.store(true, Ordering::SeqCst);
     }
 
-    /// Applies SoftHSM's rules for a token with one user: wrong PINs never lock, and every session can change
-    /// the public objects.
+    /// Switches the node to SoftHSM mode, with SoftHSM's rules for a token with one user: wrong PINs never
+    /// lock the user, and every session can change the public objects.
     pub fn replace_softhsm(&self, host: Arc<dyn TokenHost>) {
         if self.token_host.set(host).is_ok() {
-            // A token doesn't store its starts, so chance keeps handles apart from those of earlier daemons.
+            // In SoftHSM mode the number of starts isn't stored, so a random offset keeps the handles of
+            // session objects apart from the handles that earlier daemons issued.
             let skipped = u32::from_le_bytes(strongroom_crypto::random::bytes()) / 2;
             self.next_session_object.fetch_add(skipped.into(), Ordering::Relaxed);
         }
@@ -145,12 +148,13 @@ impl Node {
         self.token_host.get().is_some()
     }
 
-    /// Returns whether objects have SoftHSM's attributes and values.
+    /// Returns whether objects have SoftHSM's attributes and values, which is true in SoftHSM mode unless the
+    /// token has a twin.
     pub(crate) fn imitates_softhsm(&self) -> bool {
         self.token_host.get().is_some_and(|host| !host.has_twin())
     }
 
-    /// Tells clients whether the node has only the capacity of an HSM.
+    /// Sets whether the node reports to clients that it's limited to the capacity of a real HSM.
     pub fn set_limited(&self, is_limited: bool) {
         self.is_limited.store(is_limited, Ordering::Relaxed);
     }
@@ -158,77 +162,108 @@ impl Node {
     /// Deletes all session objects and ends all multi-part operations, as a restart of the HSM does.
     pub fn lose_session_state(&self) {
         self.lost_session_objects.store(self.next_session_object.load(Ordering::Relaxed), Ordering::Relaxed);
-        self.process_groups().iter().for_each(|process_group| process_group.clear());
+        for process_group in self.process_groups() {
+            process_group.clear();
+        }
     }
 
-    /// Returns whether a session object is from before the node's last start, or its last loss of all
-    /// session objects.
+    /// Returns whether a handle belongs to a session object that was lost when the node restarted, or in
+    /// [`Self::lose_session_state`].
     pub fn has_lost(&self, handle: Handle) -> bool {
         let serial = u32::try_from(self.lost_session_objects.load(Ordering::Relaxed)).unwrap_or(u32::MAX);
         (Handle::session(self.id, 0, 0)..Handle::session(self.id, self.boot, serial)).contains(&handle)
     }
 
-    /// Connects a client. Dropping the connection ends it, and deletes the client's session objects after its last one.
+    /// Connects a client. Dropping the client's last connection deletes its session objects.
     ///
     /// # Errors
     ///
-    /// `CKR_DEVICE_ERROR` if the client's protocol is too old, `CKR_DEVICE_MEMORY` if the profile allows no more
-    /// clients at the same time.
+    /// `CKR_DEVICE_ERROR` if the client's protocol is too old, `CKR_DEVICE_MEMORY` if the profile allows no
+    /// more clients at the same time.
     pub fn connect(self: &Arc<Self>, hello: &Hello) -> Result<(Connection, Welcome)> {
         common_protocol(hello.protocol)?;
+        let process_group = self.join_process_group(hello)?;
+        self.journal.add_connection(hello.instance);
+
+        let welcome = Welcome { node: self.id, cluster: self.info(), memory_channel: false };
+        Ok((Connection::new(Arc::clone(self), process_group, hello.clone()), welcome))
+    }
+
+    /// Adds a connection to the client's process group, unless a new process would exceed the limit on
+    /// clients.
+    fn join_process_group(&self, hello: &Hello) -> Result<Arc<ProcessGroup>> {
         let limit = Limits::of(self.profile()).clients;
-        let process_group = {
-            let mut process_groups = self.process_groups.lock();
-            let known = process_groups
-                .get(&hello.process_group)
-                .is_some_and(|process_group| process_group.has_process(hello.instance));
-            if !known && self.clients.load(Ordering::Relaxed) >= limit {
+        let mut process_groups = self.process_groups.lock();
+
+        let is_known_process = process_groups
+            .get(&hello.process_group)
+            .is_some_and(|process_group| process_group.has_process(hello.instance));
+        if !is_known_process {
+            if self.clients.load(Ordering::Relaxed) >= limit {
                 return Err(Error::new(
                     ReturnCode::DEVICE_MEMORY,
                     format!("this node has {limit} clients, the maximum for its profile: stop one first"),
                 ));
             }
-            self.clients.fetch_add(usize::from(!known), Ordering::Relaxed);
-            let process_group = Arc::clone(process_groups.entry(hello.process_group).or_default());
-            process_group.connect(hello);
-            process_group
-        };
-        self.journal.add_connection(hello.instance);
-        let welcome = Welcome { node: self.id, cluster: self.info(), memory_channel: false };
-        Ok((Connection::new(Arc::clone(self), process_group, hello.clone()), welcome))
+            self.clients.fetch_add(1, Ordering::Relaxed);
+        }
+
+        let process_group = Arc::clone(process_groups.entry(hello.process_group).or_default());
+        process_group.connect(hello);
+        Ok(process_group)
     }
 
-    /// Applies an update from the cluster, and returns the node's revision. Ignores old updates, and those that would leave a gap.
+    /// Applies an update from the cluster, and returns the node's revision. Updates that are outdated or
+    /// would leave a gap are ignored.
     pub fn receive(&self, update: &Update) -> Revision {
-        // Indexing a whole state and dropping the old one takes long, so it happens without the lock.
-        let mut whole = (update.base.is_none() && update.is_sound()).then(|| Replica::whole(update));
-        let (before, revision, events) = {
-            let mut replica = self.replica.write();
-            let before = replica.revision();
-            let news = update.writes.iter().filter(|write| write.version > before);
-            let events = match update.base {
-                Some(_) if update.helps(before) => self
-                    .journal
-                    .replication_events(&replica, news.map(|write| (&write.key, write.record.as_ref()))),
-                // A node that copies the whole state doesn't log each record.
-                _ => Vec::new(),
-            };
-            match &mut whole {
-                Some(whole) if update.helps(before) => std::mem::swap(&mut *replica, whole),
-                _ => _ = replica.update(update),
-            }
-            (before, replica.revision(), events)
-        };
-        drop(whole);
-        self.journal.write_replication_events(&events);
-        if revision > before {
-            for write in update.writes.iter().filter(|write| write.version > before) {
-                if let (RecordKey::Revocation(instance), Some(_)) = (&write.key, &write.record) {
-                    self.log_out(*instance);
-                }
-            }
+        // Indexing a snapshot of the whole state is slow, and so is dropping the replica that the snapshot
+        // replaces. Both happen without the replica's lock.
+        let is_snapshot = update.base.is_none() && update.is_well_formed();
+        let mut snapshot = if is_snapshot { Some(Replica::from_snapshot(update)) } else { None };
+
+        let mut replica = self.replica.write();
+        let old_revision = replica.revision();
+        let events = self.audit_events(&replica, update);
+        if let Some(snapshot) = &mut snapshot
+            && update.advances(old_revision)
+        {
+            std::mem::swap(&mut *replica, snapshot);
+        } else {
+            replica.update(update);
+        }
+        let revision = replica.revision();
+        drop(replica);
+        drop(snapshot);
+
+        self.journal.write_best_effort(&events);
+        if revision > old_revision {
+            self.apply_logouts(update, old_revision);
         }
         revision
+    }
+
+    /// Returns the audit events for an update that is about to be applied to `replica`.
+    fn audit_events(&self, replica: &Replica, update: &Update) -> Vec<Event> {
+        // A node that copies the whole state doesn't log each record.
+        let revision = replica.revision();
+        if update.base.is_none() || !update.advances(revision) {
+            return Vec::new();
+        }
+
+        let new_writes = update.writes.iter().filter(|write| write.version > revision);
+        self.journal.replication_events(replica, new_writes.map(|write| (&write.key, write.record.as_ref())))
+    }
+
+    /// Ends the logins of the processes whose logouts an update has added since `old_revision`.
+    fn apply_logouts(&self, update: &Update, old_revision: Revision) {
+        for write in &update.writes {
+            if let RecordKey::Revocation(instance) = write.key
+                && write.version > old_revision
+                && write.record.is_some()
+            {
+                self.log_out(instance);
+            }
+        }
     }
 
     /// Applies the next committed change.
@@ -236,26 +271,31 @@ impl Node {
         self.receive(&change.into());
     }
 
-    /// Calls a function with the node's replica.
-    pub fn read<T>(&self, look: impl FnOnce(&Replica) -> T) -> T {
-        look(&self.replica.read())
+    /// Calls a function with the node's replica, which stays locked for reading during the call.
+    pub fn read<T>(&self, reader: impl FnOnce(&Replica) -> T) -> T {
+        reader(&self.replica.read())
     }
 
-    /// Ends a process's login on this node, also if it logged out on another one.
+    /// Ends a process's login on this node. The process may have sent its logout to another node.
     fn log_out(&self, instance: InstanceId) {
         self.journal.clear_logins(instance);
-        self.process_groups().iter().for_each(|process_group| process_group.log_out(instance));
+        for process_group in self.process_groups() {
+            process_group.log_out(instance);
+        }
     }
 
-    /// Waits until all nodes that may answer have a change; [`Revision::MAX`] stands for this node's last one.
-    pub(crate) fn wait_for_replication(&self, observed: Revision) {
-        let settled = self.cluster_handle.settled();
-        if observed <= settled {
+    /// Waits until a revision has reached every node that may respond to clients. [`Revision::MAX`] means
+    /// this node's latest revision.
+    pub(crate) fn wait_for_replication(&self, revision: Revision) {
+        // The common case needs no lock on the replica.
+        let synced = self.cluster_handle.settled();
+        if revision <= synced {
             return;
         }
-        let observed = observed.min(self.revision());
-        if observed > settled {
-            self.cluster_handle.settle(observed);
+
+        let revision = revision.min(self.revision());
+        if revision > synced {
+            self.cluster_handle.settle(revision);
         }
     }
 
@@ -264,22 +304,28 @@ impl Node {
         self.replica.read().revision()
     }
 
-    /// Starts the audit log; `begin` is set for a new log. To be called before the node serves clients, because it doesn't log
-    /// earlier requests.
+    /// Starts the audit log. `new_log` selects the first events of a new log, and is `None` if the sink
+    /// continues an existing log.
+    ///
+    /// Call this method before the node serves clients, because earlier requests aren't logged. Only the
+    /// first call has an effect.
     ///
     /// # Errors
     ///
-    /// Those of [`AuditSink::write`].
-    pub fn record_to(&self, sink: Arc<dyn AuditSink>, begin: Option<Beginning>) -> Result<()> {
-        let events = begin.map(|how| audit::beginning(how, &self.replica.read()));
-        if self.journal.start(sink) { self.journal.write(&events.unwrap_or_default()) } else { Ok(()) }
+    /// Fails if [`AuditSink::write`] fails.
+    pub fn record_to(&self, sink: Arc<dyn AuditSink>, new_log: Option<Beginning>) -> Result<()> {
+        let events = new_log.map(|kind| audit::beginning(kind, &self.replica.read())).unwrap_or_default();
+        if !self.journal.start(sink) {
+            return Ok(());
+        }
+        self.journal.write(&events)
     }
 
     /// Ends the audit log of a node that is removed from its cluster.
     ///
     /// # Errors
     ///
-    /// Those of [`AuditSink::write`].
+    /// Fails if [`AuditSink::write`] fails.
     pub fn end_record(&self) -> Result<()> {
         self.journal.write(&[audit::end()])
     }
@@ -289,7 +335,7 @@ impl Node {
         self.boot
     }
 
-    /// Returns the cluster's serial number, as clients get it.
+    /// Returns the cluster's serial number, as reported to clients.
     pub fn serial(&self) -> &str {
         &self.serial
     }
@@ -309,23 +355,26 @@ impl Node {
         self.process_groups.lock().values().map(|process_group| process_group.connection_count()).sum()
     }
 
-    /// Returns what anybody can know about the cluster.
+    /// Returns the information about the cluster that any client can read without a login.
     pub fn info(&self) -> ClusterInfo {
         let (members, epoch) = self.cluster_handle.members();
+
+        // `uncommitted_failures` must be called without a lock on the replica.
         let default_user = self.read(|replica| replica.policy()?.default_user.clone());
-        let default = default_user.as_ref().map(|name| (Role::CryptoUser, name));
-        let uncommitted = default.map_or(0, |(role, name)| self.uncommitted_failures(role, name));
+        let uncommitted =
+            default_user.as_ref().map_or(0, |name| self.uncommitted_failures(Role::CryptoUser, name));
+
         let replica = self.replica.read();
-        let policy = replica.policy();
-        let recorded = default.map_or(0, |(role, name)| self.recorded_failures(&replica, role, name));
+        let recorded =
+            default_user.as_ref().map_or(0, |name| self.recorded_failures(&replica, Role::CryptoUser, name));
         let failures = recorded.saturating_add(uncommitted);
-        let profile = replica.profile();
         let limits = PasswordLimits::of(replica.profile_settings());
+
         ClusterInfo {
             name: self.cluster.clone(),
-            label: policy.map_or_else(|| self.cluster.clone(), |policy| policy.label.clone()),
+            label: replica.policy().map_or_else(|| self.cluster.clone(), |policy| policy.label.clone()),
             serial: self.serial.clone(),
-            profile,
+            profile: replica.profile(),
             cloudhsm_options: replica.profile_settings().cloudhsm_options,
             initialized: replica.is_initialized(),
             default_user,
@@ -340,12 +389,17 @@ impl Node {
         }
     }
 
-    /// Returns whether the node receives its cluster's changes. Writes to the daemon's log if that has changed.
+    /// Returns whether the node receives its cluster's changes. A change of this status is reported in the
+    /// daemon's log.
     pub fn is_connected(&self) -> bool {
         let connected = self.cluster_handle.is_connected();
-        if self.disconnected.load(Ordering::Relaxed) == connected
-            && self.disconnected.swap(!connected, Ordering::Relaxed) == connected
-        {
+
+        // The load avoids an atomic write for each request, and the swap lets only one thread log the change.
+        let disconnected = !connected;
+        let has_changed = self.disconnected.load(Ordering::Relaxed) != disconnected
+            && self.disconnected.swap(disconnected, Ordering::Relaxed) != disconnected;
+
+        if has_changed {
             let node = self.id.0;
             if connected {
                 tracing::info!(node, "the node is connected to its cluster again");
@@ -359,7 +413,8 @@ impl Node {
         connected
     }
 
-    /// Returns the process groups, so that nobody waits to connect while the caller uses them.
+    /// Returns a copy of the list of process groups, so that new connections needn't wait while the caller
+    /// iterates.
     pub(crate) fn process_groups(&self) -> Vec<Arc<ProcessGroup>> {
         self.process_groups.lock().values().cloned().collect()
     }
@@ -380,64 +435,26 @@ impl Node {
         Ok(Handle::session(self.id, self.boot, serial))
     }
 
+    /// Removes a closed connection. After the last connection of a process, also deletes the process's quorum
+    /// tokens.
     pub(crate) fn disconnect(&self, process_group: &ProcessGroup, hello: &Hello) {
         let mut process_groups = self.process_groups.lock();
-        let is_last = process_group.disconnect(hello);
-        self.clients.fetch_sub(usize::from(!process_group.has_process(hello.instance)), Ordering::Relaxed);
-        if is_last {
+        let is_group_empty = process_group.disconnect(hello);
+        if !process_group.has_process(hello.instance) {
+            self.clients.fetch_sub(1, Ordering::Relaxed);
+        }
+        if is_group_empty {
             process_groups.remove(&hello.process_group);
         }
         drop(process_groups);
+
         if self.crashed.load(Ordering::SeqCst) {
             return;
         }
+
         self.journal.remove_connection(hello);
         if !process_group.has_process(hello.instance) {
             self.delete_process_tokens(hello.instance);
         }
-    }
-}
-
-/// A profile's rules for passwords.
-#[derive(Clone, Copy, Debug)]
-pub struct PasswordLimits {
-    /// The shortest password, in bytes.
-    pub min: u32,
-    /// The longest password, in bytes.
-    pub max: u32,
-    /// The number of consecutive failed logins that locks a user.
-    pub failures: u32,
-}
-
-impl PasswordLimits {
-    /// Returns the rules of a profile.
-    pub fn of(settings: ProfileSettings) -> Self {
-        match settings.profile {
-            Profile::Standard | Profile::Strict => Self {
-                min: limits::MIN_PASSWORD as u32,
-                max: limits::MAX_PASSWORD as u32,
-                failures: limits::MAX_LOGIN_FAILURES,
-            },
-            // AWS CloudHSM User Guide, "AWS CloudHSM Quotas" (https://github.com/awsdocs/aws-cloudhsm-user-guide) and "login"
-            // (https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-login.html): locked after more than 5 failures.
-            Profile::CloudHsm => {
-                Self { min: if settings.has(Quirk::LongPasswords) { 8 } else { 7 }, max: 32, failures: 6 }
-            }
-        }
-    }
-
-    /// Checks the length of a new password. The error continues a sentence that names the password.
-    pub fn check(settings: ProfileSettings, password: &[u8]) -> std::result::Result<(), String> {
-        let Self { min, max, .. } = Self::of(settings);
-        let length = strongroom_crypto::password::typed(password).len();
-        if (min as usize..=max as usize).contains(&length) {
-            return Ok(());
-        }
-
-        let rule = format!("must have {min} to {max} bytes");
-        if settings.has(Quirk::LongPasswords) && length + 1 == min as usize {
-            return Err(format!("{rule}; {}", Quirk::LongPasswords.remedy()));
-        }
-        Err(rule)
     }
 }

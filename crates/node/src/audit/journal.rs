@@ -1,4 +1,5 @@
-//! A node's side of the audit log: its sink, the session handles and logins of its clients, and the changes that it commits.
+//! The node's side of the audit log. It passes events to the sink, and tracks the context that events need:
+//! the session handles and logins of clients, and the changes that this node is committing.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -8,32 +9,37 @@ use strongroom_model::{Result, Role, UserName};
 use strongroom_wire::{Hello, InstanceId};
 
 use super::event::{AuditSink, Event, NODE_SESSION};
-use super::{opcode, replicated};
+use super::opcode::{self, Opcode};
+use super::replicated;
 use crate::state::{Change, Record, RecordKey, Replica};
 use crate::users::ticket::Principal;
 
-/// The most logins that the journal remembers for one process. If there are more, it may log an old one again.
-const MAX_LOGINS: usize = 8;
+/// The maximum number of logins that the journal remembers for one process. Beyond that number the oldest
+/// login is evicted, and may be logged a second time.
+const MAX_REMEMBERED_LOGINS: usize = 8;
 
-/// The most failures of unauthenticated clients that are logged in one second. Anybody who reaches a node's socket can cause
-/// them, and could fill the disk otherwise.
-const MAX_FAILURES: u32 = 10;
+/// The maximum number of failures of unauthenticated clients that are logged per second. Any process that
+/// reaches a node's socket can cause such failures, and could otherwise fill the disk.
+const MAX_FAILURES_PER_SECOND: u32 = 10;
 
-/// The journal of a node. Without a sink it does nothing.
+/// Writes a node's audit events. The journal records nothing until [`Self::start`] has set a sink.
 #[derive(Default)]
 pub(crate) struct Journal {
     sink: OnceLock<Arc<dyn AuditSink>>,
     clients: Mutex<Clients>,
-    /// The records that this node's uncommitted changes write, with the number of these changes.
-    own: Mutex<HashMap<RecordKey, usize>>,
-    failures: Mutex<Failures>,
+    /// The records that this node's commits in progress write, with the number of such commits for each
+    /// record.
+    own_writes: Mutex<HashMap<RecordKey, usize>>,
+    failure_limiter: Mutex<FailureLimiter>,
 }
 
-/// Failures of unauthenticated clients.
+/// Limits the rate at which failures of unauthenticated clients are logged.
 #[derive(Default)]
-struct Failures {
+struct FailureLimiter {
+    /// The second to which `logged` applies, counted since 1970.
     second: u64,
     logged: u32,
+    /// The number of failures that were dropped since the last logged failure.
     omitted: u64,
 }
 
@@ -41,40 +47,39 @@ struct Failures {
 #[derive(Default)]
 struct Clients {
     by_instance: HashMap<InstanceId, Client>,
-    /// The number of session handles that the node has given out.
-    given: u32,
+    /// The number of session handles that the node has assigned.
+    assigned_sessions: u32,
 }
 
 struct Client {
     session: u32,
     connections: usize,
-    /// The logins that this node has logged.
+    /// The role, name and login epoch of each login that this node has logged for the process.
     logins: Vec<(Role, UserName, u64)>,
 }
 
-/// A change that this node commits, until this is dropped.
+/// Marks the records of a change as this node's own writes, until the guard is dropped.
 pub(crate) struct CommitGuard<'a> {
     journal: &'a Journal,
     keys: Vec<RecordKey>,
 }
 
 impl Journal {
-    /// Sets the sink. Returns `false` if there was one already.
+    /// Sets the sink. Returns `false` if the journal already has a sink.
     pub(crate) fn start(&self, sink: Arc<dyn AuditSink>) -> bool {
         self.sink.set(sink).is_ok()
     }
 
-    /// Returns whether there's a sink.
+    /// Returns whether the journal has a sink.
     pub(crate) fn is_enabled(&self) -> bool {
         self.sink.get().is_some()
     }
 
-    /// Checks that there's space for the events of the next request.
+    /// Checks that the sink has space for the events of the next request.
     pub(crate) fn reserve(&self) -> Result<()> {
         self.sink.get().map_or(Ok(()), |sink| sink.reserve())
     }
 
-    /// Writes events.
     pub(crate) fn write(&self, events: &[Event]) -> Result<()> {
         match self.sink.get() {
             Some(sink) if !events.is_empty() => sink.write(events),
@@ -82,20 +87,11 @@ impl Journal {
         }
     }
 
-    /// Writes the events of an unauthenticated client's failure, unless there were too many in this second.
+    /// Writes the events of an unauthenticated client's failure, unless too many such failures were logged in
+    /// the current second.
     pub(crate) fn write_failure(&self, now: u64, events: &[Event]) -> Result<()> {
-        let omitted = {
-            let mut failures = self.failures.lock();
-            if failures.second != now {
-                (failures.second, failures.logged) = (now, 0);
-            }
-            if failures.logged >= MAX_FAILURES {
-                failures.omitted += 1;
-                return Ok(());
-            }
-            failures.logged += 1;
-            std::mem::take(&mut failures.omitted)
-        };
+        let Some(omitted) = self.failure_limiter.lock().try_acquire(now) else { return Ok(()) };
+
         if omitted > 0 {
             let note = format!("{omitted} failures of unauthenticated clients were omitted");
             self.write(&[Event { note: Some(note), ..Event::by_node(opcode::FAILURES_OMITTED) }])?;
@@ -103,8 +99,8 @@ impl Journal {
         self.write(events)
     }
 
-    /// Writes events that no request waits for.
-    fn write_later(&self, events: &[Event]) {
+    /// Writes events whose failure no client can be told about. The sink retries them in its next write.
+    pub(crate) fn write_best_effort(&self, events: &[Event]) {
         if let Err(error) = self.write(events) {
             tracing::error!("the audit log lags behind: {error}");
         }
@@ -112,66 +108,57 @@ impl Journal {
 
     pub(crate) fn add_connection(&self, instance: InstanceId) {
         if self.is_enabled() {
-            self.clients.lock().get(instance).connections += 1;
+            self.clients.lock().get_or_insert(instance).connections += 1;
         }
     }
 
-    /// Removes a closed connection. After the last one of a process, logs that its logins have ended without a logout.
+    /// Removes a closed connection. After the last connection of a process, logs that the process's logins
+    /// have ended without a logout.
     pub(crate) fn remove_connection(&self, hello: &Hello) {
         if !self.is_enabled() {
             return;
         }
-        let mut clients = self.clients.lock();
-        // The client may have connected before the log began.
-        let Some(client) = clients.by_instance.get_mut(&hello.instance) else { return };
-        client.connections = client.connections.saturating_sub(1);
-        if client.connections > 0 {
-            return;
-        }
-        let Client { session, logins, .. } =
-            clients.by_instance.remove(&hello.instance).expect("it was found under this lock");
-        drop(clients);
-        let opcode =
-            if hello.instance == hello.process_group { opcode::APP_FINALIZE } else { opcode::CLOSE_SESSION };
-        let ended = logins.iter().map(|(role, name, _)| Event {
-            session,
-            actor: Some((*role, name.clone())),
-            ..Event::by_node(opcode).about_user(*role, name)
-        });
-        self.write_later(&ended.collect::<Vec<_>>());
+        let Some(client) = self.clients.lock().remove_connection(hello.instance) else { return };
+
+        let is_forked_child = hello.instance != hello.process_group;
+        let opcode = if is_forked_child { opcode::CLOSE_SESSION } else { opcode::APP_FINALIZE };
+        let events =
+            client.logins.iter().map(|(role, name, _)| user_event(opcode, client.session, *role, name));
+        self.write_best_effort(&events.collect::<Vec<_>>());
     }
 
-    /// Returns the session handle of a process.
+    /// Returns the session handle under which the log records a process.
     pub(crate) fn session_handle(&self, instance: InstanceId) -> u32 {
-        self.clients.lock().get(instance).session
+        self.clients.lock().get_or_insert(instance).session
     }
 
-    /// Remembers a login on this node. Its request is logged separately.
+    /// Remembers a login whose request this node logs, so that the login isn't logged again when the client
+    /// presents its ticket.
     pub(crate) fn remember_login(&self, instance: InstanceId, principal: &Principal) {
         if self.is_enabled() {
-            self.clients.lock().get(instance).remember(principal);
+            self.clients.lock().get_or_insert(instance).remember(principal);
         }
     }
 
-    /// Logs the login of a client that came with a ticket, unless it's logged already.
+    /// Logs the login of a client that has presented a ticket, unless this node has already logged that
+    /// login.
     pub(crate) fn record_ticket_login(&self, instance: InstanceId, principal: &Principal) {
         if !self.is_enabled() {
             return;
         }
+
         let session = {
             let mut clients = self.clients.lock();
-            let client = clients.get(instance);
+            let client = clients.get_or_insert(instance);
             if !client.remember(principal) {
                 return;
             }
             client.session
         };
-        let (role, name) = (principal.role, principal.user.clone());
-        let event = Event::by_node(opcode::LOGIN).about_user(role, &name);
-        self.write_later(&[Event { session, actor: Some((role, name)), ..event }]);
+        self.write_best_effort(&[user_event(opcode::LOGIN, session, principal.role, &principal.user)]);
     }
 
-    /// Forgets the logins of a process that logged out on any node.
+    /// Removes the logins of a process that has logged out, on this node or on another node.
     pub(crate) fn clear_logins(&self, instance: InstanceId) {
         if self.is_enabled()
             && let Some(client) = self.clients.lock().by_instance.get_mut(&instance)
@@ -180,41 +167,36 @@ impl Journal {
         }
     }
 
-    /// Remembers that this node commits a change, until the returned value is dropped.
+    /// Marks a change as this node's own until the returned guard is dropped. The change's request is logged
+    /// already, so [`Self::replication_events`] must not log the change again.
     pub(crate) fn track_commit(&self, change: &Change) -> CommitGuard<'_> {
-        let mut keys = Vec::new();
-        if self.is_enabled() {
-            let is_logged = |key: &&RecordKey| {
-                matches!(
-                    key,
-                    RecordKey::Object(_) | RecordKey::User(..) | RecordKey::Policy | RecordKey::ClientTrust
-                )
-            };
-            keys.extend(change.writes.iter().map(|write| &write.key).filter(is_logged).cloned());
-            let mut own = self.own.lock();
-            keys.iter().for_each(|key| *own.entry(key.clone()).or_default() += 1);
+        if !self.is_enabled() {
+            return CommitGuard { journal: self, keys: Vec::new() };
+        }
+
+        let written_keys = change.writes.iter().map(|write| &write.key);
+        let keys: Vec<_> = written_keys.filter(|key| is_audited(key)).cloned().collect();
+
+        let mut own_writes = self.own_writes.lock();
+        for key in &keys {
+            *own_writes.entry(key.clone()).or_default() += 1;
         }
         CommitGuard { journal: self, keys }
     }
 
-    /// Returns the events for writes of other nodes that the replica will apply.
+    /// Returns the events for writes that are about to be applied to `replica`, except for this node's own
+    /// writes.
     pub(crate) fn replication_events<'a>(
         &self,
-        state: &Replica,
+        replica: &Replica,
         writes: impl Iterator<Item = (&'a RecordKey, Option<&'a Record>)> + Clone,
     ) -> Vec<Event> {
         if !self.is_enabled() {
             return Vec::new();
         }
-        let own = self.own.lock();
-        replicated::events(state, writes, |key| own.contains_key(key))
-    }
 
-    /// Writes the events of applied writes.
-    pub(crate) fn write_replication_events(&self, events: &[Event]) {
-        if !events.is_empty() {
-            self.write_later(events);
-        }
+        let own_writes = self.own_writes.lock();
+        replicated::events(replica, writes.filter(|(key, _)| !own_writes.contains_key(key)))
     }
 }
 
@@ -223,38 +205,81 @@ impl Drop for CommitGuard<'_> {
         if self.keys.is_empty() {
             return;
         }
-        let mut own = self.journal.own.lock();
+
+        let mut own_writes = self.journal.own_writes.lock();
         for key in &self.keys {
-            let count = own.get_mut(key).expect("`track_commit` has counted the key");
+            let count = own_writes.get_mut(key).expect("`track_commit` has counted the key");
             *count -= 1;
             if *count == 0 {
-                own.remove(key);
+                own_writes.remove(key);
             }
         }
     }
 }
 
+impl FailureLimiter {
+    /// Counts a failure. Returns `None` if the failure must be omitted, and otherwise the number of failures
+    /// that were omitted before it.
+    fn try_acquire(&mut self, now: u64) -> Option<u64> {
+        if self.second != now {
+            self.second = now;
+            self.logged = 0;
+        }
+
+        if self.logged >= MAX_FAILURES_PER_SECOND {
+            self.omitted += 1;
+            return None;
+        }
+        self.logged += 1;
+        Some(std::mem::take(&mut self.omitted))
+    }
+}
+
 impl Clients {
-    fn get(&mut self, instance: InstanceId) -> &mut Client {
-        let Self { by_instance, given } = self;
-        by_instance.entry(instance).or_insert_with(|| {
-            *given = given.wrapping_add(1);
-            Client { session: NODE_SESSION.wrapping_add(*given), connections: 0, logins: Vec::new() }
+    /// Returns a process's entry. A new entry gets the next session handle.
+    fn get_or_insert(&mut self, instance: InstanceId) -> &mut Client {
+        self.by_instance.entry(instance).or_insert_with(|| {
+            self.assigned_sessions = self.assigned_sessions.wrapping_add(1);
+            let session = NODE_SESSION.wrapping_add(self.assigned_sessions);
+            Client { session, connections: 0, logins: Vec::new() }
         })
+    }
+
+    /// Removes a connection of a process. If it was the last connection, removes and returns the process's
+    /// entry.
+    fn remove_connection(&mut self, instance: InstanceId) -> Option<Client> {
+        // The entry is missing if the client connected before the log was started.
+        let client = self.by_instance.get_mut(&instance)?;
+        client.connections = client.connections.saturating_sub(1);
+        if client.connections > 0 {
+            return None;
+        }
+        self.by_instance.remove(&instance)
     }
 }
 
 impl Client {
-    /// Remembers a login. Returns whether it's new.
+    /// Remembers a login. Returns whether the login is new.
     fn remember(&mut self, principal: &Principal) -> bool {
         let login = (principal.role, principal.user.clone(), principal.epoch());
         if self.logins.contains(&login) {
             return false;
         }
-        if self.logins.len() == MAX_LOGINS {
+
+        if self.logins.len() == MAX_REMEMBERED_LOGINS {
             self.logins.remove(0);
         }
         self.logins.push(login);
         true
     }
+}
+
+/// Returns whether a write of a record can cause an event when it's replicated.
+fn is_audited(key: &RecordKey) -> bool {
+    key.is_user_or_object() || matches!(key, RecordKey::Policy | RecordKey::ClientTrust)
+}
+
+/// Returns an event in which a user is both the actor and the affected user.
+fn user_event(opcode: Opcode, session: u32, role: Role, name: &UserName) -> Event {
+    Event { session, actor: Some((role, name.clone())), ..Event::by_node(opcode).about_user(role, name) }
 }

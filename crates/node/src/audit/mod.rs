@@ -1,11 +1,13 @@
 //! The events of the audit log.
 //!
-//! A node records logins, changes of users and quorums, and keys that are created, moved or destroyed. Like AWS CloudHSM it
-//! doesn't record uses of keys, searches or random bytes. An [`AuditSink`] stores the events; a node without one records
-//! nothing.
+//! A node records logins, changes of users and quorums, and keys that are created, moved or destroyed. Like
+//! AWS CloudHSM, the node doesn't record uses of keys, searches or requests for random bytes. An
+//! [`AuditSink`] stores the events, and a node without a sink records nothing.
 //!
-//! `request_table.rs` assigns opcodes to requests, and `table` makes events of them. `opcode` lists the opcodes, and
-//! `hsm_return` names results. `replicated` makes events of changes that other nodes committed.
+//! `request_table.rs` assigns an opcode to each request, and `table` turns requests into events. `opcode`
+//! lists the opcodes, and `hsm_return` names the results. `replicated` creates the events for changes that
+//! other nodes committed, and `owner` those for actions of the daemon's owner. `journal` passes all events to
+//! the sink.
 
 mod event;
 mod hsm_return;

@@ -1,9 +1,10 @@
-//! Turns a request and its result into events. `request_table.rs` has the opcode and the target of each kind of request.
+//! Turns a request and its result into audit events. `request_table.rs` has the opcode and the target of each
+//! kind of request.
 
 use strongroom_model::{
     Handle, ObjectClass, ObjectInfo, ObjectLocation, Profile, Result, Role, UserName, limits,
 };
-use strongroom_wire::{Approval, Response};
+use strongroom_wire::{Approval, Response, Signature};
 
 use super::event::Event;
 use super::hsm_return::HsmReturn;
@@ -17,167 +18,191 @@ pub(crate) struct Entry {
     pub(crate) target: Target,
 }
 
-/// The keys or the user that a request concerns.
+/// The keys or the user that a request affects.
 #[derive(Clone, Debug)]
 pub(crate) enum Target {
-    /// Nothing that the log has a field for.
+    /// The request affects neither a key nor a user.
     None,
     /// The user who is logged in.
     Caller,
-    /// A user; without a name the default user of the role.
+    /// A user. If the name is `None`, the target is the role's default user.
     User(Role, Option<UserName>),
     /// An existing object.
     Object(Handle),
-    /// An existing object and the user whom it's shared with.
+    /// An existing key, and the user with whom it's shared or unshared.
     Shared(Handle, UserName),
-    /// The objects that the response names.
+    /// The new objects in the response.
     Created,
-    /// A key and the key that wraps it.
-    Wrapped { key: Handle, with: Handle, symmetric: bool },
-    /// The key that the response names, and the key that unwraps it.
-    Unwrapped { with: Handle, symmetric: bool },
+    /// A key and the key that wraps it. `symmetric` is `true` if the wrapping key is a secret key.
+    Wrapped { key: Handle, wrapping_key: Handle, symmetric: bool },
+    /// The new key in the response, and the key that unwraps it. `symmetric` is `true` if the unwrapping key
+    /// is a secret key.
+    Unwrapped { unwrapping_key: Handle, symmetric: bool },
 }
 
-/// A request that the log will record, with the state before the request is carried out.
+/// The data for a request's events that must be collected before the request changes the state.
 pub(crate) struct AuditedRequest {
+    /// How the request is logged, or `None` if only its approvers are logged.
     entry: Option<Entry>,
     session: u32,
     profile: Profile,
-    /// The user that it concerns.
+    /// The user whom the request affects.
     user: Option<(Role, Option<UserName>)>,
-    /// Whether there is no such user.
-    unknown_user: bool,
+    /// Whether the affected user doesn't exist.
+    is_unknown_user: bool,
     approvers: Vec<(Role, UserName)>,
 }
 
+/// The fields that all events of one request have in common.
+struct CommonFields {
+    session: u32,
+    actor: Option<(Role, UserName)>,
+    outcome: HsmReturn,
+}
+
 impl AuditedRequest {
-    /// Collects what the events need. `actor` is the user who is logged in.
+    /// Collects the data for a request's events. `actor` is the user who is logged in.
     pub(crate) fn new(
-        entry: Option<Entry>,
+        mut entry: Option<Entry>,
         approvals: &[Approval],
         session: u32,
         actor: Option<&(Role, UserName)>,
-        state: &Replica,
+        replica: &Replica,
     ) -> Self {
-        let user = match entry.as_ref().map(|entry| &entry.target) {
-            Some(Target::Caller) => actor.map(|(role, name)| (*role, Some(name.clone()))),
-            Some(Target::User(role, Some(name))) => Some((*role, Some(name.clone()))),
-            Some(Target::User(role, None)) => Some((*role, default_user(*role, state))),
-            Some(Target::Shared(_, name)) => Some((Role::CryptoUser, Some(name.clone()))),
-            _ => None,
-        };
-        let unknown_user = match &user {
-            Some((role, Some(name))) => state.user(*role, name).is_none(),
+        let user = entry.as_ref().and_then(|entry| entry.target.user(actor, replica));
+        let is_unknown_user = match &user {
+            Some((role, Some(name))) => replica.user(*role, name).is_none(),
             Some((_, None)) => true,
             None => false,
         };
-        let signatures = approvals.iter().flat_map(|approval| &approval.signatures);
-        // Files of signatures needn't contain roles. Two users never have the same name.
-        let role_of = |name: &UserName| match state.user(Role::Admin, name) {
-            Some(_) => Role::Admin,
-            None => Role::CryptoUser,
-        };
-        let approvers = signatures.take(limits::MAX_SIGNATURES).map(|signature| {
-            let role = signature.role.unwrap_or_else(|| role_of(&signature.user));
-            (role, signature.user.clone())
-        });
-        let mut requested = Self {
-            session,
-            profile: state.profile(),
-            user,
-            unknown_user,
-            approvers: approvers.collect(),
-            entry,
-        };
-        requested.correct_opcode();
-        requested
-    }
 
-    /// Corrects the opcode of `C_InitPIN`, which creates the default user or changes its password.
-    fn correct_opcode(&mut self) {
-        if let Some(entry) = &mut self.entry
+        // `C_InitPIN` without a name creates the default user, or changes the password if that user exists.
+        if let Some(entry) = &mut entry
             && entry.opcode == opcode::CREATE_USER
             && matches!(entry.target, Target::User(_, None))
-            && !self.unknown_user
+            && !is_unknown_user
         {
             entry.opcode = opcode::CHANGE_PSWD;
         }
+
+        let approvers = approvals
+            .iter()
+            .flat_map(|approval| &approval.signatures)
+            .take(limits::MAX_SIGNATURES)
+            .map(|signature| (approver_role(signature, replica), signature.user.clone()))
+            .collect();
+
+        Self { entry, session, profile: replica.profile(), user, is_unknown_user, approvers }
     }
 
-    /// Returns the events, given the request's result. `copies`: other nodes get copies of new token objects.
+    /// Returns the events of the finished request. If `has_other_nodes` is `true`, the events include the
+    /// transfer of each new token object to the other nodes.
     pub(crate) fn events(
         self,
         result: &Result<Response>,
         actor: Option<(Role, UserName)>,
-        copies: bool,
+        has_other_nodes: bool,
     ) -> Vec<Event> {
         let outcome = match result {
             Ok(_) => HsmReturn::SUCCESS,
-            Err(error) => HsmReturn::from_error(error, self.unknown_user, self.profile),
+            Err(error) => HsmReturn::from_error(error, self.is_unknown_user, self.profile),
         };
-        let event = |opcode| Event {
-            session: self.session,
-            actor: actor.clone(),
-            outcome: outcome.clone(),
-            ..Event::by_node(opcode)
-        };
-        let mut events: Vec<Event> = self
-            .approvers
-            .iter()
-            .map(|(role, name)| event(opcode::APPROVE_TOKEN).about_user(*role, name))
-            .collect();
-        let Some(Entry { opcode, target }) = &self.entry else { return events };
-        let created = created(result);
-        let about = Event { user: self.user.clone(), ..event(*opcode) };
-        let with_keys = |keys| Event { keys: Some(keys), ..about.clone() };
-        match target {
-            Target::None | Target::Caller | Target::User(..) => events.push(about),
-            Target::Object(handle) | Target::Shared(handle, _) => events.push(with_keys((handle.0, 0))),
-            Target::Created => events.push(with_keys(handles(&created))),
-            Target::Wrapped { key, with, symmetric: false } => events.push(with_keys((key.0, with.0))),
-            Target::Wrapped { key, with, symmetric: true } => {
-                events.push(with_keys((key.0, 0)));
-                if result.is_ok() {
-                    events.push(event(opcode::NIST_AES_WRAP).about_key(*with));
-                }
-            }
-            Target::Unwrapped { with, symmetric } => {
-                if *symmetric && result.is_ok() {
-                    events.push(event(opcode::NIST_AES_WRAP).about_key(*with));
-                }
-                events.push(with_keys(handles(&created)));
-            }
+        let common = CommonFields { session: self.session, actor, outcome };
+
+        let mut events = Vec::new();
+        for (role, name) in &self.approvers {
+            events.push(common.event(opcode::APPROVE_TOKEN).about_user(*role, name));
         }
-        let new = matches!(target, Target::Created | Target::Unwrapped { .. });
-        if copies && new {
-            let token = created.iter().filter(|info| info.handle.location() == ObjectLocation::Cluster);
-            events.extend(token.map(|info| event(opcode::EXTRACT_MASKED_OBJECT_USER).about_key(info.handle)));
+        let Some(Entry { opcode, target }) = self.entry else { return events };
+
+        // A successful use of a secret wrapping key has an event of its own, after a wrap but before an
+        // unwrap.
+        let created = created_objects(result);
+        let request_event =
+            Event { user: self.user, keys: target.key_handles(&created), ..common.event(opcode) };
+        match target {
+            Target::Wrapped { wrapping_key, symmetric: true, .. } if result.is_ok() => {
+                events.push(request_event);
+                events.push(common.event(opcode::NIST_AES_WRAP).about_key(wrapping_key));
+            }
+            Target::Unwrapped { unwrapping_key, symmetric: true } if result.is_ok() => {
+                events.push(common.event(opcode::NIST_AES_WRAP).about_key(unwrapping_key));
+                events.push(request_event);
+            }
+            _ => events.push(request_event),
+        }
+
+        if has_other_nodes && matches!(target, Target::Created | Target::Unwrapped { .. }) {
+            for info in created.iter().filter(|info| info.handle.location() == ObjectLocation::Cluster) {
+                events.push(common.event(opcode::EXTRACT_MASKED_OBJECT_USER).about_key(info.handle));
+            }
         }
         events
     }
 }
 
-fn default_user(role: Role, state: &Replica) -> Option<UserName> {
+impl Target {
+    /// Returns the value for [`Event::user`].
+    fn user(&self, actor: Option<&(Role, UserName)>, replica: &Replica) -> Option<(Role, Option<UserName>)> {
+        match self {
+            Self::Caller => actor.map(|(role, name)| (*role, Some(name.clone()))),
+            Self::User(role, Some(name)) => Some((*role, Some(name.clone()))),
+            Self::User(role, None) => Some((*role, default_user(*role, replica))),
+            Self::Shared(_, name) => Some((Role::CryptoUser, Some(name.clone()))),
+            _ => None,
+        }
+    }
+
+    /// Returns the value for [`Event::keys`], given the objects that the request has created.
+    fn key_handles(&self, created: &[&ObjectInfo]) -> Option<(u64, u64)> {
+        match self {
+            Self::None | Self::Caller | Self::User(..) => None,
+            Self::Object(key) | Self::Shared(key, _) | Self::Wrapped { key, symmetric: true, .. } => {
+                Some((key.0, 0))
+            }
+            Self::Wrapped { key, wrapping_key, symmetric: false } => Some((key.0, wrapping_key.0)),
+            Self::Created | Self::Unwrapped { .. } => {
+                let private = created.iter().find(|info| info.class != ObjectClass::PublicKey);
+                let public = created.iter().find(|info| info.class == ObjectClass::PublicKey);
+                Some((private.map_or(0, |info| info.handle.0), public.map_or(0, |info| info.handle.0)))
+            }
+        }
+    }
+}
+
+impl CommonFields {
+    fn event(&self, opcode: Opcode) -> Event {
+        Event {
+            session: self.session,
+            actor: self.actor.clone(),
+            outcome: self.outcome.clone(),
+            ..Event::by_node(opcode)
+        }
+    }
+}
+
+/// Returns the role of a signature's approver. A file of signatures may omit the roles, but two users never
+/// have the same name, so the name determines the role.
+fn approver_role(signature: &Signature, replica: &Replica) -> Role {
+    match signature.role {
+        Some(role) => role,
+        None if replica.user(Role::Admin, &signature.user).is_some() => Role::Admin,
+        None => Role::CryptoUser,
+    }
+}
+
+fn default_user(role: Role, replica: &Replica) -> Option<UserName> {
     match role {
-        Role::CryptoUser => state.policy().and_then(|policy| policy.default_user.clone()),
+        Role::CryptoUser => replica.policy().and_then(|policy| policy.default_user.clone()),
         _ => Some(UserName::first_officer()),
     }
 }
 
-/// Returns the objects that a response names.
-fn created(result: &Result<Response>) -> Vec<&ObjectInfo> {
+/// Returns the objects in the response of a successful request.
+fn created_objects(result: &Result<Response>) -> Vec<&ObjectInfo> {
     match result {
         Ok(Response::Object(info) | Response::Encapsulated { object: info, .. }) => vec![info],
         Ok(Response::Pair { public, private }) => vec![public, private],
         _ => Vec::new(),
     }
-}
-
-/// Returns the handles of the private or secret key and of the public key; 0 for none.
-fn handles(created: &[&ObjectInfo]) -> (u64, u64) {
-    let find = |public: bool| {
-        let found = created.iter().find(|info| (info.class == ObjectClass::PublicKey) == public);
-        found.map_or(0, |info| info.handle.0)
-    };
-    (find(false), find(true))
 }

@@ -1,43 +1,46 @@
 //! Signs, verifies, encrypts and decrypts, in one call or in parts.
 
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 use strongroom_crypto::{self as crypto, Input, Stream};
-use strongroom_model::{AttributeType as A, Error, MechanismType, Result, ReturnCode, UnusualAnswer, ck};
+use strongroom_model::{AttributeType as A, Error, Result, ReturnCode, UnusualAnswer, ck};
 use strongroom_wire::{Operation, Response, StreamKind};
 
+use super::key_access::KeyRole;
 use crate::access::Caller;
-use crate::keys::key_access::KeyRole;
 use crate::rules::{allowed, ciphertext_overhead};
-
-/// What limits the parts of a multi-part operation.
-#[derive(Debug)]
-pub(crate) struct PartLimit {
-    mechanism: MechanismType,
-    /// The most data for one part, in bytes, under the profile that began the operation.
-    max_data: Option<usize>,
-}
+use crate::sessions::process_group::MultiPartOperation;
 
 impl Caller<'_> {
+    /// Signs data, or its digest if `digested` is `true`. A fault plan can choose an `unusual` kind of
+    /// signature.
     pub(crate) fn sign(
         &self,
         operation: &Operation,
         digested: bool,
-        chosen: Option<UnusualAnswer>,
+        unusual: Option<UnusualAnswer>,
     ) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(*key, A::SIGN, mechanism, ck::CKF_SIGN, KeyRole::Key)?
             .with_data_len(counted_len(data, digested))?
             .into_key(self)?;
-        UnusualAnswer::sign(chosen, mechanism.kind, || crypto::sign(&key, mechanism, input(data, digested)))
-            .map(Response::Bytes)
+
+        let signature = UnusualAnswer::sign(unusual, mechanism.kind, || {
+            crypto::sign(&key, mechanism, input(data, digested))
+        })?;
+        Ok(Response::Bytes(signature))
     }
 
+    /// Verifies a signature of data, or of its digest if `digested` is `true`.
     pub(crate) fn verify(&self, operation: &Operation, digested: bool, signature: &[u8]) -> Result<Response> {
         let Operation { key, mechanism, data } = operation;
         let key = self
             .authorize(*key, A::VERIFY, mechanism, ck::CKF_VERIFY, KeyRole::Key)?
             .with_data_len(counted_len(data, digested))?
             .into_key(self)?;
+
         crypto::verify(&key, mechanism, input(data, digested), signature)?;
         Ok(Response::Done)
     }
@@ -75,6 +78,7 @@ impl Caller<'_> {
         Ok(Response::Bytes(crypto::decrypt_owned(&key, &mechanism, data)?))
     }
 
+    /// Starts a multi-part operation, and processes its first part.
     pub(crate) fn open_stream(&self, kind: StreamKind, operation: &Operation) -> Result<Response> {
         let Operation { key: handle, mechanism, data } = operation;
         let (usage, purpose, crypto_kind) = match kind {
@@ -83,68 +87,77 @@ impl Caller<'_> {
             StreamKind::Sign => (A::SIGN, ck::CKF_SIGN, crypto::StreamKind::Sign),
             StreamKind::Verify => (A::VERIFY, ck::CKF_VERIFY, crypto::StreamKind::Verify),
         };
-        // Limits count only the data. A ciphertext also has a tag and the like, which can be in any part of it.
-        let beside = match kind {
-            StreamKind::Decrypt => ciphertext_overhead(mechanism),
-            _ => 0,
-        };
-        let data_len = data.len().saturating_sub(beside);
-        let usable =
-            self.authorize(*handle, usage, mechanism, purpose, KeyRole::Key)?.with_data_len(data_len)?;
-        let limit =
-            PartLimit { mechanism: mechanism.kind, max_data: usable.max_data().map(|most| most + beside) };
-        let key = usable.into_key(self)?;
+
+        // The profile limits only the length of the plaintext. A ciphertext's tag and IV can be in any of its
+        // parts, so each part may be longer by that overhead.
+        let overhead = if kind == StreamKind::Decrypt { ciphertext_overhead(mechanism) } else { 0 };
+        let authorized = self
+            .authorize(*handle, usage, mechanism, purpose, KeyRole::Key)?
+            .with_data_len(data.len().saturating_sub(overhead))?;
+        let max_part_len = authorized.max_data().map(|max| max + overhead);
+        let key = authorized.into_key(self)?;
+
         let mut stream = Stream::open(crypto_kind, &key, mechanism)?;
         let output = stream.update(data)?;
-        let held = self.node.memory.reserve(stream.held(), self.principal.is_some())?;
-        let user = self.crypto_user().cloned();
-        let stream =
-            self.process_group.start_operation(self.session, kind, user, *handle, (stream, held), limit)?;
-        Ok(Response::Streaming { stream, output })
+        let reservation = self.node.memory.reserve(stream.held(), self.principal.is_some())?;
+
+        let id = self.process_group.start_operation(MultiPartOperation {
+            owner: self.session,
+            kind,
+            user: self.crypto_user().cloned(),
+            key: *handle,
+            mechanism: mechanism.kind,
+            max_part_len,
+            stream: Mutex::new(Some((stream, reservation))),
+        })?;
+        Ok(Response::Streaming { stream: id, output })
     }
 
-    pub(crate) fn update_stream(&self, number: u64, data: &[u8]) -> Result<Response> {
-        let running = self.stream(number)?;
-        if running.limit.max_data.is_some_and(|most| data.len() > most) {
-            self.process_group.end_operation(number, self.session.instance);
+    /// Processes the next part of a multi-part operation. A part that can't be processed ends the operation.
+    pub(crate) fn update_stream(&self, id: u64, data: &[u8]) -> Result<Response> {
+        let operation = self.resume_operation(id)?;
+        if operation.max_part_len.is_some_and(|max| data.len() > max) {
+            self.end_operation(id);
             return Err(Error::new(
                 ReturnCode::DATA_LEN_RANGE,
                 "the profile doesn't allow so much data in one call",
             ));
         }
-        let mut slot = running.stream.lock();
-        let (mut stream, mut held) = slot.take().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
-        let updated = stream.update(data).and_then(|output| {
-            held.resize(stream.held(), self.principal.is_some())?;
-            Ok(output)
+
+        let mut slot = operation.stream.lock();
+        let (mut stream, mut reservation) = slot.take().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
+        let result = stream.update(data).and_then(|output| {
+            reservation.resize(stream.held(), self.principal.is_some())?;
+            Ok(Response::Bytes(output))
         });
-        match updated {
-            Ok(output) => {
-                *slot = Some((stream, held));
-                Ok(Response::Bytes(output))
-            }
-            Err(error) => {
-                self.process_group.end_operation(number, self.session.instance);
-                Err(error)
-            }
+
+        if result.is_ok() {
+            *slot = Some((stream, reservation));
+        } else {
+            self.end_operation(id);
         }
+        result
     }
 
-    /// Checks the length of a part by the caller's profile, without touching the operation.
-    pub(crate) fn check_part_len(&self, number: u64, len: usize) -> Result<()> {
-        if let Some(running) = self.process_group.operation(number, self.session.instance)
-            && let Some(allowed) = allowed(self.profile_settings, running.limit.mechanism)
+    /// Checks the length of a part against the caller's profile, without changing the operation. Dry runs use
+    /// this check instead of [`Self::update_stream`].
+    pub(crate) fn check_part_len(&self, id: u64, len: usize) -> Result<()> {
+        if let Some(operation) = self.process_group.operation(id, self.session.instance)
+            && let Some(allowed) = allowed(self.profile_settings, operation.mechanism)
         {
             allowed.check_data(len)?;
         }
         Ok(())
     }
 
-    pub(crate) fn finish_stream(&self, number: u64, signature: &[u8]) -> Result<Response> {
-        let running = self.stream(number)?;
-        self.process_group.end_operation(number, self.session.instance);
-        let (stream, _held) = running.stream.lock().take().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
-        match running.kind {
+    /// Ends a multi-part operation, and returns its final output. Only a verification uses `signature`.
+    pub(crate) fn finish_stream(&self, id: u64, signature: &[u8]) -> Result<Response> {
+        let operation = self.resume_operation(id)?;
+        self.end_operation(id);
+
+        let (stream, _reservation) =
+            operation.stream.lock().take().ok_or(ReturnCode::OPERATION_NOT_INITIALIZED)?;
+        match operation.kind {
             StreamKind::Verify => stream.verify(signature).map(|()| Response::Done),
             StreamKind::Encrypt | StreamKind::Decrypt | StreamKind::Sign => {
                 stream.finish().map(Response::Bytes)
@@ -152,36 +165,41 @@ impl Caller<'_> {
         }
     }
 
-    pub(crate) fn abandon_stream(&self, number: u64) -> Result<Response> {
-        self.process_group.end_operation(number, self.session.instance);
+    /// Ends a multi-part operation without a result. An unknown ID isn't an error.
+    pub(crate) fn abandon_stream(&self, id: u64) -> Result<Response> {
+        self.end_operation(id);
         Ok(Response::Done)
     }
 
-    /// Returns a multi-part operation. Its key must still exist, on enough nodes, and the same user must be logged in.
-    fn stream(
-        &self,
-        number: u64,
-    ) -> Result<std::sync::Arc<crate::sessions::process_group::MultiPartOperation>> {
-        let running = self.process_group.operation(number, self.session.instance).ok_or_else(|| {
-            Error::new(
+    /// Returns a multi-part operation that the caller may continue. The same user must still be logged in,
+    /// and the key must still exist on enough nodes.
+    fn resume_operation(&self, id: u64) -> Result<Arc<MultiPartOperation>> {
+        let Some(operation) = self.process_group.operation(id, self.session.instance) else {
+            return Err(Error::new(
                 ReturnCode::OPERATION_NOT_INITIALIZED,
                 "the multi-part operation has ended, or the daemon was restarted: begin it again",
-            )
-        })?;
-        let end = |error| {
-            self.process_group.end_operation(number, self.session.instance);
-            Err(KeyRole::Key.map_missing_key(error))
+            ));
         };
-        if running.user.as_ref() != self.crypto_user() {
-            return end(ReturnCode::KEY_HANDLE_INVALID.into());
+
+        if operation.user.as_ref() != self.crypto_user() {
+            self.end_operation(id);
+            return Err(ReturnCode::KEY_HANDLE_INVALID.into());
         }
-        match self.locate(running.key) {
-            Ok(located) => self.check_available(running.key, &located)?,
-            Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => return end(error),
-            // The node may be connected again before the client gives up.
+
+        match self.locate(operation.key) {
+            Ok(located) => self.check_available(operation.key, &located)?,
+            Err(error) if error.code == ReturnCode::OBJECT_HANDLE_INVALID => {
+                self.end_operation(id);
+                return Err(KeyRole::Key.map_missing_key(error));
+            }
+            // The operation is kept, because a disconnected node may reconnect while the client retries.
             Err(error) => return Err(error),
         }
-        Ok(running)
+        Ok(operation)
+    }
+
+    fn end_operation(&self, id: u64) {
+        self.process_group.end_operation(id, self.session.instance);
     }
 }
 
@@ -189,7 +207,8 @@ fn input(data: &[u8], digested: bool) -> Input<'_> {
     if digested { Input::Digest(data) } else { Input::Message(data) }
 }
 
-/// Returns the length of the data that limits count. A digest stands for data of any length, so it doesn't count.
+/// Returns the length that counts toward the profile's limit on data. A digest represents data of any length,
+/// so it counts as 0.
 fn counted_len(data: &[u8], digested: bool) -> usize {
     if digested { 0 } else { data.len() }
 }

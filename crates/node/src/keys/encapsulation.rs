@@ -7,28 +7,34 @@ use strongroom_model::{
 };
 use strongroom_wire::Response;
 
+use super::construction::{apply_key_template, check_class};
+use super::key_access::KeyRole;
 use crate::access::Caller;
-use crate::keys::generation::{apply_key_template, check_class};
-use crate::keys::key_access::KeyRole;
 use crate::objects::stored_object::{StoredObject, key_type_of};
 use crate::rules::{self, Origin};
 
 impl Caller<'_> {
+    /// Handles `C_EncapsulateKey`: stores a new shared secret as a key, and returns the ciphertext from which
+    /// the holder of the private key can recover that secret.
     pub(crate) fn encapsulate(
         &self,
         mechanism: &Mechanism,
         public: Handle,
         template: Attributes,
     ) -> Result<Response> {
-        let usable = self.authorize(public, A::ENCAPSULATE, mechanism, ck::CKF_ENCAPSULATE, KeyRole::Key)?;
-        let base = usable.shared_object();
-        let (key_type, template) = self.template_of(&base, A::ENCAPSULATE_TEMPLATE, template)?;
-        let key = usable.into_key(self)?;
+        let public_key =
+            self.authorize(public, A::ENCAPSULATE, mechanism, ck::CKF_ENCAPSULATE, KeyRole::Key)?;
+        let (key_type, template) =
+            self.shared_secret_template(public_key.object(), A::ENCAPSULATE_TEMPLATE, template)?;
+
+        let key = public_key.into_key(self)?;
         let Encapsulated { ciphertext, secret } = crypto::encapsulate(&key, mechanism)?;
-        let object = self.store_secret(key_type, &template, secret, KeyTerms::default())?;
+        let object = self.store_shared_secret(key_type, &template, secret, KeyTerms::default())?;
         Ok(Response::Encapsulated { object, ciphertext })
     }
 
+    /// Handles `C_DecapsulateKey`: recovers the shared secret from a ciphertext, and stores the secret as a
+    /// key.
     pub(crate) fn decapsulate(
         &self,
         mechanism: &Mechanism,
@@ -36,27 +42,33 @@ impl Caller<'_> {
         ciphertext: &[u8],
         template: Attributes,
     ) -> Result<Response> {
-        let usable =
+        let private_key =
             self.authorize(private, A::DECAPSULATE, mechanism, ck::CKF_DECAPSULATE, KeyRole::Unwrapping)?;
-        let base = usable.shared_object();
-        let (key_type, template) = self.template_of(&base, A::DECAPSULATE_TEMPLATE, template)?;
-        // The new key has the quorum values of the private key, so that it can't be used without the same approvals.
-        let terms = self.inherited_acl(&base, template.bool(A::TOKEN) == Some(true))?;
-        let key = usable.into_key(self)?;
+        let (key_type, template) =
+            self.shared_secret_template(private_key.object(), A::DECAPSULATE_TEMPLATE, template)?;
+
+        // The new key inherits the private key's quorum values, so that using either key needs the same
+        // approvals.
+        let on_token = template.bool(A::TOKEN) == Some(true);
+        let acl = self.inherited_acl(private_key.object(), on_token)?;
+
+        let key = private_key.into_key(self)?;
         let secret = crypto::decapsulate(&key, mechanism, ciphertext)?;
-        Ok(Response::Object(self.store_secret(key_type, &template, secret, terms)?))
+        Ok(Response::Object(self.store_shared_secret(key_type, &template, secret, acl)?))
     }
 
-    /// Completes the caller's template with the attributes that `base` prescribes, and with a class and a key type.
-    fn template_of(
+    /// Completes the caller's template for a shared secret, and checks that the caller can create such a key.
+    /// `key_template` is the attribute of `key` that prescribes attributes for the new key.
+    fn shared_secret_template(
         &self,
-        base: &StoredObject,
-        imposing: A,
+        key: &StoredObject,
+        key_template: A,
         template: Attributes,
     ) -> Result<(KeyType, Attributes)> {
-        let mut template = apply_key_template(base, imposing, template)?;
         let class = ObjectClass::SecretKey;
+        let mut template = apply_key_template(key, key_template, template)?;
         check_class(&template, class)?;
+
         template.set(A::CLASS, class.to_ck());
         if !template.contains(A::KEY_TYPE) {
             template.set(A::KEY_TYPE, KeyType::GenericSecret.to_ck());
@@ -64,33 +76,40 @@ impl Caller<'_> {
         if !template.contains(A::EXTRACTABLE) && rules::is_extractable_by_default(self.profile_settings) {
             template.set(A::EXTRACTABLE, true);
         }
+
         let key_type = key_type_of(&template)?;
         self.check_creation(class, &template)?;
         Ok((key_type, template))
     }
 
-    /// Stores the secret as a key, without its trailing bytes if the key is shorter. It isn't local and wasn't always sensitive,
-    /// because the other side knows it.
-    fn store_secret(
+    /// Stores a shared secret as a key. If the key is shorter than the secret, the trailing bytes are
+    /// dropped.
+    ///
+    /// The key has neither `CKA_LOCAL` nor `CKA_ALWAYS_SENSITIVE`, because the other party also knows the
+    /// secret.
+    fn store_shared_secret(
         &self,
         key_type: KeyType,
         template: &Attributes,
         mut secret: Blob,
-        terms: KeyTerms,
+        acl: KeyTerms,
     ) -> Result<ObjectInfo> {
-        let stated = template.ulong(A::VALUE_LEN).and_then(|len| usize::try_from(len).ok());
-        if let Some(len) = stated.or(key_type.only_len()).filter(|len| (1..secret.len()).contains(len)) {
+        let requested_len = template.ulong(A::VALUE_LEN).and_then(|len| usize::try_from(len).ok());
+        if let Some(len) = requested_len.or(key_type.only_len())
+            && (1..secret.len()).contains(&len)
+        {
             secret.truncate(len);
         }
-        let stated = Attributes::new().with(A::VALUE, secret);
-        let new = self.build_external_key(
+
+        let values = Attributes::new().with(A::VALUE, secret);
+        let key = self.build_external_key(
             ObjectClass::SecretKey,
             key_type,
             Origin::Derive,
             template,
-            stated,
+            values,
             None,
         )?;
-        self.store(new.with_acl(terms))
+        self.store(key.with_acl(acl))
     }
 }

@@ -1,81 +1,70 @@
-//! Generates keys, and builds keys from imported, unwrapped or derived values.
+//! Generates secret keys, key pairs and domain parameters.
 
 use strongroom_crypto::{self as crypto, Key, real_key_type};
 use strongroom_model::{
-    Algorithm, AttributeType as A, Attributes, Error, KeyType, Mechanism, MechanismSpec, MechanismType,
-    ObjectClass, Quirk, Result, ReturnCode, Value, ck,
+    Algorithm, AttributeType as A, Attributes, Error, KeyTerms, KeyType, Mechanism, MechanismSpec,
+    MechanismType, ObjectClass, ObjectInfo, Result, ReturnCode, ck,
 };
 use strongroom_wire::Response;
 
+use super::construction::{
+    add_computed_attributes, check_class, class_and_type, import_key, merge, set_des_parity,
+};
 use crate::access::Caller;
-use crate::keys::derivation::set_parity;
-use crate::objects::management::{complete, import, mark_not_local};
 use crate::objects::stored_object::{StoredObject, key_type_of};
-use crate::rules::{self, Origin};
+use crate::rules::{self, Origin, Subject};
 
 impl Caller<'_> {
+    /// Handles `C_GenerateKey`, which generates a secret key or domain parameters.
     pub(crate) fn generate_key(&self, mechanism: &Mechanism, mut template: Attributes) -> Result<Response> {
-        let spec = self.generator(mechanism, ck::CKF_GENERATE)?;
+        let spec = self.generator_spec(mechanism, ck::CKF_GENERATE)?;
         if matches!(spec.algorithm, Algorithm::ParameterGen | Algorithm::SeededParameterGen) {
             return self.generate_parameters(spec, mechanism, &template);
         }
+
         let class = ObjectClass::SecretKey;
         check_class(&template, class)?;
-        // A generic secret can be generated as a key for one HMAC. A password can generate keys of any type.
-        let any = spec.algorithm == Algorithm::Pbkdf2;
-        let key_type = match (spec.key_type, template.ulong(A::KEY_TYPE)) {
-            (Some(KeyType::GenericSecret), Some(_)) => key_type_of(&template)?,
-            (Some(key_type), _) => key_type,
-            (None, _) => return Err(ReturnCode::MECHANISM_INVALID.into()),
-        };
-        let fits = spec.key_type.is_some_and(|made| key_type.serves(made)) || (any && key_type.is_secret());
-        let says_so = template.ulong(A::KEY_TYPE).is_none_or(|stated| stated == key_type.to_ck());
-        if !fits || !says_so {
-            return Err(Error::new(
-                ReturnCode::TEMPLATE_INCONSISTENT,
-                format!("{} doesn't generate keys of type {key_type:?}", mechanism.kind),
-            ));
-        }
-        let fixed = fixed_len(spec, key_type);
-        // On CloudHSM keys of types with one length have no CKA_VALUE_LEN.
-        let is_readable = rules::is_readable(self.profile_settings, A::VALUE_LEN, class, Some(key_type));
-        if let (None, Some(len), true) = (template.ulong(A::VALUE_LEN), fixed, is_readable) {
+        let key_type = secret_key_type(spec, mechanism, &template)?;
+
+        // On CloudHSM, key types with a fixed length have no `CKA_VALUE_LEN`, so the template must not get
+        // one.
+        let fixed_len = fixed_len(spec, key_type);
+        if let Some(len) = fixed_len
+            && template.ulong(A::VALUE_LEN).is_none()
+            && rules::is_readable(self.profile_settings, A::VALUE_LEN, class, Some(key_type))
+        {
             template.set(A::VALUE_LEN, len as u64);
         }
+
         let subject = self.subject(class, Some(key_type));
         rules::check_template(subject, Origin::Generate, &template)?;
-        let len = template.ulong(A::VALUE_LEN).map(usize::try_from).transpose().map(|len| len.or(fixed));
         rules::check_generated(self.profile_settings, key_type, &template)?;
         template.set(A::CLASS, class.to_ck());
         template.set(A::KEY_TYPE, key_type.to_ck());
-        let terms = self.check_creation(class, &template)?;
+        let acl = self.check_creation(class, &template)?;
         self.stop_if_dry_run()?;
-        let made = crypto::generate_key(mechanism, len.map_err(|_| ReturnCode::KEY_SIZE_RANGE)?).map_err(
-            |error| match error.code {
-                ReturnCode::KEY_SIZE_RANGE => {
-                    self.profile_settings.recode(error, ReturnCode::ATTRIBUTE_VALUE_INVALID)
-                }
-                _ => error,
-            },
-        )?;
-        let mut value = made.keys.into_iter().next().ok_or(ReturnCode::GENERAL_ERROR)?;
-        if matches!(key_type, KeyType::Des | KeyType::Des2 | KeyType::Des3) {
-            set_parity(&mut value);
-        }
-        let stated = Attributes::new().with(A::VALUE, value);
-        let (material, key) = import(class, key_type, &stated)?;
-        let material = joined(joined(identity(class, key_type), stated), material);
-        let mut attributes = rules::build(subject, Origin::Generate, &template, &material)?;
-        mark_local(&mut attributes, class, mechanism);
-        let object = self.new_object(attributes, Some(key))?.with_provenance(Origin::Generate, &template);
-        let info = self.store(object.with_acl(terms))?;
-        if made.written.is_empty() {
+
+        let len = match template.ulong(A::VALUE_LEN) {
+            Some(len) => Some(usize::try_from(len).map_err(|_| ReturnCode::KEY_SIZE_RANGE)?),
+            None => fixed_len,
+        };
+        let generated =
+            crypto::generate_key(mechanism, len).map_err(|error| self.recode_size_error(error))?;
+        let mut value = generated.keys.into_iter().next().ok_or(ReturnCode::GENERAL_ERROR)?;
+        set_des_parity(key_type, &mut value);
+
+        let values = Attributes::new().with(A::VALUE, value);
+        let (computed, key) = import_key(class, key_type, &values)?;
+        let material = merge(merge(class_and_type(class, key_type), values), computed);
+        let object = self.build_generated_key(subject, mechanism, &template, &material, key)?;
+        let info = self.store(object.with_acl(acl))?;
+
+        if generated.written.is_empty() {
             return Ok(Response::Object(info));
         }
-        Ok(Response::Derived { keys: vec![info], written: made.written })
+        Ok(Response::Derived { keys: vec![info], written: generated.written })
     }
 
-    /// Generates domain parameters.
     fn generate_parameters(
         &self,
         spec: &MechanismSpec,
@@ -86,133 +75,192 @@ impl Caller<'_> {
         check_class(template, class)?;
         let key_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
         check_key_type(template, mechanism, key_type)?;
+
         let subject = self.subject(class, Some(key_type));
         rules::check_supported(subject)?;
         rules::check_template(subject, Origin::Generate, template)?;
-        let terms = self.check_creation(class, template)?;
+        let acl = self.check_creation(class, template)?;
         self.stop_if_dry_run()?;
-        let made = crypto::generate_parameters(mechanism, template)
+
+        let generated = crypto::generate_parameters(mechanism, template)
             .map_err(|error| self.redirect_if_canceled(error))?;
-        let material = joined(identity(class, key_type), made.attributes).with(A::LOCAL, true);
+        let material = merge(class_and_type(class, key_type), generated.attributes).with(A::LOCAL, true);
         let attributes = rules::build(subject, Origin::Generate, template, &material)?;
-        let info = self.store(self.new_object(attributes, None)?.with_acl(terms))?;
-        if made.seed.is_empty() {
+        let info = self.store(self.new_object(attributes, None)?.with_acl(acl))?;
+
+        if generated.seed.is_empty() {
             return Ok(Response::Object(info));
         }
-        Ok(Response::Derived { keys: vec![info], written: made.seed })
+        Ok(Response::Derived { keys: vec![info], written: generated.seed })
     }
 
+    /// Handles `C_GenerateKeyPair`, given the templates for the `public` and the `private` key.
     pub(crate) fn generate_pair(
         &self,
         mechanism: &Mechanism,
         public: Attributes,
         private: Attributes,
     ) -> Result<Response> {
-        // AWS's sample eddsa_sign.c generates keys for EdDSA with the mechanism for all other curves.
-        let for_edwards = Mechanism::plain(MechanismType::EC_EDWARDS_KEY_PAIR_GEN);
-        let is_for_edwards = mechanism.kind == MechanismType::EC_KEY_PAIR_GEN
-            && public.bytes(A::EC_PARAMS).is_some_and(is_edwards);
-        let mechanism = if is_for_edwards { &for_edwards } else { mechanism };
-        let spec = self.generator(mechanism, ck::CKF_GENERATE_KEY_PAIR).map_err(|error| {
-            if !is_for_edwards {
-                return error;
-            }
-            // The caller has named the curve, and not this mechanism.
-            let why = error.message.replace(&for_edwards.kind.to_string(), "an Edwards curve");
-            self.profile_settings.recode(Error::new(error.code, why), ReturnCode::ATTRIBUTE_VALUE_INVALID)
-        })?;
+        // AWS's sample `eddsa_sign.c` generates EdDSA keys with `CKM_EC_KEY_PAIR_GEN`, so an Edwards curve in
+        // the template selects the mechanism for such curves.
+        let edwards_mechanism = Mechanism::plain(MechanismType::EC_EDWARDS_KEY_PAIR_GEN);
+        let implies_edwards = mechanism.kind == MechanismType::EC_KEY_PAIR_GEN
+            && public.bytes(A::EC_PARAMS).is_some_and(is_edwards_curve);
+        let mechanism = if implies_edwards { &edwards_mechanism } else { mechanism };
+
+        let spec = match self.generator_spec(mechanism, ck::CKF_GENERATE_KEY_PAIR) {
+            Ok(spec) => spec,
+            Err(error) if implies_edwards => return Err(self.unsupported_edwards_curve(&error)),
+            Err(error) => return Err(error),
+        };
         let key_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
-        let halves = [(ObjectClass::PublicKey, &public), (ObjectClass::PrivateKey, &private)];
-        for (class, template) in halves {
+        let acl = self.check_pair_templates(mechanism, key_type, &public, &private)?;
+
+        // The length of a private Diffie-Hellman value is the only parameter in the private key's template.
+        let mut parameters = public.clone();
+        if let Some(bits) = private.ulong(A::VALUE_BITS) {
+            parameters.set(A::VALUE_BITS, bits);
+        }
+        self.stop_if_dry_run()?;
+
+        // SoftHSM treats keys on Montgomery curves as Edwards keys.
+        let montgomery_mechanism = Mechanism::plain(MechanismType::EC_MONTGOMERY_KEY_PAIR_GEN);
+        let is_montgomery = self.node.imitates_softhsm() && real_key_type(key_type, &public) != key_type;
+        let generator = if is_montgomery { &montgomery_mechanism } else { mechanism };
+        let pair = crypto::generate_pair(generator, &parameters)
+            .map_err(|error| self.redirect_if_canceled(error))?;
+        crypto::prepare_keys_like(&pair.key);
+
+        let public_key = self.build_pair_half(
+            ObjectClass::PublicKey,
+            key_type,
+            mechanism,
+            &public,
+            pair.public,
+            pair.public_key,
+        )?;
+        let private_key = self.build_pair_half(
+            ObjectClass::PrivateKey,
+            key_type,
+            mechanism,
+            &private,
+            pair.private,
+            pair.key,
+        )?;
+        let infos = self.store_all([public_key, private_key.with_acl(acl)])?;
+
+        let [public, private] = <[ObjectInfo; 2]>::try_from(infos).map_err(|_| ReturnCode::GENERAL_ERROR)?;
+        Ok(Response::Pair { public, private })
+    }
+
+    /// Checks both templates of a key pair before the pair is generated, which can take a second. Returns the
+    /// ACL for the private key. The public key gets no ACL, because every user can use it.
+    fn check_pair_templates(
+        &self,
+        mechanism: &Mechanism,
+        key_type: KeyType,
+        public: &Attributes,
+        private: &Attributes,
+    ) -> Result<KeyTerms> {
+        for (class, template) in [(ObjectClass::PublicKey, public), (ObjectClass::PrivateKey, private)] {
             check_class(template, class)?;
             check_key_type(template, mechanism, key_type)?;
         }
-        // The templates are checked first, because generating a key can take a second.
-        let built = halves.map(|(class, template)| {
-            let subject = self.subject(class, Some(key_type));
-            rules::build(subject, Origin::Generate, template, &Attributes::new())
-        });
-        let [of_public, of_private] = built;
-        let (of_public, of_private) = (of_public?, of_private?);
+
+        let public_subject = self.subject(ObjectClass::PublicKey, Some(key_type));
+        let private_subject = self.subject(ObjectClass::PrivateKey, Some(key_type));
+        let public_attributes = rules::build(public_subject, Origin::Generate, public, &Attributes::new())?;
+        let private_attributes =
+            rules::build(private_subject, Origin::Generate, private, &Attributes::new())?;
         if self.profile_settings.is_strict() {
-            rules::check_key_pair(&of_public, &of_private)?;
+            rules::check_key_pair(&public_attributes, &private_attributes)?;
         }
-        rules::check_generated(self.profile_settings, key_type, &public)?;
-        // The terms are those of the private key, since everybody can use the public key.
-        let terms = self.check_creation(ObjectClass::PrivateKey, &private)?;
-        self.check_capacity(ObjectClass::PublicKey, &public)?;
-        // The private key's template has the length of a private Diffie-Hellman value.
-        let wanted = match private.ulong(A::VALUE_BITS) {
-            Some(bits) => public.clone().with(A::VALUE_BITS, bits),
-            None => public.clone(),
-        };
-        self.stop_if_dry_run()?;
-        let for_montgomery = Mechanism::plain(MechanismType::EC_MONTGOMERY_KEY_PAIR_GEN);
-        let is_montgomery = self.node.imitates_softhsm() && real_key_type(key_type, &public) != key_type;
-        let generator = if is_montgomery { &for_montgomery } else { mechanism };
-        let pair =
-            crypto::generate_pair(generator, &wanted).map_err(|error| self.redirect_if_canceled(error))?;
-        crypto::prepare_keys_like(&pair.key);
-        let build = |class, template: &Attributes, material: Attributes, key: Key| {
-            let mut material = joined(identity(class, key_type), material);
-            complete(&mut material, &key)?;
-            let subject = self.subject(class, Some(key_type));
-            let mut attributes = rules::build(subject, Origin::Generate, template, &material)?;
-            mark_local(&mut attributes, class, mechanism);
-            self.new_object(attributes, Some(key))
-                .map(|half| half.with_provenance(Origin::Generate, template))
-        };
-        let public = build(ObjectClass::PublicKey, &public, pair.public, pair.public_key)?;
-        let private = build(ObjectClass::PrivateKey, &private, pair.private, pair.key)?.with_acl(terms);
-        let mut infos = self.store_all([public, private])?.into_iter();
-        match (infos.next(), infos.next()) {
-            (Some(public), Some(private)) => Ok(Response::Pair { public, private }),
-            _ => Err(ReturnCode::GENERAL_ERROR.into()),
-        }
+        rules::check_generated(self.profile_settings, key_type, public)?;
+
+        let acl = self.check_creation(ObjectClass::PrivateKey, private)?;
+        self.check_capacity(ObjectClass::PublicKey, public)?;
+        Ok(acl)
     }
 
-    /// Builds a key that wasn't generated here. `history` returns `CKA_ALWAYS_SENSITIVE` and `CKA_NEVER_EXTRACTABLE`, given
-    /// `CKA_SENSITIVE` and `CKA_EXTRACTABLE`.
-    pub(crate) fn build_external_key(
+    /// Builds the public or the private key of a generated pair. `values` has the attributes that make up the
+    /// key.
+    fn build_pair_half(
         &self,
         class: ObjectClass,
         key_type: KeyType,
-        origin: Origin,
+        mechanism: &Mechanism,
         template: &Attributes,
-        stated: Attributes,
-        history: Option<&dyn Fn(bool, bool) -> (bool, bool)>,
+        values: Attributes,
+        key: Key,
     ) -> Result<StoredObject> {
-        let invalid = |error: Error| match origin {
-            Origin::Unwrap => Error { code: ReturnCode::WRAPPED_KEY_INVALID, ..error },
-            _ => error,
-        };
-        let subject = self.subject(class, Some(key_type));
-        rules::check_supported(subject)?;
-        let real_type = if subject.is_softhsm { real_key_type(key_type, &stated) } else { key_type };
-        let (material, key) = import(class, real_type, &stated).map_err(invalid)?;
-        let all = joined(stated.clone(), material.clone());
-        rules::check_imported(self.profile_settings, key_type, &all).map_err(invalid)?;
-        let material = joined(joined(identity(class, key_type), stated), material);
-        let mut attributes = rules::build(subject, origin, template, &material)?;
-        mark_not_local(&mut attributes, class);
-        if let Some(history) = history {
-            let sensitive = attributes.bool(A::SENSITIVE) == Some(true);
-            let extractable = attributes.bool(A::EXTRACTABLE) == Some(true);
-            let (always_sensitive, never_extractable) = history(sensitive, extractable);
-            attributes.set(A::ALWAYS_SENSITIVE, always_sensitive);
-            attributes.set(A::NEVER_EXTRACTABLE, never_extractable);
-            attributes.set(A::LOCAL, self.profile_settings.has(Quirk::DerivedIsLocal));
-        }
-        Ok(self.new_object(attributes, Some(key))?.with_provenance(origin, template))
+        let mut material = merge(class_and_type(class, key_type), values);
+        add_computed_attributes(&mut material, &key)?;
+        self.build_generated_key(self.subject(class, Some(key_type)), mechanism, template, &material, key)
     }
 
-    /// Returns a mechanism's row, if the profile allows it to generate keys.
-    fn generator(&self, mechanism: &Mechanism, purpose: u64) -> Result<&'static MechanismSpec> {
+    fn build_generated_key(
+        &self,
+        subject: Subject,
+        mechanism: &Mechanism,
+        template: &Attributes,
+        material: &Attributes,
+        key: Key,
+    ) -> Result<StoredObject> {
+        let mut attributes = rules::build(subject, Origin::Generate, template, material)?;
+        mark_local(&mut attributes, subject.class, mechanism);
+        Ok(self.new_object(attributes, Some(key))?.with_provenance(Origin::Generate, template))
+    }
+
+    /// Returns a mechanism's row of the mechanism table, if the profile allows the mechanism for `purpose`.
+    fn generator_spec(&self, mechanism: &Mechanism, purpose: u64) -> Result<&'static MechanismSpec> {
         Ok(rules::check_mechanism(self.profile_settings, mechanism, purpose)?.spec)
+    }
+
+    /// Gives an invalid key size the return code of AWS's library, if the cluster imitates that library's
+    /// codes.
+    fn recode_size_error(&self, error: Error) -> Error {
+        match error.code {
+            ReturnCode::KEY_SIZE_RANGE => {
+                self.profile_settings.recode(error, ReturnCode::ATTRIBUTE_VALUE_INVALID)
+            }
+            _ => error,
+        }
+    }
+
+    /// Rewords the rejection of the mechanism for Edwards curves, for a caller who has named only the curve.
+    fn unsupported_edwards_curve(&self, error: &Error) -> Error {
+        let mechanism_name = MechanismType::EC_EDWARDS_KEY_PAIR_GEN.to_string();
+        let message = error.message.replace(&mechanism_name, "an Edwards curve");
+        self.profile_settings.recode(Error::new(error.code, message), ReturnCode::ATTRIBUTE_VALUE_INVALID)
     }
 }
 
-/// Returns the length of a key in bytes, if the mechanism or the key type allows only one.
+/// Returns the type of the secret key that a mechanism generates for a template.
+///
+/// A mechanism for generic secrets can also generate a key for one specific HMAC, and PBKDF2 can generate a
+/// secret key of any type.
+fn secret_key_type(spec: &MechanismSpec, mechanism: &Mechanism, template: &Attributes) -> Result<KeyType> {
+    let mechanism_type = spec.key_type.ok_or(ReturnCode::MECHANISM_INVALID)?;
+    let requested = template.ulong(A::KEY_TYPE);
+    let key_type = if mechanism_type == KeyType::GenericSecret && requested.is_some() {
+        key_type_of(template)?
+    } else {
+        mechanism_type
+    };
+
+    let can_generate =
+        key_type.serves(mechanism_type) || (spec.algorithm == Algorithm::Pbkdf2 && key_type.is_secret());
+    let matches_template = requested.is_none_or(|requested| requested == key_type.to_ck());
+    if !can_generate || !matches_template {
+        return Err(Error::new(
+            ReturnCode::TEMPLATE_INCONSISTENT,
+            format!("{} doesn't generate keys of type {key_type:?}", mechanism.kind),
+        ));
+    }
+    Ok(key_type)
+}
+
+/// Returns the length of a key in bytes, if the mechanism or the key type allows only one length.
 fn fixed_len(spec: &MechanismSpec, key_type: KeyType) -> Option<usize> {
     match spec.algorithm {
         Algorithm::Pkcs12Pbe if key_type.only_len().is_none() => usize::try_from(spec.min_key).ok(),
@@ -221,39 +269,17 @@ fn fixed_len(spec: &MechanismSpec, key_type: KeyType) -> Option<usize> {
     }
 }
 
-pub(crate) fn check_class(template: &Attributes, class: ObjectClass) -> Result<()> {
-    match template.ulong(A::CLASS) {
-        Some(stated) if stated != class.to_ck() => Err(Error::new(
-            ReturnCode::TEMPLATE_INCONSISTENT,
-            format!("CKA_CLASS must be that of a {class:?}"),
-        )),
-        _ => Ok(()),
+/// Checks that a template's `CKA_KEY_TYPE` is either missing or the type that the mechanism generates
+/// (PKCS#11 3.2 sections 5.18.1 and 5.18.2).
+fn check_key_type(template: &Attributes, mechanism: &Mechanism, key_type: KeyType) -> Result<()> {
+    if template.ulong(A::KEY_TYPE).is_some_and(|requested| requested != key_type.to_ck()) {
+        let message = format!(
+            "{} generates keys of type {key_type:?}, but the template has another CKA_KEY_TYPE: leave it out",
+            mechanism.kind
+        );
+        return Err(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message));
     }
-}
-
-/// Checks that a template has the key type that the mechanism generates (PKCS#11 3.2 sections 5.18.1 and 5.18.2).
-fn check_key_type(template: &Attributes, mechanism: &Mechanism, made: KeyType) -> Result<()> {
-    match template.ulong(A::KEY_TYPE) {
-        Some(stated) if stated != made.to_ck() => Err(Error::new(
-            ReturnCode::TEMPLATE_INCONSISTENT,
-            format!(
-                "{} generates keys of type {made:?}, but the template has another CKA_KEY_TYPE: leave it out",
-                mechanism.kind
-            ),
-        )),
-        _ => Ok(()),
-    }
-}
-
-fn identity(class: ObjectClass, key_type: KeyType) -> Attributes {
-    Attributes::new().with(A::CLASS, class.to_ck()).with(A::KEY_TYPE, key_type.to_ck())
-}
-
-fn joined(mut below: Attributes, above: Attributes) -> Attributes {
-    for (attribute, value) in above {
-        below.set(attribute, value);
-    }
-    below
+    Ok(())
 }
 
 /// Sets the attributes that describe the origin of a key that was generated here.
@@ -266,25 +292,7 @@ fn mark_local(attributes: &mut Attributes, class: ObjectClass, mechanism: &Mecha
     }
 }
 
-/// Adds the attributes that a key prescribes for keys made with it to the caller's template.
-pub(crate) fn apply_key_template(
-    by: &StoredObject,
-    attribute: A,
-    template: Attributes,
-) -> Result<Attributes> {
-    let Some(Value::Template(imposed)) = by.attributes.get(attribute) else { return Ok(template) };
-    for (wanted, value) in imposed.iter() {
-        if template.get(wanted).is_some_and(|given| given != value) {
-            return Err(Error::new(
-                ReturnCode::TEMPLATE_INCONSISTENT,
-                format!("{wanted} has another value in the key's {attribute}"),
-            ));
-        }
-    }
-    Ok(joined(template, imposed.clone()))
-}
-
-/// Returns whether a curve's name in DER is that of Ed25519 or Ed448 (RFC 8410 section 3).
-fn is_edwards(name: &[u8]) -> bool {
-    matches!(name, [6, 3, 0x2b, 0x65, 0x70 | 0x71])
+/// Returns whether a curve's OID in DER is that of Ed25519 or Ed448 (RFC 8410 section 3).
+fn is_edwards_curve(oid: &[u8]) -> bool {
+    matches!(oid, [6, 3, 0x2b, 0x65, 0x70 | 0x71])
 }

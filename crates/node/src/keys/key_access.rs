@@ -1,4 +1,5 @@
-//! Authorizes the use of a key: its attributes, its availability on enough nodes, and its quorum.
+//! Authorizes the use of a key: checks the key's attributes, its availability on enough nodes, and its
+//! quorum.
 
 use std::sync::Arc;
 
@@ -13,7 +14,15 @@ use crate::objects::stored_object::StoredObject;
 use crate::rules::{self, Allowed};
 use crate::state::Change;
 
-/// The role of a key in an operation. It determines the error codes for a wrong key.
+/// The number of nodes that must have a token key if the client has enabled the key availability check (AWS
+/// CloudHSM User Guide, "Key synchronization and durability settings in AWS CloudHSM":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-key-sync.html>).
+const MIN_NODES_WITH_KEY: usize = 2;
+/// The first sentence of the message with which AWS's clients report a failed key availability check.
+const TOO_FEW_NODES: &str =
+    "Cannot perform the requested key operation as the key must be available on at least 2 HSMs.";
+
+/// The role of a key in an operation, which determines the return codes for an unsuitable key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyRole {
     Key,
@@ -21,156 +30,199 @@ pub(crate) enum KeyRole {
     Unwrapping,
 }
 
-/// A key that the caller can use. It's accessible only with the approvals that its quorum value needs.
+/// A key that the caller may use with a mechanism.
+///
+/// The key material is accessible only through the `into_` methods, which consume the approvals that the
+/// key's quorum values require.
 pub(crate) struct AuthorizedKey {
     handle: Handle,
     object: Arc<StoredObject>,
     key: Arc<Key>,
-    /// The mechanism's row.
+    /// The mechanism's row of the mechanism table.
     pub(crate) spec: &'static MechanismSpec,
     allowed: Allowed,
 }
 
-/// The number of nodes that must have a token key, if the client requires availability (AWS CloudHSM User Guide, "Key
-/// synchronization and durability settings in AWS CloudHSM":
-/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-key-sync.html>).
-const ENOUGH_NODES: usize = 2;
-/// How AWS's clients begin the refusal if fewer have it.
-const TOO_FEW_NODES: &str =
-    "Cannot perform the requested key operation as the key must be available on at least 2 HSMs.";
-
 impl Caller<'_> {
-    /// Checks that the caller can use a key with a mechanism: its class, type, usage and allowed mechanisms.
+    /// Checks that the caller can use a key with a mechanism: the key's class, type, usage and allowed
+    /// mechanisms.
+    ///
+    /// `usage` is the attribute that must be true, such as `CKA_SIGN`. `purpose` is the corresponding flag of
+    /// the mechanism, such as `CKF_SIGN`.
     pub(crate) fn authorize(
         &self,
         handle: Handle,
         usage: A,
         mechanism: &Mechanism,
         purpose: u64,
-        part: KeyRole,
+        role: KeyRole,
     ) -> Result<AuthorizedKey> {
-        let located = self.locate(handle).map_err(|error| part.map_missing_key(error))?;
+        let located = self.locate(handle).map_err(|error| role.map_missing_key(error))?;
         let object = &located.object;
-        let Some(key_type) = object.key_type().filter(|_| object.class().is_key()) else {
-            return Err(part.handle_invalid().into());
+        let key_type = match object.key_type() {
+            Some(key_type) if object.class().is_key() => key_type,
+            _ => return Err(role.handle_invalid().into()),
         };
         let is_softhsm = self.node.imitates_softhsm();
         if is_softhsm && object.is(A::PRIVATE) && self.crypto_user().is_none() {
             return Err(Error::new(ReturnCode::USER_NOT_LOGGED_IN, "the SO can't use a private object"));
         }
+
         let allowed = rules::check_mechanism(self.profile_settings, mechanism, purpose)?;
         let spec = allowed.spec;
-        // AWS's JCE provider computes HMACs with AES keys.
-        let is_aes_for_hmac = (key_type, spec.algorithm) == (KeyType::Aes, Algorithm::Hmac)
-            && self.profile_settings.library == Library::Jce
-            && !self.profile_settings.is_strict();
+        let is_aes_for_hmac = self.is_aes_for_hmac(key_type, spec);
         if !spec.takes(key_type) && !is_aes_for_hmac {
-            return Err(Error::new(
-                part.type_inconsistent(),
-                format!("{} can't use keys of type {key_type:?}", mechanism.kind),
-            ));
+            let message = format!("{} can't use keys of type {key_type:?}", mechanism.kind);
+            return Err(Error::new(role.type_inconsistent(), message));
         }
-        // Any private key gives its public key, which whoever sees the key can read anyway (PKCS#11 3.2 section 6.43). `CKA_DERIVE`
-        // can be false, because the public key gets the same value.
-        let takes_public_half = spec.algorithm == Algorithm::PublicFromPrivate;
-        if !(takes_public_half || object.is(usage)) {
-            return Err(Error::new(
-                ReturnCode::KEY_FUNCTION_NOT_PERMITTED,
-                format!("the key can't be used for this, because its {usage} is false"),
-            ));
+
+        // Deriving the public key needs no usage, because a user who sees a private key can read its public
+        // key anyway (PKCS#11 3.2 section 6.43). `CKA_DERIVE` may be false, since the public key inherits
+        // that value.
+        let derives_public_key = spec.algorithm == Algorithm::PublicFromPrivate;
+        if !derives_public_key && !object.is(usage) {
+            let message = format!("the key can't be used for this, because its {usage} is false");
+            return Err(Error::new(ReturnCode::KEY_FUNCTION_NOT_PERMITTED, message));
         }
-        match object.attributes.get(A::ALLOWED_MECHANISMS) {
-            _ if is_softhsm && usage == A::ENCRYPT && leniency::encrypts_unlisted(mechanism.kind) => {}
-            Some(Value::Mechanisms(kinds)) if !kinds.is_empty() && !kinds.contains(&mechanism.kind.0) => {
-                return Err(Error::new(
-                    ReturnCode::MECHANISM_INVALID,
-                    format!("{} isn't in the key's CKA_ALLOWED_MECHANISMS", mechanism.kind),
-                ));
-            }
-            Some(Value::Mechanisms(kinds)) if !kinds.is_empty() => {}
-            // Without padding a signature is a decryption (docs/reference/attacks.md, A22).
-            _ if self.profile_settings.is_strict() && spec.algorithm == Algorithm::RsaX509 => {
-                return Err(Error::new(
-                    ReturnCode::MECHANISM_INVALID,
-                    "under the profile `strict` a key must list CKM_RSA_X_509 among its CKA_ALLOWED_MECHANISMS",
-                ));
-            }
-            _ => {}
+
+        let ignores_allowed_mechanisms =
+            is_softhsm && usage == A::ENCRYPT && leniency::encrypts_unlisted(mechanism.kind);
+        if !ignores_allowed_mechanisms {
+            self.check_allowed_mechanisms(object, mechanism, spec)?;
         }
         if usage == A::SIGN {
             rules::check_signing_hash(self.profile_settings, spec, || object.strength().size)?;
         }
         self.check_available(handle, &located)?;
+
         let mut key = object.key(&self.node.masking)?;
         if is_aes_for_hmac && let Key::Secret(secret) = &*key {
             key = Arc::new(Key::Secret(SecretKey { key_type: KeyType::GenericSecret, ..secret.clone() }));
         }
-        // Checked last, so that a refused request doesn't use up the login. Other operations than signing and decryption can't be
-        // preceded by such a login.
-        let once = matches!(usage, A::SIGN | A::DECRYPT | A::SIGN_RECOVER);
-        let wants_login = !takes_public_half && object.is(A::ALWAYS_AUTHENTICATE) && (once || !is_softhsm);
-        if wants_login
-            && !self.extras.is_rehearsal
-            && !(once && self.process_group.take_confirmation(self.session, handle))
-        {
-            return Err(Error::new(
-                ReturnCode::USER_NOT_LOGGED_IN,
-                "the key needs a login for each use: call C_Login with CKU_CONTEXT_SPECIFIC after C_SignInit or C_DecryptInit",
-            ));
+
+        // This check comes last, so that a rejected request doesn't consume the context-specific login.
+        if !derives_public_key && object.is(A::ALWAYS_AUTHENTICATE) {
+            self.consume_context_login(handle, usage)?;
         }
         Ok(AuthorizedKey { handle, object: located.object, key, spec, allowed })
     }
 
-    /// Checks that a token key is on enough nodes, if the client requires that.
-    ///
-    /// # Errors
-    ///
-    /// `CKR_FUNCTION_FAILED`.
-    pub(crate) fn check_available(&self, handle: Handle, located: &Located) -> Result<()> {
-        if located.version.is_some() && located.object.class().is_key() && !self.has_enough_nodes() {
+    /// Returns whether the request computes an HMAC with an AES key, as AWS's JCE provider does. The `strict`
+    /// profile doesn't allow that.
+    fn is_aes_for_hmac(&self, key_type: KeyType, spec: &MechanismSpec) -> bool {
+        key_type == KeyType::Aes
+            && spec.algorithm == Algorithm::Hmac
+            && self.profile_settings.library == Library::Jce
+            && !self.profile_settings.is_strict()
+    }
+
+    /// Checks a mechanism against a key's `CKA_ALLOWED_MECHANISMS`. An empty or missing list allows all
+    /// mechanisms, except raw RSA with the `strict` profile.
+    fn check_allowed_mechanisms(
+        &self,
+        key: &StoredObject,
+        mechanism: &Mechanism,
+        spec: &MechanismSpec,
+    ) -> Result<()> {
+        if let Some(Value::Mechanisms(listed)) = key.attributes.get(A::ALLOWED_MECHANISMS)
+            && !listed.is_empty()
+        {
+            if listed.contains(&mechanism.kind.0) {
+                return Ok(());
+            }
+            let message = format!("{} isn't in the key's CKA_ALLOWED_MECHANISMS", mechanism.kind);
+            return Err(Error::new(ReturnCode::MECHANISM_INVALID, message));
+        }
+
+        // An RSA signature without padding is the same as a decryption (docs/reference/attacks.md, A22).
+        if self.profile_settings.is_strict() && spec.algorithm == Algorithm::RsaX509 {
             return Err(Error::new(
-                ReturnCode::FUNCTION_FAILED,
-                format!(
-                    "{TOO_FEW_NODES} Key {:#018x} does not meet the availability requirements. To survive the loss of a \
-                     node, a cluster needs three: `--nodes 3`, or nodes=3 in a test",
-                    handle.0
-                ),
+                ReturnCode::MECHANISM_INVALID,
+                "under the profile `strict` a key must list CKM_RSA_X_509 among its CKA_ALLOWED_MECHANISMS",
             ));
         }
         Ok(())
     }
 
-    /// As [`Self::check_available`], for a token key that will be created.
+    /// Consumes the context-specific login that each use of a key with `CKA_ALWAYS_AUTHENTICATE` needs.
+    ///
+    /// Only signing and decryption can be preceded by such a login. Other operations are rejected, unless the
+    /// node imitates SoftHSM, which allows them without the login.
+    fn consume_context_login(&self, handle: Handle, usage: A) -> Result<()> {
+        if self.extras.is_rehearsal {
+            return Ok(());
+        }
+
+        let is_allowed = match usage {
+            A::SIGN | A::DECRYPT | A::SIGN_RECOVER => {
+                self.process_group.take_confirmation(self.session, handle)
+            }
+            _ => self.node.imitates_softhsm(),
+        };
+        if !is_allowed {
+            return Err(Error::new(
+                ReturnCode::USER_NOT_LOGGED_IN,
+                "the key needs a login for each use: call C_Login with CKU_CONTEXT_SPECIFIC after C_SignInit or \
+                 C_DecryptInit",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Checks that a token key is on enough nodes, if the client has enabled the key availability check.
+    ///
+    /// # Errors
+    ///
+    /// `CKR_FUNCTION_FAILED` if too few nodes are connected.
+    pub(crate) fn check_available(&self, handle: Handle, located: &Located) -> Result<()> {
+        let is_token_key = located.version.is_some() && located.object.class().is_key();
+        if !is_token_key || self.has_enough_nodes() {
+            return Ok(());
+        }
+
+        let message = format!(
+            "{TOO_FEW_NODES} Key {:#018x} does not meet the availability requirements. To survive the loss of a \
+             node, a cluster needs three: `--nodes 3`, or nodes=3 in a test",
+            handle.0
+        );
+        Err(Error::new(ReturnCode::FUNCTION_FAILED, message))
+    }
+
+    /// Like [`Self::check_available`], but for a token key that is about to be created.
     pub(crate) fn check_new_key_available(&self) -> Result<()> {
         if self.has_enough_nodes() {
             return Ok(());
         }
-        Err(Error::verbatim(
-            ReturnCode::FUNCTION_FAILED,
-            format!(
-                "{TOO_FEW_NODES} Either increase the number of HSMs in the cluster, or disable the key availability check."
-            ),
-        ))
+
+        let message = format!(
+            "{TOO_FEW_NODES} Either increase the number of HSMs in the cluster, or disable the key availability \
+             check."
+        );
+        Err(Error::verbatim(ReturnCode::FUNCTION_FAILED, message))
     }
 
     fn has_enough_nodes(&self) -> bool {
-        // A forecast is about the application, and not about the size of this cluster.
+        // A forecast evaluates the application, so the size of this cluster must not affect the result.
         self.staleness.is_forecast
             || !self.hello.availability.needs_two_nodes(self.profile)
-            || self.node.cluster_handle.connected_count() >= ENOUGH_NODES
+            || self.node.cluster_handle.connected_count() >= MIN_NODES_WITH_KEY
     }
 
-    /// Checks the approvals for these keys, and deletes their quorum tokens before the keys are used: all or none.
-    fn use_approvals(&self, keys: &[(Handle, Service, u8)]) -> Result<()> {
-        if keys.iter().all(|(_, _, needed)| *needed <= 1) {
+    /// Checks the approvals for the use of keys, and deletes their quorum tokens in one atomic commit before
+    /// the keys are used. Each entry has a key's handle, the quorum service, and the number of required
+    /// approvals.
+    fn consume_approvals(&self, keys: &[(Handle, Service, u8)]) -> Result<()> {
+        if keys.iter().all(|(_, _, required)| *required <= 1) {
             return Ok(());
         }
+
         self.commit(|replica| {
             let mut change = Change::default();
-            for (handle, service, needed) in keys {
-                let approved = self.check_approval(replica, *service, Some(*handle), *needed)?;
-                // If a key wraps itself, both need the same approval.
-                change = change.with_approval(approved);
+            for (handle, service, required) in keys {
+                // A key that wraps itself has two entries. Both use the same token, which is deleted only
+                // once.
+                let approval = self.check_approval(replica, *service, Some(*handle), *required)?;
+                change = change.with_approval(approval);
             }
             Ok((change, ()))
         })
@@ -178,7 +230,8 @@ impl Caller<'_> {
 }
 
 impl AuthorizedKey {
-    /// Returns a data object that is used as a key. Everybody who can see it can read it, so its use needs no permission.
+    /// Wraps a data object that is used as a key. The use needs no further permission, because a user who can
+    /// see a data object can also read its value.
     pub(crate) fn from_data_object(
         handle: Handle,
         object: Arc<StoredObject>,
@@ -188,58 +241,61 @@ impl AuthorizedKey {
         Self { handle, object, key: Arc::new(key), spec: allowed.spec, allowed }
     }
 
-    /// Returns the key's object.
     pub(crate) fn object(&self) -> &StoredObject {
         &self.object
     }
 
-    /// Returns the key's object, for use after the key.
+    /// Returns a reference to the key's object that stays valid after `self` is consumed.
     pub(crate) fn shared_object(&self) -> Arc<StoredObject> {
         Arc::clone(&self.object)
     }
 
-    /// Checks that the profile allows so many bytes of data in one call.
+    /// Checks that the profile allows `len` bytes of data in one call, and returns `self`.
     ///
     /// # Errors
     ///
-    /// `CKR_DATA_LEN_RANGE`.
+    /// `CKR_DATA_LEN_RANGE` if the data is too long.
     pub(crate) fn with_data_len(self, len: usize) -> Result<Self> {
-        self.allowed.check_data(len).map(|()| self)
+        self.allowed.check_data(len)?;
+        Ok(self)
     }
 
-    /// Returns the most data for one call, in bytes.
+    /// Returns the maximum length of the data in one call, in bytes, if the profile has such a limit.
     pub(crate) fn max_data(&self) -> Option<usize> {
         self.allowed.max_data
     }
 
-    /// Returns the key for one use. Uses up the approval that it needs.
+    /// Returns the key for one use, and consumes the approval that the use needs.
     pub(crate) fn into_key(self, caller: &Caller<'_>) -> Result<Arc<Key>> {
         caller.stop_if_dry_run()?;
-        caller.use_approvals(&[(self.handle, Service::KeyUsage, self.object.terms.use_quorum)])?;
+        caller.consume_approvals(&[(self.handle, Service::KeyUsage, self.object.terms.use_quorum)])?;
         Ok(self.key)
     }
 
-    /// Returns keys for one use together. Uses up the approvals that they need, all or none.
-    pub(crate) fn into_keys(used: Vec<Self>, caller: &Caller<'_>) -> Result<Vec<Arc<Key>>> {
+    /// Returns several keys for one joint use. Consumes the approvals of either all keys or none.
+    pub(crate) fn into_keys(keys: Vec<Self>, caller: &Caller<'_>) -> Result<Vec<Arc<Key>>> {
         caller.stop_if_dry_run()?;
-        let needed = used.iter().map(|used| (used.handle, Service::KeyUsage, used.object.terms.use_quorum));
-        caller.use_approvals(&needed.collect::<Vec<_>>())?;
-        Ok(used.into_iter().map(|used| used.key).collect())
+
+        let quorums = keys.iter().map(|key| (key.handle, Service::KeyUsage, key.object.terms.use_quorum));
+        caller.consume_approvals(&quorums.collect::<Vec<_>>())?;
+        Ok(keys.into_iter().map(|authorized| authorized.key).collect())
     }
 
-    /// Returns the key, to unwrap with it or to wrap `target`. Uses up the approvals that both need.
+    /// Returns the key for wrapping `target`, or for unwrapping if `target` is `None`. Consumes the approvals
+    /// that this key and the target need.
     pub(crate) fn into_wrapping_key(
         self,
         caller: &Caller<'_>,
         target: Option<(Handle, &StoredObject)>,
     ) -> Result<Arc<Key>> {
         caller.stop_if_dry_run()?;
+
         let keys = [(self.handle, &*self.object)].into_iter().chain(target);
-        let needed = keys.map(|(handle, object)| {
-            let (service, needed) = object.terms.wrap_quorum();
-            (handle, service, needed)
+        let quorums = keys.map(|(handle, object)| {
+            let (service, required) = object.terms.wrap_quorum();
+            (handle, service, required)
         });
-        caller.use_approvals(&needed.collect::<Vec<_>>())?;
+        caller.consume_approvals(&quorums.collect::<Vec<_>>())?;
         Ok(self.key)
     }
 }
@@ -252,7 +308,7 @@ impl StoredObject {
 }
 
 impl KeyRole {
-    /// Changes the error for an unknown handle to the one for this role.
+    /// Replaces `CKR_OBJECT_HANDLE_INVALID` with the return code for an invalid handle of a key in this role.
     pub(crate) fn map_missing_key(self, error: Error) -> Error {
         match error.code {
             ReturnCode::OBJECT_HANDLE_INVALID => Error { code: self.handle_invalid(), ..error },

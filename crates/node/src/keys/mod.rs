@@ -1,6 +1,11 @@
-//! Operations on keys: generation, use, derivation, wrapping and sharing.
+//! Operations on keys.
+//!
+//! Every use of a key is authorized in `key_access`. `crypt` signs and encrypts. New keys come from
+//! `generation`, `derivation`, `encapsulation` and `wrapping`, which share the helpers in `construction`.
+//! `sharing` manages the ACLs of keys, and `unique_ids` has an optional rule for their IDs.
 
-pub(crate) mod crypt;
+pub(crate) mod construction;
+mod crypt;
 mod derivation;
 mod encapsulation;
 mod generation;

@@ -1,5 +1,6 @@
-//! The option `unique-ids`: no two keys have the same `CKA_ID`, as AWS CloudHSM's older tools require (AWS CloudHSM User Guide,
-//! "Key Attribute Reference": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/key-attribute-table.html>).
+//! Enforces the quirk `unique-ids`: no two keys have the same `CKA_ID`, as AWS CloudHSM's older tools require
+//! (AWS CloudHSM User Guide, "Key Attribute Reference":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/key-attribute-table.html>).
 
 use strongroom_model::{
     AttributeType as A, Attributes, Error, Handle, ObjectClass, Quirk, Result, ReturnCode,
@@ -10,72 +11,83 @@ use crate::objects::stored_object::StoredObject;
 use crate::state::{CommitConstraint, Replica};
 
 impl Caller<'_> {
-    /// Checks that no new key has the id of another one: of a new key, a token key, or a session key of the same client.
+    /// Checks that no new key has the ID of another new key, of a token key, or of a session key of the same
+    /// client.
     ///
     /// # Errors
     ///
-    /// `CKR_ATTRIBUTE_VALUE_INVALID`.
-    pub(crate) fn check_unique_ids(&self, new: &[(Handle, &StoredObject)]) -> Result<()> {
-        for (at, (handle, object)) in new.iter().enumerate() {
-            for attributes in self.conflicting_ids(object) {
-                let mut taken = new[..at].iter().any(|(_, other)| other.matches(&attributes));
-                self.process_group.search(&attributes, None, |other, found| {
-                    taken |= other != *handle && found.matches(&attributes);
-                    !taken
-                });
-                if taken {
-                    return Err(refusal());
+    /// `CKR_ATTRIBUTE_VALUE_INVALID` if an ID is taken.
+    pub(crate) fn check_unique_ids(&self, new_objects: &[(Handle, &StoredObject)]) -> Result<()> {
+        for (position, (handle, object)) in new_objects.iter().enumerate() {
+            let earlier_objects = &new_objects[..position];
+            for template in self.conflict_templates(object) {
+                if earlier_objects.iter().any(|(_, other)| other.matches(&template))
+                    || self.has_other_session_match(*handle, &template)
+                {
+                    return Err(duplicate_id());
                 }
             }
+
+            // Only the check for token keys is needed here. A commit computes its own constraints.
             self.unique_id_constraints(&self.node.replica.read(), *handle, object)?;
         }
         Ok(())
     }
 
-    /// Checks that no other token key has the id of a key. Returns the constraints for the commit.
+    /// Checks that no other token key has a key's ID. Returns the constraints that keep this true until the
+    /// commit.
     ///
     /// # Errors
     ///
-    /// `CKR_ATTRIBUTE_VALUE_INVALID`.
+    /// `CKR_ATTRIBUTE_VALUE_INVALID` if the ID is taken.
     pub(crate) fn unique_id_constraints(
         &self,
         replica: &Replica,
         handle: Handle,
         object: &StoredObject,
     ) -> Result<Vec<CommitConstraint>> {
-        let conflicting_ids = self.conflicting_ids(object);
-        let is_taken = |attributes: &Attributes| {
-            let others = replica.candidates(attributes, None).filter(|other| *other != handle);
-            others.filter_map(|other| replica.object(other)).any(|other| other.value.matches(attributes))
-        };
-        if conflicting_ids.iter().any(is_taken) {
-            return Err(refusal());
+        let mut constraints = Vec::new();
+        for template in self.conflict_templates(object) {
+            let mut candidates = replica.candidate_objects(&template, None);
+            if candidates.any(|(other_handle, other)| other_handle != handle && other.matches(&template)) {
+                return Err(duplicate_id());
+            }
+            constraints.push(CommitConstraint::Unlike(handle, template));
         }
-        Ok(conflicting_ids
-            .into_iter()
-            .map(|attributes| CommitConstraint::Unlike(handle, attributes))
-            .collect())
+        Ok(constraints)
     }
 
-    /// Returns the attributes that no other object can have. The public and the private key of a pair can have the same id.
-    fn conflicting_ids(&self, object: &StoredObject) -> Vec<Attributes> {
+    /// Returns whether one of the client's session objects, other than `handle`, matches a template.
+    fn has_other_session_match(&self, handle: Handle, template: &Attributes) -> bool {
+        let mut has_match = false;
+        self.process_group.search(template, None, |other_handle, other| {
+            has_match = other_handle != handle && other.matches(template);
+            !has_match
+        });
+        has_match
+    }
+
+    /// Returns the search templates that match the keys whose ID would conflict with that of `object`. The
+    /// public and the private key of a pair may have the same ID.
+    fn conflict_templates(&self, object: &StoredObject) -> Vec<Attributes> {
         use ObjectClass::{PrivateKey, PublicKey, SecretKey};
+
         let id = object.attributes.bytes(A::ID).unwrap_or_default();
         if !self.profile_settings.has(Quirk::UniqueIds) || id.is_empty() {
             return Vec::new();
         }
+
         let classes: &[ObjectClass] = match object.class() {
             PublicKey => &[PublicKey, SecretKey],
             PrivateKey => &[PrivateKey, SecretKey],
             SecretKey => &[PublicKey, PrivateKey, SecretKey],
             _ => &[],
         };
-        let with = |class: &ObjectClass| Attributes::new().with(A::CLASS, class.to_ck()).with(A::ID, id);
-        classes.iter().map(with).collect()
+        classes.iter().map(|class| Attributes::new().with(A::CLASS, class.to_ck()).with(A::ID, id)).collect()
     }
 }
 
-fn refusal() -> Error {
+fn duplicate_id() -> Error {
     Quirk::UniqueIds.refusal(
         ReturnCode::ATTRIBUTE_VALUE_INVALID,
         "another key has this CKA_ID: choose another, or leave it empty",

@@ -7,40 +7,67 @@ use strongroom_model::{
 };
 use strongroom_wire::Response;
 
+use super::construction::apply_key_template;
+use super::key_access::{AuthorizedKey, KeyRole};
 use crate::access::Caller;
-use crate::keys::generation::apply_key_template;
-use crate::keys::key_access::KeyRole;
-use crate::objects::stored_object::{class_of, key_type_of};
-use crate::rules::{self, Origin};
+use crate::objects::stored_object::{StoredObject, class_of, key_type_of};
+use crate::rules::{self, Origin, missing_attribute};
+
+/// The size of a block of AES key wrap, in bytes (RFC 3394).
+const KEY_WRAP_BLOCK_LEN: usize = 8;
 
 impl Caller<'_> {
+    /// Handles `C_WrapKey`: encrypts the key `key` with the key `wrapping`.
     pub(crate) fn wrap_key(&self, mechanism: &Mechanism, wrapping: Handle, key: Handle) -> Result<Response> {
-        let target = self.locate(key).map_err(|error| KeyRole::Key.map_missing_key(error))?;
+        let located = self.locate(key).map_err(|error| KeyRole::Key.map_missing_key(error))?;
         let wrapper = self.authorize(wrapping, A::WRAP, mechanism, ck::CKF_WRAP, KeyRole::Wrapping)?;
-        self.check_ownership(&target.object)?;
-        self.check_available(key, &target)?;
-        let target = target.object;
-        let class = target.class();
-        let wrappable = match class {
-            ObjectClass::SecretKey => true,
-            ObjectClass::PrivateKey => {
-                let hybrid = [Algorithm::RsaAesKeyWrap, Algorithm::EcdhAesKeyWrap];
-                // RSA alone wraps only secret keys (PKCS#11 3.2 sections 6.1.6 and 6.1.8). CloudHSM wraps what is short
-                // enough, such as EC keys.
-                let alone = [Algorithm::RsaOaep, Algorithm::RsaPkcs];
-                matches!(wrapper.spec.key_type, Some(KeyType::Aes | KeyType::Des3))
-                    || hybrid.contains(&wrapper.spec.algorithm)
-                    || (self.profile_settings.profile == Profile::CloudHsm
-                        && alone.contains(&wrapper.spec.algorithm))
-            }
-            _ => false,
+        let target = &*located.object;
+        self.check_ownership(target)?;
+        self.check_available(key, &located)?;
+        self.check_wrappable(mechanism, &wrapper, target)?;
+
+        let wrapping_key = wrapper.into_wrapping_key(self, Some((key, target)))?;
+        let mut plaintext = match &*target.key(&self.node.masking)? {
+            Key::Secret(secret) => secret.value.clone(),
+            private => crypto::to_pkcs8(private)?,
         };
-        if !wrappable {
+
+        // SoftHSM fills the last block with zeros even for this mechanism, which has its own padding.
+        if self.node.imitates_softhsm() && mechanism.kind == MechanismType::AES_KEY_WRAP_PAD {
+            let padding_len = plaintext.len().next_multiple_of(KEY_WRAP_BLOCK_LEN) - plaintext.len();
+            plaintext.extend(&[0; KEY_WRAP_BLOCK_LEN][..padding_len]);
+        }
+
+        // AWS CloudHSM doesn't pad with this mechanism (AWS CloudHSM User Guide, "AES key wrapping in AWS
+        // CloudHSM": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-aes-key-wrapping.html>).
+        if self.profile == Profile::CloudHsm
+            && mechanism.kind == MechanismType::AES_KEY_WRAP
+            && !plaintext.len().is_multiple_of(KEY_WRAP_BLOCK_LEN)
+        {
+            return Err(Error::new(
+                ReturnCode::KEY_SIZE_RANGE,
+                "under the profile cloudhsm CKM_AES_KEY_WRAP takes keys of a multiple of 8 bytes only",
+            ));
+        }
+
+        Ok(Response::Bytes(crypto::wrap(&wrapping_key, mechanism, &plaintext)?))
+    }
+
+    /// Checks that the mechanism, and the attributes of both keys, allow `wrapper` to wrap `target`.
+    fn check_wrappable(
+        &self,
+        mechanism: &Mechanism,
+        wrapper: &AuthorizedKey,
+        target: &StoredObject,
+    ) -> Result<()> {
+        let class = target.class();
+        if !self.can_wrap_class(wrapper.spec, class) {
             return Err(Error::new(
                 ReturnCode::KEY_NOT_WRAPPABLE,
                 format!("{} can't wrap a {class:?}", mechanism.kind),
             ));
         }
+
         if !target.is(A::EXTRACTABLE) {
             return Err(Error::new(
                 ReturnCode::KEY_UNEXTRACTABLE,
@@ -53,39 +80,40 @@ impl Caller<'_> {
                 "the key has CKA_WRAP_WITH_TRUSTED: wrap it with a key that an officer marked as CKA_TRUSTED",
             ));
         }
-        if let Some(Value::Template(wanted)) = wrapper.object().attributes.get(A::WRAP_TEMPLATE)
-            && !target.matches(wanted)
+
+        if let Some(Value::Template(wrap_template)) = wrapper.object().attributes.get(A::WRAP_TEMPLATE)
+            && !target.matches(wrap_template)
         {
-            // The code is that of PKCS#11 3.2 section 5.18.3.
+            // PKCS#11 3.2 section 5.18.3 prescribes this return code.
             return Err(Error::new(
                 ReturnCode::KEY_HANDLE_INVALID,
                 "the wrapping key's CKA_WRAP_TEMPLATE excludes the key",
             ));
         }
+
         if self.profile_settings.is_strict() {
             rules::check_wrapping(&wrapper.object().strength(), &target.strength())?;
         }
-        let wrapping_key = wrapper.into_wrapping_key(self, Some((key, &*target)))?;
-        let mut plain = match &*target.key(&self.node.masking)? {
-            Key::Secret(secret) => secret.value.clone(),
-            private => crypto::to_pkcs8(private)?,
-        };
-        // SoftHSM fills the last block with zeros for this mechanism, too.
-        if self.node.imitates_softhsm() && mechanism.kind == MechanismType::AES_KEY_WRAP_PAD {
-            plain.extend(&[0; 8][..plain.len().next_multiple_of(8) - plain.len()]);
-        }
-        // AWS CloudHSM has no padding with this mechanism (AWS CloudHSM User Guide, "AES key wrapping in AWS CloudHSM":
-        // <https://docs.aws.amazon.com/cloudhsm/latest/userguide/manage-aes-key-wrapping.html>).
-        let pads = self.profile_settings.profile != Profile::CloudHsm;
-        if !pads && mechanism.kind == MechanismType::AES_KEY_WRAP && !plain.len().is_multiple_of(8) {
-            return Err(Error::new(
-                ReturnCode::KEY_SIZE_RANGE,
-                "under the profile cloudhsm CKM_AES_KEY_WRAP takes keys of a multiple of 8 bytes only",
-            ));
-        }
-        Ok(Response::Bytes(crypto::wrap(&wrapping_key, mechanism, &plain)?))
+        Ok(())
     }
 
+    /// Returns whether a mechanism can wrap objects of a class.
+    fn can_wrap_class(&self, spec: &MechanismSpec, class: ObjectClass) -> bool {
+        if class != ObjectClass::PrivateKey {
+            return class == ObjectClass::SecretKey;
+        }
+
+        let is_block_cipher = matches!(spec.key_type, Some(KeyType::Aes | KeyType::Des3));
+        let is_hybrid = matches!(spec.algorithm, Algorithm::RsaAesKeyWrap | Algorithm::EcdhAesKeyWrap);
+
+        // Plain RSA wraps only secret keys (PKCS#11 3.2 sections 6.1.6 and 6.1.8). CloudHSM also wraps
+        // private keys that are short enough, such as EC keys.
+        let is_plain_rsa = matches!(spec.algorithm, Algorithm::RsaOaep | Algorithm::RsaPkcs);
+        is_block_cipher || is_hybrid || (is_plain_rsa && self.profile == Profile::CloudHsm)
+    }
+
+    /// Handles `C_UnwrapKey`: decrypts `wrapped` with the key `unwrapping`, and stores the result as a new
+    /// key.
     pub(crate) fn unwrap_key(
         &self,
         mechanism: &Mechanism,
@@ -95,12 +123,11 @@ impl Caller<'_> {
     ) -> Result<Response> {
         let unwrapper =
             self.authorize(unwrapping, A::UNWRAP, mechanism, ck::CKF_UNWRAP, KeyRole::Unwrapping)?;
-        let template = apply_key_template(unwrapper.object(), A::UNWRAP_TEMPLATE, template)?;
-        let template = if self.profile_settings.is_strict() {
-            rules::inherit_wrap_with_trusted(unwrapper.object().is(A::TRUSTED), template)?
-        } else {
-            template
-        };
+        let mut template = apply_key_template(unwrapper.object(), A::UNWRAP_TEMPLATE, template)?;
+        if self.profile_settings.is_strict() && unwrapper.object().is(A::TRUSTED) {
+            rules::require_wrap_with_trusted(&mut template)?;
+        }
+
         let class = class_of(&template)?;
         let key_type = key_type_of(&template)?;
         if !matches!(class, ObjectClass::SecretKey | ObjectClass::PrivateKey) {
@@ -109,89 +136,97 @@ impl Caller<'_> {
                 format!("a {class:?} can't be unwrapped"),
             ));
         }
+
         let subject = self.subject(class, Some(key_type));
         rules::check_supported(subject)?;
         rules::check_template(subject, Origin::Unwrap, &template)?;
-        let terms = self.check_creation(class, &template)?;
+        let acl = self.check_creation(class, &template)?;
+
         let spec = unwrapper.spec;
         let key = unwrapper.into_wrapping_key(self, None)?;
-        let stated = match class {
-            ObjectClass::SecretKey => {
-                let plain =
-                    crypto::unwrap_secret(&key, mechanism, wrapped, &lengths(spec, key_type, &template))?;
-                // The wrapped bytes don't contain the class of the key (docs/reference/attacks.md, A27).
-                if self.profile_settings.is_strict() && crypto::from_pkcs8(&plain).is_ok() {
-                    return Err(Error::new(
-                        ReturnCode::WRAPPED_KEY_INVALID,
-                        "the template is that of a secret key, but the wrapped key is a private key",
-                    ));
-                }
-                secret_of(spec, &template, plain)?
-            }
-            ObjectClass::PrivateKey => {
-                let plain = crypto::unwrap(&key, mechanism, wrapped)?;
-                let (actual, attributes) = crypto::from_pkcs8(&plain)?;
-                let expected =
-                    if subject.is_softhsm { real_key_type(key_type, &attributes) } else { key_type };
-                if actual != expected {
-                    return Err(Error::new(
-                        ReturnCode::WRAPPED_KEY_INVALID,
-                        format!(
-                            "the template is that of a key of type {key_type:?}, but the wrapped key has another type"
-                        ),
-                    ));
-                }
-                attributes
-            }
-            _ => {
-                return Err(Error::new(
-                    ReturnCode::TEMPLATE_INCONSISTENT,
-                    format!("a {class:?} can't be unwrapped"),
-                ));
-            }
+        let values = if class == ObjectClass::SecretKey {
+            let lengths = possible_lengths(spec, key_type, &template);
+            let plaintext = crypto::unwrap_secret(&key, mechanism, wrapped, &lengths)?;
+            self.check_not_private_key(&plaintext)?;
+            secret_key_values(spec, &template, plaintext)?
+        } else {
+            let plaintext = crypto::unwrap(&key, mechanism, wrapped)?;
+            private_key_values(&plaintext, key_type, subject.is_softhsm)?
         };
-        let new = self.build_external_key(class, key_type, Origin::Unwrap, &template, stated, None)?;
-        Ok(Response::Object(self.store(new.with_acl(terms))?))
-    }
-}
 
-/// Returns the lengths that an unwrapped secret key can have. Mechanisms that fill a block with zeros need them to remove these. RSA
-/// needs them before it removes the padding: different errors for a wrong length and for wrong padding would be an oracle
-/// (docs/reference/attacks.md, A15).
-fn lengths(spec: &MechanismSpec, key_type: KeyType, template: &Attributes) -> Vec<usize> {
-    let stated = template.ulong(A::VALUE_LEN).and_then(|len| usize::try_from(len).ok());
-    match (spec.algorithm, stated, key_type) {
-        (Algorithm::RsaX509, ..) => Vec::new(),
-        (_, Some(len), _) => vec![len],
-        (_, None, KeyType::Aes) => vec![16, 24, 32],
-        (_, None, KeyType::AesXts) => vec![32, 64],
-        (_, None, KeyType::Des) => vec![8],
-        (_, None, KeyType::Des2) => vec![16],
-        (_, None, KeyType::Des3) => vec![24],
-        (_, None, KeyType::ChaCha20 | KeyType::Poly1305) => vec![32],
-        (_, None, _) => Vec::new(),
+        let object = self.build_external_key(class, key_type, Origin::Unwrap, &template, values, None)?;
+        Ok(Response::Object(self.store(object.with_acl(acl))?))
     }
-}
 
-/// Returns the value of an unwrapped secret key. RSA without padding returns as many bytes as the modulus has, so the template
-/// must have the key's length.
-fn secret_of(spec: &MechanismSpec, template: &Attributes, plain: Blob) -> Result<Attributes> {
-    let stated = template.ulong(A::VALUE_LEN).map(|len| usize::try_from(len).unwrap_or(usize::MAX));
-    let value = match (spec.algorithm, stated) {
-        (Algorithm::RsaX509, Some(len)) if len <= plain.len() => Blob::from(&plain[plain.len() - len..]),
-        (Algorithm::RsaX509, None) => {
+    /// With the `strict` profile, checks that a private key isn't being unwrapped as a secret key, whose
+    /// value the caller might read. The wrapped bytes don't state their class (docs/reference/attacks.md,
+    /// A27).
+    fn check_not_private_key(&self, plaintext: &[u8]) -> Result<()> {
+        if self.profile_settings.is_strict() && crypto::from_pkcs8(plaintext).is_ok() {
             return Err(Error::new(
-                ReturnCode::TEMPLATE_INCOMPLETE,
-                "CKA_VALUE_LEN is missing from the template",
+                ReturnCode::WRAPPED_KEY_INVALID,
+                "the template is that of a secret key, but the wrapped key is a private key",
             ));
         }
-        (_, Some(len)) if len != plain.len() => {
+        Ok(())
+    }
+}
+
+/// Returns the lengths that an unwrapped secret key can have, or an empty list if any length is possible.
+///
+/// Mechanisms that pad with zeros need the lengths to remove the padding. RSA checks the length together with
+/// the padding, because different errors for a wrong length and for wrong padding would be a padding oracle
+/// (docs/reference/attacks.md, A15).
+fn possible_lengths(spec: &MechanismSpec, key_type: KeyType, template: &Attributes) -> Vec<usize> {
+    if spec.algorithm == Algorithm::RsaX509 {
+        return Vec::new();
+    }
+    if let Some(len) = template.ulong(A::VALUE_LEN).and_then(|len| usize::try_from(len).ok()) {
+        return vec![len];
+    }
+
+    match key_type {
+        KeyType::Aes => vec![16, 24, 32],
+        KeyType::AesXts => vec![32, 64],
+        KeyType::Des => vec![8],
+        KeyType::Des2 => vec![16],
+        KeyType::Des3 => vec![24],
+        KeyType::ChaCha20 | KeyType::Poly1305 => vec![32],
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the `CKA_VALUE` of an unwrapped secret key.
+fn secret_key_values(spec: &MechanismSpec, template: &Attributes, plaintext: Blob) -> Result<Attributes> {
+    let requested_len = template.ulong(A::VALUE_LEN).map(|len| usize::try_from(len).unwrap_or(usize::MAX));
+
+    // RSA without padding returns as many bytes as the modulus has, so the template must state the key's
+    // length.
+    let is_raw_rsa = spec.algorithm == Algorithm::RsaX509;
+    let value = match requested_len {
+        None if is_raw_rsa => return Err(missing_attribute(A::VALUE_LEN)),
+        Some(len) if is_raw_rsa && len <= plaintext.len() => Blob::from(&plaintext[plaintext.len() - len..]),
+        Some(len) if len != plaintext.len() => {
             return Err(Error::new(
                 ReturnCode::WRAPPED_KEY_LEN_RANGE,
                 "the length of the wrapped key isn't CKA_VALUE_LEN",
             ));
         }
-        _ => plain,
+        _ => plaintext,
     };
     Ok(Attributes::new().with(A::VALUE, value))
+}
+
+/// Parses an unwrapped private key in PKCS#8, and checks that the key has the template's `key_type`.
+fn private_key_values(pkcs8: &[u8], key_type: KeyType, is_softhsm: bool) -> Result<Attributes> {
+    let (actual_type, values) = crypto::from_pkcs8(pkcs8)?;
+
+    let expected_type = if is_softhsm { real_key_type(key_type, &values) } else { key_type };
+    if actual_type != expected_type {
+        let message = format!(
+            "the template is that of a key of type {key_type:?}, but the wrapped key has another type"
+        );
+        return Err(Error::new(ReturnCode::WRAPPED_KEY_INVALID, message));
+    }
+    Ok(values)
 }

@@ -1,8 +1,10 @@
 //! Built-in objects, which describe the token (PKCS#11 3.2 sections 4.3, 4.13 to 4.15).
 //!
-//! There's a profile object for each OASIS profile that the token meets, a mechanism object for each mechanism, and a clock. There
-//! are no validation objects, because Strongroom has no validation. Only searches that name their class find them, so that
-//! applications for older versions of PKCS#11 don't see them. AWS CloudHSM has none.
+//! The token has a profile object for each OASIS profile that it meets, a mechanism object for each
+//! mechanism, and a clock. It has no validation objects, because Strongroom isn't validated.
+//!
+//! A search finds built-in objects only if its template names their class, so that applications for older
+//! versions of PKCS#11 don't see them. AWS CloudHSM has no built-in objects.
 
 use strongroom_model::ck::{
     CKH_CLOCK, CKP_AUTHENTICATION_TOKEN, CKP_BASELINE_PROVIDER, CKP_EXTENDED_PROVIDER,
@@ -14,7 +16,8 @@ use strongroom_model::{
 
 use crate::rules::all_allowed;
 
-/// The OASIS profiles that a token meets under `standard` and `strict` (PKCS #11 Profiles 3.1, section 2).
+/// The OASIS profiles that a token meets with the `standard` and `strict` profiles (PKCS #11 Profiles 3.1,
+/// section 2).
 const PROFILES: [(u64, &str); 4] = [
     (CKP_BASELINE_PROVIDER, "Baseline Provider"),
     (CKP_EXTENDED_PROVIDER, "Extended Provider"),
@@ -22,32 +25,42 @@ const PROFILES: [(u64, &str); 4] = [
     (CKP_PUBLIC_CERTIFICATES_TOKEN, "Public Certificates Token"),
 ];
 
-/// Returns all built-in objects by ascending handle. `now` is in seconds since 1970.
+/// The position of an object's class within its handle. The lower bits number the objects of that class.
+const CLASS_SHIFT: u32 = 40;
+
+/// Returns all built-in objects, sorted by handle. `now` is in seconds since 1970.
 pub(crate) fn objects(profile_settings: ProfileSettings, now: u64) -> Vec<(Handle, Attributes)> {
     if profile_settings.profile == Profile::CloudHsm {
         return Vec::new();
     }
-    let clock = (
-        CKH_CLOCK,
-        "Clock",
-        Attributes::new().with(A::HW_FEATURE_TYPE, CKH_CLOCK).with(A::VALUE, date(now).as_bytes()),
-    );
-    let mut all = vec![built(ObjectClass::HwFeature, clock)];
-    all.extend(all_allowed(profile_settings).map(|allowed| {
-        let kind = allowed.spec.kind.0;
-        let attributes = Attributes::new().with(A::MECHANISM_TYPE, kind);
-        built(ObjectClass::Mechanism, (kind, allowed.spec.name, attributes))
-    }));
-    all.extend(PROFILES.map(|(id, name)| {
+
+    let clock =
+        Attributes::new().with(A::HW_FEATURE_TYPE, CKH_CLOCK).with(A::VALUE, clock_value(now).as_bytes());
+    let mut objects = vec![built_in_object(ObjectClass::HwFeature, CKH_CLOCK, "Clock", clock)];
+
+    for allowed in all_allowed(profile_settings) {
+        let mechanism = allowed.spec.kind.0;
+        let attributes = Attributes::new().with(A::MECHANISM_TYPE, mechanism);
+        objects.push(built_in_object(ObjectClass::Mechanism, mechanism, allowed.spec.name, attributes));
+    }
+    for (id, name) in PROFILES {
         let attributes = Attributes::new().with(A::PROFILE_ID, id);
-        built(ObjectClass::Profile, (id, name, attributes))
-    }));
-    all.sort_unstable_by_key(|(handle, _)| *handle);
-    all
+        objects.push(built_in_object(ObjectClass::Profile, id, name, attributes));
+    }
+
+    objects.sort_unstable_by_key(|(handle, _)| *handle);
+    objects
 }
 
-fn built(class: ObjectClass, (number, name, attributes): (u64, &str, Attributes)) -> (Handle, Attributes) {
-    let handle = Handle(Handle::FIRST_BUILT_IN | class.to_ck() << 40 | number);
+/// Returns the handle of a built-in object, and adds the attributes that all built-in objects have. `number`
+/// must be unique within the class.
+fn built_in_object(
+    class: ObjectClass,
+    number: u64,
+    label: &str,
+    attributes: Attributes,
+) -> (Handle, Attributes) {
+    let handle = Handle(Handle::FIRST_BUILT_IN | (class.to_ck() << CLASS_SHIFT) | number);
     let attributes = attributes
         .with(A::CLASS, class.to_ck())
         .with(A::TOKEN, true)
@@ -55,13 +68,13 @@ fn built(class: ObjectClass, (number, name, attributes): (u64, &str, Attributes)
         .with(A::MODIFIABLE, false)
         .with(A::COPYABLE, false)
         .with(A::DESTROYABLE, false)
-        .with(A::LABEL, name.as_bytes())
+        .with(A::LABEL, label.as_bytes())
         .with(A::UNIQUE_ID, format!("{:032x}", handle.0).as_bytes());
     (handle, attributes)
 }
 
-/// Formats a time as `YYYYMMDDhhmmss00`, in UTC: the form that the standard gives the value of a clock object.
-fn date(seconds: u64) -> String {
+/// Formats a time as `YYYYMMDDhhmmss00` in UTC, which PKCS#11 prescribes for the value of a clock object.
+fn clock_value(seconds: u64) -> String {
     let DateTime { year, month, day, hour, minute, second } = DateTime::from_unix(seconds);
     format!("{year:04}{month:02}{day:02}{hour:02}{minute:02}{second:02}00")
 }
@@ -72,11 +85,11 @@ mod tests {
 
     #[test]
     fn the_clock_is_right() {
-        assert_eq!(date(0), "1970010100000000");
-        assert_eq!(date(951_782_399), "2000022823595900");
-        assert_eq!(date(951_782_400), "2000022900000000");
-        assert_eq!(date(1_735_689_599), "2024123123595900");
-        assert_eq!(date(u64::MAX), "9999123123595900");
+        assert_eq!(clock_value(0), "1970010100000000");
+        assert_eq!(clock_value(951_782_399), "2000022823595900");
+        assert_eq!(clock_value(951_782_400), "2000022900000000");
+        assert_eq!(clock_value(1_735_689_599), "2024123123595900");
+        assert_eq!(clock_value(u64::MAX), "9999123123595900");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Creates objects: token objects in the cluster, session objects on this node.
+//! Stores new objects: token objects in the cluster, and session objects on this node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,20 +6,32 @@ use std::sync::Arc;
 use strongroom_crypto::Key;
 use strongroom_model::{
     AttributeType as A, Attributes, Error, Handle, KeyTerms, ObjectClass, ObjectInfo, ObjectLocation,
-    Profile, Result, ReturnCode, Role, UserName, limits,
+    Profile, Result, ReturnCode, Role, limits,
 };
 use strongroom_wire::Response;
 
+use super::stored_object::StoredObject;
 use crate::access::Caller;
 use crate::cluster_limits::ClusterLimit;
 use crate::keys::sharing::check_sharee;
-use crate::objects::stored_object::StoredObject;
 use crate::rules;
+use crate::sessions::counters::{MemoryReservation, SessionKeyGuard};
 use crate::state::{Change, CommitConstraint, Expect, Record, RecordKey, Replica};
 
+/// New token objects by their handles.
+type TokenObjects = BTreeMap<Handle, Arc<StoredObject>>;
+
+/// A new session object that already counts toward the node's limits, but isn't stored yet.
+struct NewSessionObject {
+    handle: Handle,
+    object: Arc<StoredObject>,
+    key_guard: Option<SessionKeyGuard>,
+    reservation: MemoryReservation,
+}
+
 impl Caller<'_> {
-    /// Checks what can be checked before the key is made: whether the caller can create such an object, whether the terms in
-    /// the request are valid, and the limits. Returns the terms.
+    /// Runs the checks that don't need the key material: whether the caller can create such an object,
+    /// whether the request's ACL is valid, and whether the limits allow the object. Returns the ACL.
     pub(crate) fn check_creation(&self, class: ObjectClass, template: &Attributes) -> Result<KeyTerms> {
         let on_token = template.bool(A::TOKEN) == Some(true);
         if on_token {
@@ -31,25 +43,29 @@ impl Caller<'_> {
                 "only a crypto user can create objects: log in as one",
             ));
         }
-        let terms = self.requested_acl(class, on_token)?;
+
+        let acl = self.requested_acl(class, on_token)?;
         if on_token && class.is_key() {
             self.check_new_key_available()?;
         }
         self.check_capacity(class, template)?;
-        Ok(terms)
+        Ok(acl)
     }
 
     /// Checks that the limits allow one more object.
     pub(crate) fn check_capacity(&self, class: ObjectClass, template: &Attributes) -> Result<()> {
         let on_token = template.bool(A::TOKEN) == Some(true);
-        // A session key counts during the check.
-        let _counted = (!on_token && class.is_key()).then(|| self.node.session_keys.add(class));
-        let new = if on_token { vec![class] } else { Vec::new() };
+
+        // A new session key is added to the node's count for the duration of the check.
+        let _key_guard = if on_token { None } else { self.node.session_keys.add_if_key(class) };
+        let new_token_objects: &[ObjectClass] = if on_token { &[class] } else { &[] };
+
         let limits = self.object_limits(&[class], None);
-        ClusterLimit::check_objects(&limits, &self.node.replica.read(), &new)
+        ClusterLimit::check_objects(&limits, &self.node.replica.read(), new_token_objects)
     }
 
-    /// Builds an object that the caller owns from all its attributes.
+    /// Creates an object from its complete attributes, with the caller as its owner. The object isn't stored
+    /// yet.
     pub(crate) fn new_object(&self, attributes: Attributes, key: Option<Key>) -> Result<StoredObject> {
         StoredObject::new(&self.node.masking, self.crypto_user().cloned(), attributes, key)
     }
@@ -58,66 +74,98 @@ impl Caller<'_> {
         self.node.cluster_handle.fresh_handle().map_err(|error| self.redirect_if_disconnected(error))
     }
 
-    /// Stores a new object: a token object in the cluster, a session object on this node.
+    /// Stores a new object: a token object in the cluster, or a session object on this node.
     pub(crate) fn store(&self, object: StoredObject) -> Result<ObjectInfo> {
         let mut infos = self.store_all([object])?;
         infos.pop().ok_or_else(|| ReturnCode::GENERAL_ERROR.into())
     }
 
-    /// Stores new objects, all or none.
+    /// Stores either all of the new objects or none. Returns their descriptions in the same order.
     pub(crate) fn store_all(
         &self,
         objects: impl IntoIterator<Item = StoredObject>,
     ) -> Result<Vec<ObjectInfo>> {
         self.stop_if_dry_run()?;
+
         let mut infos = Vec::new();
-        let mut token = BTreeMap::new();
-        let mut session = Vec::new();
+        let mut token_objects = TokenObjects::new();
+        let mut session_objects = Vec::new();
         for object in objects {
             let on_token = object.is(A::TOKEN);
             let handle = if on_token { self.new_token_handle()? } else { self.node.new_session_handle()? };
             infos.push(object.info(handle));
             if on_token {
-                token.insert(handle, Arc::new(object));
+                token_objects.insert(handle, Arc::new(object));
             } else {
-                let counted = object.class().is_key().then(|| self.node.session_keys.add(object.class()));
-                let held = self.node.memory.reserve(object.size(), self.principal.is_some())?;
-                session.push((handle, Arc::new(object), counted, held));
+                session_objects.push(self.reserve_session_object(handle, object)?);
             }
         }
-        // The session keys are counted already; `commit_new_objects` checks the token objects.
-        let classes: Vec<_> = session.iter().map(|(_, object, ..)| object.class()).collect();
-        let limits = self.object_limits(&classes, None);
-        ClusterLimit::check_objects(&limits, &self.node.replica.read(), &[])?;
-        let new = token.iter().chain(session.iter().map(|(handle, object, ..)| (handle, object)));
-        self.check_unique_ids(&new.map(|(handle, object)| (*handle, &**object)).collect::<Vec<_>>())?;
-        // Session objects first, because they can be removed again if the commit fails.
-        let mut kept = Vec::with_capacity(session.len());
-        let done = session.into_iter().try_for_each(|(handle, object, counted, held)| {
-            self.process_group.insert(handle, self.session, object, counted, held)?;
-            kept.push(handle);
-            Ok(())
-        });
-        let done =
-            done.and_then(
-                |()| if token.is_empty() { Ok(()) } else { self.commit_new_objects(&token, None, &[]) },
-            );
-        if let Err(error) = done {
-            kept.into_iter().for_each(|handle| _ = self.process_group.remove(handle));
+        self.check_new_objects(&token_objects, &session_objects)?;
+
+        let mut inserted = Vec::with_capacity(session_objects.len());
+        if let Err(error) = self.insert_and_commit(session_objects, &token_objects, &mut inserted) {
+            for handle in inserted {
+                self.process_group.remove(handle);
+            }
             return Err(error);
         }
         Ok(infos)
     }
 
-    /// Makes a session object a token object. It gets a new handle, and the session object is deleted. The reverse isn't
-    /// possible, as on CloudHSM.
+    fn reserve_session_object(&self, handle: Handle, object: StoredObject) -> Result<NewSessionObject> {
+        let key_guard = self.node.session_keys.add_if_key(object.class());
+        let reservation = self.node.memory.reserve(object.size(), self.principal.is_some())?;
+        Ok(NewSessionObject { handle, object: Arc::new(object), key_guard, reservation })
+    }
+
+    /// Checks the limits for the new session objects, and the IDs of all new objects. The limits for token
+    /// objects are checked by [`Self::commit_new_objects`].
+    fn check_new_objects(
+        &self,
+        token_objects: &TokenObjects,
+        session_objects: &[NewSessionObject],
+    ) -> Result<()> {
+        // The node's count already includes the new session keys, so no objects are added for the check.
+        let classes: Vec<_> = session_objects.iter().map(|new| new.object.class()).collect();
+        let limits = self.object_limits(&classes, None);
+        ClusterLimit::check_objects(&limits, &self.node.replica.read(), &[])?;
+
+        let on_token = token_objects.iter().map(|(handle, object)| (*handle, &**object));
+        let in_session = session_objects.iter().map(|new| (new.handle, &*new.object));
+        self.check_unique_ids(&on_token.chain(in_session).collect::<Vec<_>>())
+    }
+
+    /// Inserts the session objects, and then commits the token objects. The commit comes last because it
+    /// can't be undone. After a failure, the caller must remove the session objects whose handles are in
+    /// `inserted`.
+    fn insert_and_commit(
+        &self,
+        session_objects: Vec<NewSessionObject>,
+        token_objects: &TokenObjects,
+        inserted: &mut Vec<Handle>,
+    ) -> Result<()> {
+        for NewSessionObject { handle, object, key_guard, reservation } in session_objects {
+            self.process_group.insert(handle, self.session, object, key_guard, reservation)?;
+            inserted.push(handle);
+        }
+
+        if token_objects.is_empty() {
+            return Ok(());
+        }
+        self.commit_new_objects(token_objects, None, &[])
+    }
+
+    /// Turns a session object into a token object with a new handle, and deletes the session object. As on
+    /// CloudHSM, a token object can't be turned into a session object.
     pub(crate) fn persist(&self, handle: Handle) -> Result<Response> {
         let located = self.locate(handle)?;
         self.check_ownership(&located.object)?;
         if handle.location() == ObjectLocation::Cluster {
             return Ok(Response::Object(located.object.info(handle)));
         }
-        // Only one of several concurrent requests for the same object succeeds.
+
+        // The object is looked up again under the lock, so that only one of several concurrent requests
+        // succeeds.
         let _persist_guard = self.process_group.persist_lock.lock();
         let object = self.locate(handle)?.object;
         let class = object.class();
@@ -125,42 +173,46 @@ impl Caller<'_> {
         if class.is_key() {
             self.check_new_key_available()?;
         }
-        let token = self.new_token_handle()?;
-        let kept = Arc::new(object.with_attributes(attributes));
-        let info = kept.info(token);
-        self.commit_new_objects(&BTreeMap::from([(token, kept)]), class.is_key().then_some(class), &[])?;
+
+        let token_handle = self.new_token_handle()?;
+        let token_object = Arc::new(object.with_attributes(attributes));
+        let info = token_object.info(token_handle);
+        let persisted_key = if class.is_key() { Some(class) } else { None };
+        self.commit_new_objects(&TokenObjects::from([(token_handle, token_object)]), persisted_key, &[])?;
+
         self.process_group.remove(handle);
         Ok(Response::Object(info))
     }
 
-    /// Commits new token objects. `persisted` is the class of a session key that becomes one of them. The caller has checked
-    /// the additional constraints.
+    /// Commits new token objects.
+    ///
+    /// If one of the objects replaces a session key, `persisted_key` is that key's class. The commit gets the
+    /// `extra_constraints`, which the caller must already have checked.
     pub(crate) fn commit_new_objects(
         &self,
-        objects: &BTreeMap<Handle, Arc<StoredObject>>,
-        persisted: Option<ObjectClass>,
-        constraints: &[CommitConstraint],
+        objects: &TokenObjects,
+        persisted_key: Option<ObjectClass>,
+        extra_constraints: &[CommitConstraint],
     ) -> Result<()> {
         self.commit(|replica| {
             self.check_login(replica)?;
             let bytes = objects.values().map(|object| object.size()).sum();
             self.check_unowned_limit(replica, objects.len(), bytes)?;
+
             let classes: Vec<_> = objects.values().map(|object| object.class()).collect();
-            let limits = self.object_limits(&classes, persisted);
+            let limits = self.object_limits(&classes, persisted_key);
             ClusterLimit::check_objects(&limits, replica, &classes)?;
-            for object in objects.values() {
-                if let Some(owner) = &object.owner {
-                    check_owner(replica, owner)?;
-                    object.terms.share_with.iter().try_for_each(|user| check_sharee(replica, owner, user))?;
-                }
-            }
-            let mut change = objects.iter().fold(Change::default(), |change, (handle, object)| {
+
+            let mut change = Change::default();
+            for (handle, object) in objects {
+                check_users_exist(replica, object)?;
                 let record = Record::Object(Arc::clone(object));
-                change.and(RecordKey::Object(*handle), Expect::Absent, Some(record))
-            });
-            let users =
-                objects.values().flat_map(|object| object.owner.iter().chain(&object.terms.share_with));
-            let users: BTreeSet<_> = users.collect();
+                change = change.and(RecordKey::Object(*handle), Expect::Absent, Some(record));
+            }
+
+            // The users, the limits and the unique IDs must still be valid when the cluster orders the
+            // change.
+            let users: BTreeSet<_> = objects.values().flat_map(|object| object.users()).collect();
             change
                 .checks
                 .extend(users.into_iter().filter_map(|user| self.user_existence_check(replica, user)));
@@ -168,47 +220,51 @@ impl Caller<'_> {
             for (handle, object) in objects {
                 change.constraints.extend(self.unique_id_constraints(replica, *handle, object)?);
             }
-            change.constraints.extend_from_slice(constraints);
+            change.constraints.extend_from_slice(extra_constraints);
             Ok((change, ()))
         })
     }
 
-    /// Checks that an unauthenticated client can create so many more token objects with so many more bytes. Such objects have
-    /// no owner, and a limit on them keeps the rest of the disk for users.
-    pub(crate) fn check_unowned_limit(&self, replica: &Replica, new: usize, bytes: usize) -> Result<()> {
-        let there = replica.unowned();
-        let is_room = (new == 0 || there.count + new <= limits::MAX_UNOWNED)
-            && (bytes == 0 || there.bytes + bytes <= limits::MAX_UNOWNED_BYTES);
-        if self.principal.is_some() || is_room {
+    /// Checks that an unauthenticated client may add `count` token objects and `bytes` bytes. Such objects
+    /// have no owner, and the limit on them reserves the rest of the disk for users.
+    pub(crate) fn check_unowned_limit(&self, replica: &Replica, count: usize, bytes: usize) -> Result<()> {
+        let usage = replica.unowned();
+        let is_within_limit = (count == 0 || usage.count + count <= limits::MAX_UNOWNED)
+            && (bytes == 0 || usage.bytes + bytes <= limits::MAX_UNOWNED_BYTES);
+        if self.principal.is_some() || is_within_limit {
             return Ok(());
         }
-        Err(Error::new(
-            ReturnCode::DEVICE_MEMORY,
-            format!(
-                "the cluster has reached its limit of token objects without an owner, with {}: log in, or destroy some",
-                there.count
-            ),
-        ))
+
+        let message = format!(
+            "the cluster has reached its limit of token objects without an owner, with {}: log in, or destroy some",
+            usage.count
+        );
+        Err(Error::new(ReturnCode::DEVICE_MEMORY, message))
     }
 
-    /// Checks that the caller's login is still valid. The user may have been deleted since the request arrived.
+    /// Checks that the caller's login is still valid. The user may have been deleted since the request
+    /// arrived.
     fn check_login(&self, replica: &Replica) -> Result<()> {
-        match self.principal {
-            Some(principal) if !principal.is_valid(replica) => Err(ReturnCode::USER_NOT_LOGGED_IN.into()),
-            _ => Ok(()),
+        if self.principal.is_some_and(|principal| !principal.is_valid(replica)) {
+            return Err(ReturnCode::USER_NOT_LOGGED_IN.into());
         }
+        Ok(())
     }
 }
 
-/// Checks that the owner of an object exists. Only an object from another cluster can have an unknown owner.
-fn check_owner(replica: &Replica, owner: &UserName) -> Result<()> {
-    match replica.user(Role::CryptoUser, owner) {
-        Some(_) => Ok(()),
-        None => Err(Error::new(
-            ReturnCode::ARGUMENTS_BAD,
-            format!(
-                "the object's owner, crypto user {owner}, doesn't exist in this cluster: replicate the user first"
-            ),
-        )),
+/// Checks that an object's owner exists, as well as the users with whom the object is shared. Only an object
+/// from another cluster can have an unknown owner.
+fn check_users_exist(replica: &Replica, object: &StoredObject) -> Result<()> {
+    let Some(owner) = &object.owner else { return Ok(()) };
+    if replica.user(Role::CryptoUser, owner).is_none() {
+        let message = format!(
+            "the object's owner, crypto user {owner}, doesn't exist in this cluster: replicate the user first"
+        );
+        return Err(Error::new(ReturnCode::ARGUMENTS_BAD, message));
     }
+
+    for user in &object.terms.share_with {
+        check_sharee(replica, owner, user)?;
+    }
+    Ok(())
 }

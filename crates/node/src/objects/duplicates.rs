@@ -1,37 +1,40 @@
-//! Hides other users' public objects from a search if clients would take them for the user's own.
+//! Hides other users' public objects from a search if clients would mistake them for the user's own objects.
 //!
 //! PKCS#11 has only one user, so clients assume that a label names one object of a class, and that an ID
-//! joins a private key with its public key and its certificate. Two crypto users can choose the same ones.
+//! links a private key to its public key and its certificate. In Strongroom, two crypto users can choose the
+//! same label or the same ID.
 
 use std::collections::{BTreeSet, HashMap};
 
 use strongroom_model::{AttributeType as A, Attributes, ObjectClass, UserName};
 
-use crate::objects::stored_object::StoredObject;
+use super::stored_object::StoredObject;
 use crate::state::Replica;
 
-/// The token objects with the same label or ID as those that one search of a crypto user finds.
+/// Decides which duplicates are hidden from one search of a crypto user.
 pub(crate) struct DuplicateFilter<'a> {
     replica: &'a Replica,
     user: &'a UserName,
     template: &'a Attributes,
-    /// Each group is read once, so that many objects with one label don't take quadratic time.
+    /// A cache of the groups by attribute and value, so that many objects with one label don't take quadratic
+    /// time.
     groups: HashMap<(A, &'a [u8]), Group<'a>>,
 }
 
-/// The token objects that have one label, or one ID.
+/// A summary of the token objects that have the same label, or the same ID.
 #[derive(Default)]
 struct Group<'a> {
-    /// The classes of those that the user owns, and that the search finds.
+    /// The classes of the objects that the user owns and that match the search.
     own_classes: Vec<ObjectClass>,
     /// The owners of the private keys.
     key_owners: BTreeSet<&'a UserName>,
     /// The owners of the private keys that the user can use.
     usable_key_owners: BTreeSet<&'a UserName>,
-    /// Those of `usable_key_owners` whose key has no ID.
+    /// The owners of the private keys that the user can use and that have no ID.
     usable_key_owners_without_id: BTreeSet<&'a UserName>,
-    /// Whether the search may be meant for one of the private keys that the user can use.
-    means_usable_key: bool,
+    /// Whether the search may be looking for the public key or certificate of a private key that the user can
+    /// use.
+    may_target_usable_key: bool,
 }
 
 impl<'a> DuplicateFilter<'a> {
@@ -39,21 +42,21 @@ impl<'a> DuplicateFilter<'a> {
         Self { replica, user, template, groups: HashMap::new() }
     }
 
-    /// Returns whether the search leaves out an object that the user can see.
-    pub(crate) fn hide(&mut self, object: &'a StoredObject) -> bool {
+    /// Returns whether the search must omit an object although the user can see it.
+    pub(crate) fn hides(&mut self, object: &'a StoredObject) -> bool {
         let Some(owner) = &object.owner else { return false };
         if object.has_user(self.user) {
             return false;
         }
 
         if let Some(same_id) = self.group(object, A::ID) {
-            // The object belongs to a key that is shared with the user.
+            // The object belongs to a private key that is shared with the user.
             if same_id.usable_key_owners.contains(owner) {
                 return false;
             }
 
-            let is_of_other_key = same_id.means_usable_key && same_id.key_owners.contains(owner);
-            if is_of_other_key || same_id.own_classes.contains(&object.class()) {
+            let belongs_to_other_key = same_id.may_target_usable_key && same_id.key_owners.contains(owner);
+            if belongs_to_other_key || same_id.own_classes.contains(&object.class()) {
                 return true;
             }
         }
@@ -61,15 +64,17 @@ impl<'a> DuplicateFilter<'a> {
         let Some(same_label) = self.group(object, A::LABEL) else { return false };
 
         // Without IDs, only the owner and the label show that an object belongs to a shared key.
-        if name_of(object, A::ID).is_none() && same_label.usable_key_owners_without_id.contains(owner) {
+        if non_empty_value(object, A::ID).is_none() && same_label.usable_key_owners_without_id.contains(owner)
+        {
             return false;
         }
         same_label.own_classes.contains(&object.class())
     }
 
-    /// Returns the objects that have the same value of an attribute as this one, unless it's empty.
+    /// Returns the group of objects that have the same value of `attribute` as `object`. Returns `None` if
+    /// that value is missing or empty.
     fn group(&mut self, object: &'a StoredObject, attribute: A) -> Option<&Group<'a>> {
-        let value = name_of(object, attribute)?;
+        let value = non_empty_value(object, attribute)?;
         if !self.groups.contains_key(&(attribute, value)) {
             let group = self.read_group(&Attributes::new().with(attribute, value));
             self.groups.insert((attribute, value), group);
@@ -77,9 +82,10 @@ impl<'a> DuplicateFilter<'a> {
         self.groups.get(&(attribute, value))
     }
 
-    fn read_group(&self, name: &Attributes) -> Group<'a> {
+    /// Summarizes the token objects that have the label or the ID in `name_template`.
+    fn read_group(&self, name_template: &Attributes) -> Group<'a> {
         let mut group = Group::default();
-        for (_, object) in self.replica.candidate_objects(name, None) {
+        for (_, object) in self.replica.candidate_objects(name_template, None) {
             let Some(owner) = &object.owner else { continue };
 
             let class = object.class();
@@ -94,8 +100,8 @@ impl<'a> DuplicateFilter<'a> {
 
             if object.has_user(self.user) {
                 group.usable_key_owners.insert(owner);
-                group.means_usable_key |= self.may_mean(object);
-                if name_of(object, A::ID).is_none() {
+                group.may_target_usable_key |= self.may_target(object);
+                if non_empty_value(object, A::ID).is_none() {
                     group.usable_key_owners_without_id.insert(owner);
                 }
             }
@@ -103,19 +109,22 @@ impl<'a> DuplicateFilter<'a> {
         group
     }
 
-    /// Returns whether the search may be for the public key or the certificate of this private key. A client
-    /// that names a subject, an issuer or another label wants somebody else's, for example to build a chain.
-    fn may_mean(&self, private_key: &StoredObject) -> bool {
+    /// Returns whether the search may be looking for the public key or the certificate of a private key.
+    ///
+    /// A search for a subject, an issuer or a different label is looking for another party's certificate or
+    /// key, for example to build a certificate chain.
+    fn may_target(&self, private_key: &StoredObject) -> bool {
         if self.template.contains(A::SUBJECT) || self.template.contains(A::ISSUER) {
             return false;
         }
+
         self.template
             .bytes(A::LABEL)
             .is_none_or(|label| private_key.attributes.bytes(A::LABEL) == Some(label))
     }
 }
 
-/// Returns an object's label or ID, unless it's empty.
-fn name_of(object: &StoredObject, attribute: A) -> Option<&[u8]> {
+/// Returns an object's label or ID, unless the value is missing or empty.
+fn non_empty_value(object: &StoredObject, attribute: A) -> Option<&[u8]> {
     object.attributes.bytes(attribute).filter(|value| !value.is_empty())
 }

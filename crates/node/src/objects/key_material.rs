@@ -1,43 +1,46 @@
-//! The key material of an object, as it is kept in memory and on disk: sealed.
+//! The sealed form in which an object's key material is kept, both in memory and on disk.
 
 use strongroom_crypto::seal::SealingKey;
 use strongroom_formats::{NEWEST, read, v2, write};
 use strongroom_model::{Attributes, Error, Result, ReturnCode};
 
-/// Attributes that are key material, sealed under the cluster's masking key and bound to the object's unique id.
+/// An object's secret attributes, sealed under the cluster's masking key and bound to the object's unique ID.
 ///
-/// The first byte is the format of what is sealed. An object that changes keeps its key material as it is, whatever the
-/// format, since only its key is needed to seal it again.
+/// The first byte is the storage format of the sealed attributes. When other attributes of an object change,
+/// the key material stays as it is, even in an older format. It's resealed only for a new masking key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct KeyMaterial(Vec<u8>);
 
 impl KeyMaterial {
+    /// Seals the secret attributes of the object with the unique ID `id`, in the newest format.
     pub(crate) fn seal(masking: &SealingKey, id: &[u8], secrets: Attributes) -> Self {
         if secrets.is_empty() {
             return Self::default();
         }
-        let sealed = masking.seal(&[&[NEWEST], id].concat(), &write(&v2::KeyMaterial(secrets)));
+
+        let sealed = masking.seal(&associated_data(NEWEST, id), &write(&v2::KeyMaterial(secrets)));
         Self([&[NEWEST], &*sealed].concat())
     }
 
-    /// The attributes.
+    /// Unseals the secret attributes of the object with the unique ID `id`.
     ///
     /// # Errors
     ///
-    /// `CKR_DEVICE_ERROR` if they were changed, or are another object's or another cluster's.
+    /// `CKR_DEVICE_ERROR` if the key material was modified, or belongs to another object or another cluster.
     pub(crate) fn open(&self, masking: &SealingKey, id: &[u8]) -> Result<Attributes> {
-        let (format, plain) = match &*self.0 {
+        let (format, plaintext) = match &*self.0 {
             [] => return Ok(Attributes::new()),
-            // Format 1 has no byte of its own: this is the first one of what `SealingKey::seal` gives.
+            // Format 1 has no format byte. Its leading 1 is part of the output of `SealingKey::seal`.
             [1, ..] => (1, masking.open(id, &self.0)?),
-            [format, sealed @ ..] => (*format, masking.open(&[&[*format], id].concat(), sealed)?),
+            [format, sealed @ ..] => (*format, masking.open(&associated_data(*format, id), sealed)?),
         };
-        read(format, &plain)
+
+        read(format, &plaintext)
             .map(|v2::KeyMaterial(secrets)| secrets)
             .map_err(|_| Error::new(ReturnCode::DEVICE_ERROR, "an object's key material can't be decoded"))
     }
 
-    /// How many bytes it takes.
+    /// Returns the size of the sealed key material in bytes.
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
@@ -51,6 +54,11 @@ impl From<Vec<u8>> for KeyMaterial {
     fn from(stored: Vec<u8>) -> Self {
         Self(stored)
     }
+}
+
+/// Returns the associated data that binds sealed key material to its format and to its object.
+fn associated_data(format: u8, id: &[u8]) -> Vec<u8> {
+    [&[format], id].concat()
 }
 
 #[cfg(test)]

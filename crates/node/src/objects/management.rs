@@ -1,175 +1,204 @@
-//! Creates, reads, changes, copies and destroys objects.
+//! Handles the PKCS#11 functions that create, copy, destroy, change and read objects.
 
 use std::sync::Arc;
 
 use strongroom_crypto::Key;
 use strongroom_model::{
-    AttributeType as A, Attributes, Error, Handle, Hash, KeyType, ObjectClass, Quirk, Result, ReturnCode,
+    AttributeType as A, Attributes, Error, Handle, Hash, ObjectClass, ObjectInfo, Quirk, Result, ReturnCode,
     Service, ck, limits,
 };
 use strongroom_wire::Response;
 
+use super::stored_object::{StoredObject, class_of, key_type_of};
 use crate::access::Caller;
-use crate::objects::stored_object::{StoredObject, class_of, key_type_of};
-use crate::rules::{self, Origin, softhsm};
+use crate::keys::construction::{import_key, mark_not_local, overlay};
+use crate::rules::{self, Origin, Subject, softhsm};
 use crate::state::{Change, Expect, Record, RecordKey};
 use crate::users::permissions::Permission;
 
 impl Caller<'_> {
+    /// Handles `C_CreateObject`, whose template contains the object's values.
     pub(crate) fn create_object(&self, mut template: Attributes) -> Result<Response> {
         let class = class_of(&template)?;
-        // The checks of limits and of the node's state need this default of CloudHSM before the others are
-        // added.
+
+        // On CloudHSM a certificate is a token object by default. This default is applied before the others,
+        // because the checks of the limits and of the node's state depend on `CKA_TOKEN`.
         if class == ObjectClass::Certificate
             && self.profile_settings.has(Quirk::VendorTemplates)
             && !template.contains(A::TOKEN)
         {
             template.set(A::TOKEN, true);
         }
-        let typed = class.is_key() || class == ObjectClass::DomainParameters;
-        let key_type = typed.then(|| key_type_of(&template)).transpose()?;
+
+        let has_key_type = class.is_key() || class == ObjectClass::DomainParameters;
+        let key_type = if has_key_type { Some(key_type_of(&template)?) } else { None };
         let subject = self.subject(class, key_type);
         rules::check_supported(subject)?;
-        let terms = self.check_creation(class, &template)?;
-        // Errors of the template are reported before errors of the key that it describes.
+        let acl = self.check_creation(class, &template)?;
+
+        // An invalid template is reported before invalid key values.
         rules::check_template(subject, Origin::Create, &template)?;
-        let (material, key) = match key_type {
-            Some(key_type) if class == ObjectClass::DomainParameters => {
-                if !subject.is_softhsm {
-                    rules::check_imported(self.profile_settings, key_type, &template)?;
-                }
-                (Attributes::new().with(A::LOCAL, false), None)
-            }
-            Some(key_type)
-                if subject.is_softhsm && key_type.is_secret() == (class == ObjectClass::SecretKey) =>
-            {
-                (softhsm::created(class, key_type, &template), None)
-            }
-            Some(key_type) => {
-                let (material, key) = import(class, key_type, &template).map_err(as_value)?;
-                rules::check_imported(self.profile_settings, key_type, &overlay(&template, &material))?;
-                (material, Some(key))
-            }
-            None if class == ObjectClass::Certificate => (certificate_material(subject, &template), None),
-            None => (Attributes::new(), None),
-        };
-        let mut attributes = rules::build(subject, Origin::Create, &template, &material)?;
+        let (computed, key) = import_values(subject, &template)?;
+
+        let mut attributes = rules::build(subject, Origin::Create, &template, &computed)?;
         if class.is_key() {
             mark_not_local(&mut attributes, class);
         }
         let object =
-            self.new_object(attributes, key)?.with_provenance(Origin::Create, &template).with_acl(terms);
+            self.new_object(attributes, key)?.with_provenance(Origin::Create, &template).with_acl(acl);
         Ok(Response::Object(self.store(object)?))
     }
 
+    /// Handles `C_CopyObject`. The copy belongs to the caller, and isn't shared with other users.
     pub(crate) fn copy_object(&self, handle: Handle, template: &Attributes) -> Result<Response> {
         let located = self.locate(handle)?;
         self.check_ownership(&located.object)?;
         self.check_available(handle, &located)?;
-        let object = located.object;
-        if object.is_quorum_protected() {
+        let original = located.object;
+        if original.is_quorum_protected() {
             return Err(Error::new(ReturnCode::ACTION_PROHIBITED, "a quorum-protected key can't be copied"));
         }
-        let subject = self.subject(object.class(), object.key_type());
-        let mut attributes = rules::copy(subject, &object.attributes, template)?;
-        self.check_creation(object.class(), &attributes)?;
-        if attributes.bool(A::SENSITIVE) == Some(true) && object.attributes.bool(A::SENSITIVE) == Some(false)
-        {
+
+        let class = original.class();
+        let mut attributes =
+            rules::copy(self.subject(class, original.key_type()), &original.attributes, template)?;
+        self.check_creation(class, &attributes)?;
+
+        let becomes_sensitive = attributes.bool(A::SENSITIVE) == Some(true)
+            && original.attributes.bool(A::SENSITIVE) == Some(false);
+        if becomes_sensitive {
             attributes.set(A::ALWAYS_SENSITIVE, false);
         }
-        let secrets = object.unseal(&self.node.masking)?;
-        for (attribute, value) in secrets.iter() {
-            if rules::is_secret(attribute, object.class()) {
+
+        // Sealed key material is bound to its object's unique ID, so the copy must seal the secrets anew.
+        let unsealed = original.unseal(&self.node.masking)?;
+        for (attribute, value) in unsealed.iter() {
+            if rules::is_secret(attribute, class) {
                 attributes.set(attribute, value.clone());
             }
         }
-        let copy = StoredObject::new(&self.node.masking, self.crypto_user().cloned(), attributes, None)?;
+
+        let copy = self.new_object(attributes, None)?;
         Ok(Response::Object(self.store(copy)?))
     }
 
+    /// Handles `C_DestroyObject`.
     pub(crate) fn destroy_object(&self, handle: Handle) -> Result<Response> {
-        let allowed = |object: &StoredObject| {
-            self.check_ownership(object)?;
-            if object.is(A::DESTROYABLE) {
-                Ok(())
-            } else {
-                Err(Error::new(
-                    ReturnCode::ACTION_PROHIBITED,
-                    "the object can't be destroyed, because its CKA_DESTROYABLE is false",
-                ))
-            }
-        };
         let located = self.locate(handle)?;
         if located.version.is_none() {
-            allowed(&located.object)?;
-            // A concurrent request that makes it a token object must not restore it.
-            let _persist_guard = self.process_group.persist_lock.lock();
-            return if self.process_group.remove(handle) {
-                Ok(Response::Done)
-            } else {
-                Err(ReturnCode::OBJECT_HANDLE_INVALID.into())
-            };
+            self.destroy_session_object(handle, &located.object)?;
+        } else {
+            self.destroy_token_object(handle)?;
         }
-        self.commit(|replica| {
-            let record = replica.object(handle).filter(|record| self.sees(&record.value));
-            let record = record.ok_or(ReturnCode::OBJECT_HANDLE_INVALID)?;
-            allowed(&record.value)?;
-            Ok((Change::of(RecordKey::Object(handle), Expect::Version(record.version), None), ()))
-        })?;
         Ok(Response::Done)
     }
 
-    pub(crate) fn set_attributes(&self, handle: Handle, template: &Attributes) -> Result<Response> {
-        // Marking a key as trusted isn't an operation of its owner, so it needs neither the owner nor its quorum.
-        let only_marks = self.may(Permission::MarkTrusted);
-        let changed = |object: &StoredObject| -> Result<Arc<StoredObject>> {
-            if !only_marks {
-                self.check_ownership(object)?;
-            }
-            let subject = self.subject(object.class(), object.key_type());
-            let attributes = rules::change(subject, &object.attributes, template)?;
-            let mut changed = object.try_with_attributes(attributes)?;
-            changed.provenance = changed.provenance.map(|provenance| provenance.after(template));
-            Ok(Arc::new(changed))
-        };
-        let located = self.locate(handle)?;
-        if located.version.is_none() {
-            let new = changed(&located.object)?;
-            if template.contains(A::ID) {
-                self.check_unique_ids(&[(handle, &*new)])?;
-            }
-            let info = new.info(handle);
-            // As in `destroy`: the token object would have the old attributes.
-            let _persist_guard = self.process_group.persist_lock.lock();
-            return if self.process_group.replace(handle, &located.object, new, self.principal.is_some())? {
-                Ok(Response::Object(info))
-            } else {
-                Err(Error::new(
-                    ReturnCode::FUNCTION_FAILED,
-                    "another request changed the object at the same time: try again",
-                ))
-            };
+    fn destroy_session_object(&self, handle: Handle, object: &StoredObject) -> Result<()> {
+        self.check_destroyable(object)?;
+
+        // Without the lock, a concurrent `persist` could restore the destroyed object as a token object.
+        let _persist_guard = self.process_group.persist_lock.lock();
+        if !self.process_group.remove(handle) {
+            return Err(ReturnCode::OBJECT_HANDLE_INVALID.into());
         }
-        let info = self.commit(|replica| {
-            let located = self.locate_in(replica, handle)?;
-            let new = changed(&located.object)?;
-            self.check_available(handle, &located)?;
-            self.check_unowned_limit(replica, 0, new.size().saturating_sub(located.object.size()))?;
-            let needed = if only_marks { 0 } else { located.object.terms.manage_quorum };
-            let approved = self.check_approval(replica, Service::KeyManagement, Some(handle), needed)?;
-            let info = new.info(handle);
-            let expect = located.version.map_or(Expect::Absent, Expect::Version);
-            let constraints = match template.contains(A::ID) {
-                true => self.unique_id_constraints(replica, handle, &new)?,
-                false => Vec::new(),
-            };
-            let mut change = Change::of(RecordKey::Object(handle), expect, Some(Record::Object(new)));
-            change.constraints = constraints;
-            Ok((change.with_approval(approved), info))
-        })?;
+        Ok(())
+    }
+
+    fn destroy_token_object(&self, handle: Handle) -> Result<()> {
+        self.commit(|replica| {
+            let record = replica.object(handle).filter(|record| self.sees(&record.value));
+            let record = record.ok_or(ReturnCode::OBJECT_HANDLE_INVALID)?;
+            self.check_destroyable(&record.value)?;
+
+            Ok((Change::of(RecordKey::Object(handle), Expect::Version(record.version), None), ()))
+        })
+    }
+
+    fn check_destroyable(&self, object: &StoredObject) -> Result<()> {
+        self.check_ownership(object)?;
+        if !object.is(A::DESTROYABLE) {
+            return Err(Error::new(
+                ReturnCode::ACTION_PROHIBITED,
+                "the object can't be destroyed, because its CKA_DESTROYABLE is false",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Handles `C_SetAttributeValue`.
+    pub(crate) fn set_attributes(&self, handle: Handle, template: &Attributes) -> Result<Response> {
+        let located = self.locate(handle)?;
+        let info = if located.version.is_none() {
+            self.update_session_object(handle, &located.object, template)?
+        } else {
+            self.update_token_object(handle, template)?
+        };
         Ok(Response::Object(info))
     }
 
+    fn update_session_object(
+        &self,
+        handle: Handle,
+        old: &Arc<StoredObject>,
+        template: &Attributes,
+    ) -> Result<ObjectInfo> {
+        let new = self.updated_object(old, template)?;
+        if template.contains(A::ID) {
+            self.check_unique_ids(&[(handle, &*new)])?;
+        }
+        let info = new.info(handle);
+
+        // Without the lock, a concurrent `persist` could create a token object with the old attributes.
+        let _persist_guard = self.process_group.persist_lock.lock();
+        if !self.process_group.replace(handle, old, new, self.principal.is_some())? {
+            return Err(Error::new(
+                ReturnCode::FUNCTION_FAILED,
+                "another request changed the object at the same time: try again",
+            ));
+        }
+        Ok(info)
+    }
+
+    fn update_token_object(&self, handle: Handle, template: &Attributes) -> Result<ObjectInfo> {
+        self.commit(|replica| {
+            let old = self.locate_in(replica, handle)?;
+            let new = self.updated_object(&old.object, template)?;
+            self.check_available(handle, &old)?;
+            self.check_unowned_limit(replica, 0, new.size().saturating_sub(old.object.size()))?;
+
+            // An officer who marks a key as trusted doesn't need the key's quorum.
+            let required = if self.may(Permission::MarkTrusted) { 0 } else { old.object.terms.manage_quorum };
+            let approval = self.check_approval(replica, Service::KeyManagement, Some(handle), required)?;
+            let constraints = if template.contains(A::ID) {
+                self.unique_id_constraints(replica, handle, &new)?
+            } else {
+                Vec::new()
+            };
+
+            let info = new.info(handle);
+            let expect = old.version.map_or(Expect::Absent, Expect::Version);
+            let mut change = Change::of(RecordKey::Object(handle), expect, Some(Record::Object(new)));
+            change.constraints = constraints;
+            Ok((change.with_approval(approval), info))
+        })
+    }
+
+    /// Checks that the caller may apply a template to an object, and returns the changed object.
+    fn updated_object(&self, object: &StoredObject, template: &Attributes) -> Result<Arc<StoredObject>> {
+        // An officer marks other users' keys as trusted. `rules::change` keeps the officer from changing
+        // anything else.
+        if !self.may(Permission::MarkTrusted) {
+            self.check_ownership(object)?;
+        }
+
+        let subject = self.subject(object.class(), object.key_type());
+        let attributes = rules::change(subject, &object.attributes, template)?;
+        let mut updated = object.try_with_attributes(attributes)?;
+        updated.provenance = updated.provenance.map(|provenance| provenance.with_template(template));
+        Ok(Arc::new(updated))
+    }
+
+    /// Handles `C_GetAttributeValue`.
     pub(crate) fn get_attributes(&self, handle: Handle, types: &[A]) -> Result<Response> {
         if types.len() > limits::MAX_TEMPLATE {
             return Err(Error::new(
@@ -178,78 +207,75 @@ impl Caller<'_> {
             ));
         }
         let object = self.locate(handle)?.object;
-        // A user whom a key is shared with can't read its value. Neither can the owner of a quorum-protected key.
-        let reveals = self.manages(&object) && !object.is_quorum_protected();
+
+        // Only a key's owner can read its value, and only if the key isn't quorum-protected.
+        let may_read_secrets = self.manages(&object) && !object.is_quorum_protected();
         let subject = self.subject(object.class(), object.key_type());
-        let answers = types
-            .iter()
-            .map(|attribute| object.read_attribute(&self.node.masking, subject, *attribute, reveals));
-        Ok(Response::Answers(answers.collect::<Result<_>>()?))
+        let results = types.iter().map(|attribute| {
+            object.read_attribute(&self.node.masking, subject, *attribute, may_read_secrets)
+        });
+        Ok(Response::Answers(results.collect::<Result<_>>()?))
     }
 
+    /// Returns the description of an object that clients cache.
     pub(crate) fn object_info(&self, handle: Handle) -> Result<Response> {
         Ok(Response::Object(self.locate(handle)?.object.info(handle)))
     }
 
+    /// Handles `C_GetObjectSize`. SoftHSM reports every size as unavailable.
     pub(crate) fn object_size(&self, handle: Handle) -> Result<Response> {
         let size = self.locate(handle)?.object.size() as u64;
         Ok(Response::Size(if self.node.imitates_softhsm() { ck::CK_UNAVAILABLE_INFORMATION } else { size }))
     }
 }
 
-/// Imports the key that a template describes. Returns the attributes that follow from it, and the key.
-pub(crate) fn import(
-    class: ObjectClass,
-    key_type: KeyType,
-    template: &Attributes,
-) -> Result<(Attributes, Key)> {
-    let mut material = strongroom_crypto::complete_import(class, key_type, template)?;
-    let key = Key::from_attributes(class, key_type, &overlay(template, &material))?;
-    if class == ObjectClass::SecretKey {
-        material.set(A::VALUE_LEN, u64::from(key.size()));
+/// Checks the values in a template for `C_CreateObject`. Returns the attributes that follow from those
+/// values, and the key if the values were parsed as a key.
+fn import_values(subject: Subject, template: &Attributes) -> Result<(Attributes, Option<Key>)> {
+    let Subject { class, profile_settings, is_softhsm, .. } = subject;
+    let Some(key_type) = subject.key else {
+        let computed = if class == ObjectClass::Certificate {
+            certificate_check_value(subject, template)
+        } else {
+            Attributes::new()
+        };
+        return Ok((computed, None));
+    };
+
+    if class == ObjectClass::DomainParameters {
+        if !is_softhsm {
+            rules::check_imported(profile_settings, key_type, template)?;
+        }
+        return Ok((Attributes::new().with(A::LOCAL, false), None));
     }
-    complete(&mut material, &key)?;
-    Ok((material, key))
+
+    // SoftHSM stores a key's values without parsing them.
+    let type_matches_class = key_type.is_secret() == (class == ObjectClass::SecretKey);
+    if is_softhsm && type_matches_class {
+        return Ok((softhsm::computed_attributes(class, key_type, template), None));
+    }
+
+    let (computed, key) = import_key(class, key_type, template).map_err(size_error_as_invalid_value)?;
+    rules::check_imported(profile_settings, key_type, &overlay(template, &computed))?;
+    Ok((computed, Some(key)))
 }
 
-/// Reports a wrong size of an imported key as a wrong attribute (PKCS#11 3.2 section 5.7.1).
-fn as_value(error: Error) -> Error {
+/// Reports a wrong size of an imported key as an invalid attribute value (PKCS#11 3.2 section 5.7.1).
+fn size_error_as_invalid_value(error: Error) -> Error {
     match error.code {
         ReturnCode::KEY_SIZE_RANGE => Error { code: ReturnCode::ATTRIBUTE_VALUE_INVALID, ..error },
         _ => error,
     }
 }
 
-/// Returns a certificate's check value: three bytes of its SHA-1 (PKCS#11 3.2 section 4.6.2).
-fn certificate_material(subject: rules::Subject, template: &Attributes) -> Attributes {
+/// Returns a certificate's `CKA_CHECK_VALUE`, which is the first three bytes of its SHA-1 hash (PKCS#11 3.2
+/// section 4.6.2).
+fn certificate_check_value(subject: Subject, template: &Attributes) -> Attributes {
     match template.bytes(A::VALUE) {
         Some(value) if !value.is_empty() || subject.is_softhsm => {
             let hash = strongroom_crypto::digest::digest(Hash::Sha1, &[value]);
             Attributes::new().with(A::CHECK_VALUE, &hash[..3])
         }
         _ => Attributes::new(),
-    }
-}
-
-fn overlay(below: &Attributes, above: &Attributes) -> Attributes {
-    below.iter().chain(above.iter()).map(|(attribute, value)| (attribute, value.clone())).collect()
-}
-
-/// Adds the attributes that are computed from a key to its material, so that a template with other values is refused.
-pub(crate) fn complete(material: &mut Attributes, key: &Key) -> Result<()> {
-    material.set(A::CHECK_VALUE, key.check_value()?.as_slice());
-    if !matches!(key, Key::Secret(_)) {
-        material.set(A::PUBLIC_KEY_INFO, key.public_key_info()?);
-    }
-    Ok(())
-}
-
-/// Sets the attributes that describe the origin of a key that wasn't generated here (PKCS#11 3.2 section 4.9).
-pub(crate) fn mark_not_local(attributes: &mut Attributes, class: ObjectClass) {
-    attributes.set(A::LOCAL, false);
-    attributes.set(A::KEY_GEN_MECHANISM, ck::CK_UNAVAILABLE_INFORMATION);
-    if class != ObjectClass::PublicKey {
-        attributes.set(A::ALWAYS_SENSITIVE, false);
-        attributes.set(A::NEVER_EXTRACTABLE, false);
     }
 }

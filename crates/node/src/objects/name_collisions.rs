@@ -1,28 +1,30 @@
-//! Finds labels and IDs that mean different objects of different users.
+//! Finds labels and IDs that refer to different objects of different users.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use strongroom_model::{AttributeType as A, ObjectClass, Profile, Role, UserName};
 
-use crate::objects::stored_object::StoredObject;
+use super::stored_object::StoredObject;
 use crate::state::Replica;
 
-/// A label or an ID with which a client may get another object than its user means.
+/// A label or an ID that several users' objects have, so that a client's search may return the wrong object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameCollision {
-    /// `CKA_LABEL` or `CKA_ID`.
+    /// The attribute whose values collide: `CKA_LABEL` or `CKA_ID`.
     pub attribute: A,
-    /// The label or the ID.
+    /// The label or the ID that the objects have in common.
     pub name: Vec<u8>,
-    /// The class of the objects.
+    /// The class of the colliding objects.
     pub class: ObjectClass,
     /// The owners of the objects, in alphabetical order.
     pub owners: Vec<UserName>,
 }
 
 impl Replica {
-    /// Returns the collisions among public objects, and among the private keys that one user can use. They
-    /// are sorted, labels first. CloudHSM has other rules for searches, so that profile has none.
+    /// Returns the collisions among public objects, and among the private objects that one user can use. The
+    /// result is sorted, with labels before IDs.
+    ///
+    /// The result is empty with the `cloudhsm` profile, because CloudHSM has different rules for searches.
     pub fn name_collisions(&self) -> Vec<NameCollision> {
         let crypto_users = self.users().filter(|(role, ..)| *role == Role::CryptoUser).count();
         if crypto_users < 2 || self.profile() == Profile::CloudHsm {
@@ -35,48 +37,49 @@ impl Replica {
                 continue;
             }
 
-            let (private, public): (Vec<_>, Vec<_>) =
-                objects.into_iter().partition(|object| object.is(A::PRIVATE));
-            let mut classes = colliding_classes(public.into_iter());
-
-            let recipients = BTreeSet::from_iter(private.iter().flat_map(|object| &object.terms.share_with));
-            for user in recipients {
-                classes.extend(colliding_classes(
-                    private.iter().copied().filter(|object| object.has_user(user)),
-                ));
-            }
-
-            for (class, owners) in classes {
+            for (class, owners) in visible_collisions(objects) {
                 collisions.push(NameCollision { attribute, name: name.to_vec(), class, owners });
             }
         }
 
-        collisions.sort_by_cached_key(|found| (found.attribute, found.name.clone(), found.class.to_ck()));
+        collisions.sort_by_cached_key(|collision| {
+            (collision.attribute, collision.name.clone(), collision.class.to_ck())
+        });
         collisions.dedup();
         collisions
     }
 }
 
-/// Returns the classes in which several users own these objects with different values, each with those users.
+/// Returns the collisions that some user can see among objects with the same name. Every user sees the public
+/// objects, but private objects of different owners meet only for a user with whom one of them is shared.
+fn visible_collisions(objects: Vec<&StoredObject>) -> Vec<(ObjectClass, Vec<UserName>)> {
+    let (private, public): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| object.is(A::PRIVATE));
+    let mut collisions = colliding_classes(public.into_iter());
+
+    let sharees: BTreeSet<_> = private.iter().flat_map(|object| &object.terms.share_with).collect();
+    for user in sharees {
+        let usable = private.iter().copied().filter(|object| object.has_user(user));
+        collisions.extend(colliding_classes(usable));
+    }
+    collisions
+}
+
+/// Returns each class in which different users own `objects` with different content, together with those
+/// users.
 pub(crate) fn colliding_classes<'a>(
     objects: impl Iterator<Item = &'a StoredObject>,
 ) -> Vec<(ObjectClass, Vec<UserName>)> {
     let mut by_class = BTreeMap::<u64, BTreeMap<&UserName, BTreeSet<&[u8]>>>::new();
     for object in objects {
-        if let Some(owner) = &object.owner {
-            by_class
-                .entry(object.class().to_ck())
-                .or_default()
-                .entry(owner)
-                .or_default()
-                .insert(value_of(object));
-        }
+        let Some(owner) = &object.owner else { continue };
+        let by_owner = by_class.entry(object.class().to_ck()).or_default();
+        by_owner.entry(owner).or_default().insert(fingerprint(object));
     }
 
     let mut colliding = Vec::new();
     for (class, by_owner) in by_class {
         let first = by_owner.values().next();
-        if by_owner.values().any(|values| Some(values) != first) {
+        if by_owner.values().any(|fingerprints| Some(fingerprints) != first) {
             let class = ObjectClass::from_ck(class).expect("the number is that of a class");
             colliding.push((class, by_owner.into_keys().cloned().collect()));
         }
@@ -84,9 +87,9 @@ pub(crate) fn colliding_classes<'a>(
     colliding
 }
 
-/// Returns bytes that are equal for copies of one object. The value of a secret key is sealed, so each secret
-/// key counts as different.
-fn value_of(object: &StoredObject) -> &[u8] {
-    let value = if object.class().is_key() { A::PUBLIC_KEY_INFO } else { A::VALUE };
-    object.attributes.bytes(value).or(object.attributes.bytes(A::UNIQUE_ID)).unwrap_or_default()
+/// Returns bytes that are equal for copies of one object. A secret key's value is sealed, so its unique ID is
+/// used instead, and all secret keys count as different.
+fn fingerprint(object: &StoredObject) -> &[u8] {
+    let attribute = if object.class().is_key() { A::PUBLIC_KEY_INFO } else { A::VALUE };
+    object.attributes.bytes(attribute).or(object.attributes.bytes(A::UNIQUE_ID)).unwrap_or_default()
 }

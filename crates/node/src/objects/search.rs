@@ -1,28 +1,30 @@
-//! Searches for objects.
+//! Searches for objects (`C_FindObjects`), and returns the results in pages.
 
 use strongroom_model::{
     AttributeType as A, Attributes, Handle, ObjectClass, ObjectInfo, Profile, Result, limits,
 };
 use strongroom_wire::{Extras, Found, Response};
 
+use super::duplicates::DuplicateFilter;
+use super::name_collisions::colliding_classes;
+use super::stored_object::StoredObject;
 use crate::access::Caller;
-use crate::objects::duplicates::DuplicateFilter;
-use crate::objects::name_collisions::colliding_classes;
-use crate::objects::stored_object::StoredObject;
-use crate::requests::connection::Connection;
+use crate::requests::connection::{Connection, NO_SESSION};
 use crate::state::Replica;
 
 impl Connection {
-    /// Returns whether a search without a login hides objects, because several users have its label or ID.
+    /// Returns whether a search without a login would hide objects, because objects of several users have the
+    /// label or the ID in `template`.
     pub fn is_ambiguous_search(&self, template: &Attributes) -> bool {
         let extras = Extras::default();
-        let caller = Caller { principal: None, ..self.caller(0, &extras) };
+        let caller = Caller { principal: None, ..self.caller(NO_SESSION, &extras) };
         !caller.ambiguous_classes(&caller.node.replica.read(), template).is_empty()
     }
 }
 
 impl Caller<'_> {
-    /// Finds objects in the order of their handles: token objects, then this node's session objects.
+    /// Returns one page of the objects that match a template, starting after the handle `after`. The objects
+    /// are sorted by handle, which puts token objects before this node's session objects.
     pub(crate) fn find(&self, template: &Attributes, after: Option<Handle>, limit: u32) -> Result<Response> {
         let limit = page_size(limit);
         let class = template.ulong(A::CLASS).and_then(ObjectClass::from_ck);
@@ -30,28 +32,15 @@ impl Caller<'_> {
             return Ok(Response::Found(self.find_built_in(template, after, limit)));
         }
 
-        let mut objects = Vec::new();
-        let only_session =
-            after.is_some_and(|after| after.0 >= Handle::MAX_TOKEN) || template.bool(A::TOKEN) == Some(false);
-        if !only_session {
-            self.require_cluster_state()?;
-            let replica = self.node.replica.read();
-            let ambiguous = self.ambiguous_classes(&replica, template);
-            let mut namesakes = self.namesakes(&replica, template);
+        let is_past_token_objects = after.is_some_and(|after| after.0 >= Handle::MAX_TOKEN);
+        let skips_token_objects = is_past_token_objects || template.bool(A::TOKEN) == Some(false);
+        let mut objects = if skips_token_objects {
+            Vec::new()
+        } else {
+            self.find_token_objects(template, after, limit + 1)?
+        };
 
-            for (handle, object) in self.token_matches(&replica, template, after) {
-                let is_namesake = namesakes.as_mut().is_some_and(|namesakes| namesakes.hide(object));
-                if is_namesake || ambiguous.contains(&object.class()) {
-                    continue;
-                }
-
-                objects.push(object.info(handle));
-                if objects.len() > limit {
-                    break;
-                }
-            }
-        }
-
+        // One object more than the page holds shows that another page follows.
         if objects.len() <= limit {
             self.process_group.search(template, after, |handle, object| {
                 if self.is_found(object, template) {
@@ -60,10 +49,29 @@ impl Caller<'_> {
                 objects.len() <= limit
             });
         }
-        Ok(Response::Found(page(objects, limit)))
+        Ok(Response::Found(into_page(objects, limit)))
     }
 
-    /// Finds the objects that [`Self::find`] hides from a crypto user.
+    /// Returns up to `max_count` matching token objects, without duplicates and ambiguous objects.
+    fn find_token_objects(
+        &self,
+        template: &Attributes,
+        after: Option<Handle>,
+        max_count: usize,
+    ) -> Result<Vec<ObjectInfo>> {
+        self.require_cluster_state()?;
+        let replica = self.node.replica.read();
+        let ambiguous_classes = self.ambiguous_classes(&replica, template);
+        let mut duplicates = self.duplicate_filter(&replica, template);
+
+        let visible = self.token_matches(&replica, template, after).filter(|(_, object)| {
+            let is_duplicate = duplicates.as_mut().is_some_and(|duplicates| duplicates.hides(object));
+            !is_duplicate && !ambiguous_classes.contains(&object.class())
+        });
+        Ok(visible.take(max_count).map(|(handle, object)| object.info(handle)).collect())
+    }
+
+    /// Returns one page of the duplicates that [`Self::find`] hides from a crypto user.
     pub(crate) fn find_duplicates(
         &self,
         template: &Attributes,
@@ -73,19 +81,19 @@ impl Caller<'_> {
         self.require_cluster_state()?;
         let limit = page_size(limit);
         let replica = self.node.replica.read();
-        let Some(mut namesakes) = self.namesakes(&replica, template) else {
-            return Ok(Response::Found(page(Vec::new(), limit)));
+        let Some(mut duplicates) = self.duplicate_filter(&replica, template) else {
+            return Ok(Response::Found(into_page(Vec::new(), limit)));
         };
 
         let hidden =
-            self.token_matches(&replica, template, after).filter(|(_, object)| namesakes.hide(object));
+            self.token_matches(&replica, template, after).filter(|(_, object)| duplicates.hides(object));
         let objects = hidden.take(limit + 1).map(|(handle, object)| object.info(handle)).collect();
-        Ok(Response::Found(page(objects, limit)))
+        Ok(Response::Found(into_page(objects, limit)))
     }
 
-    /// Returns the filter for other users' namesakes, if one applies. CloudHSM finds the public objects of
-    /// all users.
-    fn namesakes<'a>(
+    /// Returns the filter that hides other users' duplicates from a crypto user. The `cloudhsm` profile has
+    /// no such filter, because CloudHSM finds the public objects of all users.
+    fn duplicate_filter<'a>(
         &'a self,
         replica: &'a Replica,
         template: &'a Attributes,
@@ -96,9 +104,11 @@ impl Caller<'_> {
         Some(DuplicateFilter::new(replica, self.crypto_user()?, template))
     }
 
-    /// Returns the classes that a search for a label or an ID hides before a login. The node can't know then
-    /// which user's object the client means. A listing stays complete, because clients don't repeat that
-    /// after a login.
+    /// Returns the classes that an unauthenticated search for a label or an ID must hide, because the node
+    /// can't know which user's object the client wants.
+    ///
+    /// A search without a label or an ID hides nothing, because clients don't repeat such a listing after a
+    /// login.
     fn ambiguous_classes(&self, replica: &Replica, template: &Attributes) -> Vec<ObjectClass> {
         let has_name = [A::LABEL, A::ID]
             .into_iter()
@@ -111,7 +121,8 @@ impl Caller<'_> {
         colliding_classes(matches).into_iter().map(|(class, _)| class).collect()
     }
 
-    /// Returns the token objects after `after` that match a template, and that the caller can find.
+    /// Returns the token objects that match a template and that the caller can find, starting after the
+    /// handle `after`.
     fn token_matches<'r>(
         &self,
         replica: &'r Replica,
@@ -121,29 +132,31 @@ impl Caller<'_> {
         replica.candidate_objects(template, after).filter(move |(_, object)| self.is_found(object, template))
     }
 
-    /// Returns whether a search finds an object. SoftHSM also compares key material.
+    /// Returns whether an object matches a template, and the caller can find the object.
     fn is_found(&self, object: &StoredObject, template: &Attributes) -> bool {
+        // Key material normally never matches, but SoftHSM compares it like any other attribute.
         let compares_secrets = self.node.imitates_softhsm()
             && template.iter().any(|(attribute, _)| attribute.is_key_material())
             && self.manages(object);
 
         let matches = if compares_secrets {
-            object.unseal(&self.node.masking).is_ok_and(|all| object.with_attributes(all).matches(template))
+            let unsealed = object.unseal(&self.node.masking);
+            unsealed.is_ok_and(|attributes| object.with_attributes(attributes).matches(template))
         } else {
             object.matches(template)
         };
-        matches && self.finds(object)
+        matches && self.can_find(object)
     }
 
-    /// Finds objects that describe the token.
+    /// Returns one page of the matching objects that describe the token.
     fn find_built_in(&self, template: &Attributes, after: Option<Handle>, limit: usize) -> Found {
         let objects = self
-            .built_in()
+            .built_in_objects()
             .into_iter()
             .filter(|(handle, object)| after.is_none_or(|after| *handle > after) && object.matches(template))
             .map(|(handle, object)| object.info(handle))
             .collect();
-        page(objects, limit)
+        into_page(objects, limit)
     }
 }
 
@@ -151,8 +164,8 @@ fn page_size(limit: u32) -> usize {
     (limit as usize).clamp(1, limits::MAX_FOUND)
 }
 
-/// Returns the first `limit` objects, and whether there are more.
-fn page(mut objects: Vec<ObjectInfo>, limit: usize) -> Found {
+/// Returns a page with the first `limit` objects, which also reports whether more objects follow.
+fn into_page(mut objects: Vec<ObjectInfo>, limit: usize) -> Found {
     let more = objects.len() > limit;
     objects.truncate(limit);
     Found { objects, more }

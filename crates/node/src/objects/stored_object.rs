@@ -1,4 +1,4 @@
-//! An object: its attributes in the open, its key material sealed, its key parsed and ready.
+//! An object as a node holds it: plain attributes, sealed key material, and a cache of the parsed key.
 
 use std::sync::{Arc, OnceLock};
 
@@ -11,37 +11,41 @@ use strongroom_model::{
 };
 use strongroom_wire::AttributeResult;
 
-use crate::objects::key_material::KeyMaterial;
-use crate::rules::{self, Origin, Provenance, Strength, Subject};
-use crate::state::MaskingKeys;
+use super::key_material::KeyMaterial;
+use crate::rules::{self, Origin, Provenance, Strength, Subject, missing_attribute};
+use crate::state::{MaskingKeys, parse_user_name};
 
-/// The size of a secret key whose `CKA_VALUE_LEN` is 0 or missing, as it can be in SoftHSM's place. Clients
-/// can't read this attribute of a secret key.
+/// The attribute that stores the size of a secret key whose `CKA_VALUE_LEN` is 0 or missing, which is
+/// possible in SoftHSM mode. Clients can't read this attribute of a secret key.
 const SECRET_BITS: A = A::VALUE_BITS;
 
-/// An object, on the token or in a session. It never changes: a change makes another.
+/// The DER tag of an OCTET STRING.
+const OCTET_STRING_TAG: u8 = 4;
+
+/// A token object or a session object. The type is immutable: changing an object creates a new value.
 #[derive(Debug)]
 pub struct StoredObject {
-    /// Who owns it; `None` for what was made without a login.
+    /// The crypto user who owns the object, or `None` if no crypto user created it.
     pub owner: Option<UserName>,
-    /// Whom it's shared with, and how many must agree to its management and use.
+    /// The users with whom the object is shared, sorted by name, and the quorum values for its management and
+    /// use.
     pub terms: KeyTerms,
-    /// All attributes but key material.
+    /// All attributes except the key material.
     pub(crate) attributes: Attributes,
-    /// The other attributes.
     key_material: KeyMaterial,
-    /// The key, parsed at first use and kept ready: parsing costs as much as signing.
-    ready: OnceLock<Arc<Key>>,
-    /// How a key was created, if this daemon did that.
+    /// The key, which is parsed at its first use and then cached, because parsing costs as much as signing.
+    parsed_key: OnceLock<Arc<Key>>,
+    /// How the key was created. Only the daemon that created the key has this information.
     pub(crate) provenance: Option<Provenance>,
 }
 
 impl StoredObject {
-    /// Takes all attributes of a new object, gives it a unique id, and seals its key material.
+    /// Creates an object from its complete attributes. Gives the object a unique ID, and seals its key
+    /// material. A caller that has already parsed the key passes it as `key`.
     ///
     /// # Errors
     ///
-    /// `CKR_ATTRIBUTE_VALUE_INVALID` when it's larger than [`limits::MAX_OBJECT`].
+    /// `CKR_ATTRIBUTE_VALUE_INVALID` if the object is larger than [`limits::MAX_OBJECT`].
     pub fn new(
         masking: &MaskingKeys,
         owner: Option<UserName>,
@@ -51,54 +55,65 @@ impl StoredObject {
         let class = class_of(&attributes)?;
         let id = hex(&random::bytes::<16>());
         attributes.set(A::UNIQUE_ID, id.as_bytes());
+
         if class == ObjectClass::SecretKey
             && attributes.ulong(A::VALUE_LEN).unwrap_or(0) == 0
             && leniency::is_enabled()
         {
             attributes.set(SECRET_BITS, 8 * attributes.bytes(A::VALUE).unwrap_or_default().len() as u64);
         }
+
         let secrets = attributes.extract(|attribute| rules::is_secret(attribute, class));
         let key_material = KeyMaterial::seal(masking.ring().current(), id.as_bytes(), secrets);
-        let ready = OnceLock::new();
-        if let Some(key) = key {
-            let _ = ready.set(Arc::new(key));
+        let parsed_key = key.map_or_else(OnceLock::new, |key| OnceLock::from(Arc::new(key)));
+
+        let object = Self {
+            owner,
+            terms: KeyTerms::default(),
+            attributes,
+            key_material,
+            parsed_key,
+            provenance: None,
+        };
+        if object.size() > leniency::max_size(limits::MAX_OBJECT) {
+            return Err(too_large());
         }
-        let object =
-            Self { owner, terms: KeyTerms::default(), attributes, key_material, ready, provenance: None };
-        if object.size() > leniency::max_size(limits::MAX_OBJECT) { Err(too_large()) } else { Ok(object) }
+        Ok(object)
     }
 
-    /// An object that nobody made and nobody owns.
+    /// Creates a built-in object, which has neither an owner nor key material.
     pub(crate) fn built_in(attributes: Attributes) -> Self {
         Self {
             owner: None,
             terms: KeyTerms::default(),
             attributes,
             key_material: KeyMaterial::default(),
-            ready: OnceLock::new(),
+            parsed_key: OnceLock::new(),
             provenance: None,
         }
     }
 
-    /// An object as it was stored: the reverse of [`Self::to_stored`].
+    /// Converts an object from its stored form. This is the inverse of [`Self::to_stored`].
     pub(crate) fn from_stored(stored: v2::Object) -> std::result::Result<Self, Unreadable> {
         let v2::Object { owner, share_with, manage_quorum, use_quorum, attributes, key_material } = stored;
-        let name = |text: String| UserName::try_from(text).map_err(|_| Unreadable::Damaged);
-        let share_with = share_with.into_iter().map(name).collect::<std::result::Result<_, _>>()?;
+        let share_with =
+            share_with.into_iter().map(parse_user_name).collect::<std::result::Result<_, _>>()?;
+
         Ok(Self {
-            owner: owner.map(name).transpose()?,
+            owner: owner.map(parse_user_name).transpose()?,
             terms: KeyTerms { share_with, manage_quorum, use_quorum },
             attributes,
             key_material: key_material.into(),
-            ready: OnceLock::new(),
+            parsed_key: OnceLock::new(),
             provenance: None,
         })
     }
 
-    /// What is stored of the object.
+    /// Converts the object to its stored form, which omits the parsed key and the provenance.
     pub(crate) fn to_stored(&self) -> v2::Object {
-        let Self { owner, terms, attributes, key_material, ready: _, provenance: _ } = self;
+        let Self { owner, terms, attributes, key_material, parsed_key: _, provenance: _ } = self;
         let KeyTerms { share_with, manage_quorum, use_quorum } = terms;
+
         v2::Object {
             owner: owner.as_ref().map(UserName::to_string),
             share_with: share_with.iter().map(UserName::to_string).collect(),
@@ -109,159 +124,180 @@ impl StoredObject {
         }
     }
 
-    /// The same object with other open attributes.
+    /// Returns a copy of the object with other plain attributes, and the same key material.
     pub(crate) fn with_attributes(&self, attributes: Attributes) -> Self {
         Self {
             owner: self.owner.clone(),
             terms: self.terms.clone(),
             attributes,
             key_material: self.key_material.clone(),
-            ready: self.ready.clone(),
+            parsed_key: self.parsed_key.clone(),
             provenance: self.provenance,
         }
     }
 
-    /// As [`Self::with_attributes`], unless it would grow beyond what a new object may have.
+    /// Like [`Self::with_attributes`], but enforces the limit on an object's size.
     ///
     /// # Errors
     ///
-    /// As [`Self::new`].
+    /// `CKR_ATTRIBUTE_VALUE_INVALID` if the object would grow beyond [`limits::MAX_OBJECT`].
     pub(crate) fn try_with_attributes(&self, attributes: Attributes) -> Result<Self> {
         let changed = self.with_attributes(attributes);
+
+        // The names in the ACL count toward the size, so sharing can push an object over the limit. Such an
+        // object can still be changed, as long as it doesn't grow.
         let size = changed.size();
-        // Names of those who share it count as well: an object that has outgrown the limit by them may still be changed.
         if size > leniency::max_size(limits::MAX_OBJECT) && size > self.size() {
-            Err(too_large())
-        } else {
-            Ok(changed)
+            return Err(too_large());
         }
+        Ok(changed)
     }
 
-    /// Returns the same object with its key material sealed under `to`; `None` unless `from` seals any.
+    /// Returns a copy of the object whose key material is resealed under `to`. Returns `None` if the object
+    /// has no key material that is sealed under `from`.
     pub(crate) fn remasked(&self, from: &SealingKey, to: &SealingKey) -> Option<Self> {
         let secrets =
-            self.key_material.open(from, self.unique_id()).ok().filter(|found| !found.is_empty())?;
+            self.key_material.open(from, self.unique_id()).ok().filter(|secrets| !secrets.is_empty())?;
         let key_material = KeyMaterial::seal(to, self.unique_id(), secrets);
         Some(Self { key_material, ..self.with_attributes(self.attributes.clone()) })
     }
 
-    /// Notes how the object was created.
+    /// Records how the object was created, which forecasts need to know.
     pub(crate) fn with_provenance(self, origin: Origin, template: &Attributes) -> Self {
         Self { provenance: Some(Provenance::new(origin, template)), ..self }
     }
 
-    /// The same object under other terms. Names are kept in order.
-    pub(crate) fn with_acl(self, mut terms: KeyTerms) -> Self {
-        terms.share_with.sort_unstable();
-        Self { terms, ..self }
+    /// Replaces the object's ACL. The names are sorted, so that [`Self::has_user`] can use a binary search.
+    pub(crate) fn with_acl(self, mut acl: KeyTerms) -> Self {
+        acl.share_with.sort_unstable();
+        Self { terms: acl, ..self }
     }
 
-    /// Whether a crypto user owns it or has it shared. How long it takes hardly depends on how many have (docs/reference/attacks.md, A28).
+    /// Returns a copy of the object with another ACL.
+    pub(crate) fn clone_with_acl(&self, acl: KeyTerms) -> Self {
+        self.with_attributes(self.attributes.clone()).with_acl(acl)
+    }
+
+    /// Returns the object's owner, followed by the users with whom the object is shared.
+    pub(crate) fn users(&self) -> impl Iterator<Item = &UserName> {
+        self.owner.iter().chain(&self.terms.share_with)
+    }
+
+    /// Returns whether a crypto user owns the object, or the object is shared with the user.
+    ///
+    /// The time barely depends on the number of users, so it doesn't reveal that a hidden object exists
+    /// (docs/reference/attacks.md, A28).
     pub(crate) fn has_user(&self, user: &UserName) -> bool {
         self.owner.as_ref() == Some(user) || self.terms.share_with.binary_search(user).is_ok()
     }
 
-    /// All attributes, key material included.
+    /// Returns all attributes, including the unsealed key material.
     ///
     /// # Errors
     ///
-    /// `CKR_DEVICE_ERROR` if the keys are another cluster's.
+    /// `CKR_DEVICE_ERROR` if the masking keys belong to another cluster.
     pub fn unseal(&self, masking: &MaskingKeys) -> Result<Attributes> {
-        let mut all = self.attributes.clone();
+        let mut attributes = self.attributes.clone();
         for (attribute, value) in self.secrets(masking)? {
-            all.set(attribute, value);
+            attributes.set(attribute, value);
         }
-        Ok(all)
+        Ok(attributes)
     }
 
-    /// The key, ready for use.
+    /// Returns the parsed key. The first call unseals and parses the key material.
     pub(crate) fn key(&self, masking: &MaskingKeys) -> Result<Arc<Key>> {
-        if let Some(key) = self.ready.get() {
+        if let Some(key) = self.parsed_key.get() {
             return Ok(Arc::clone(key));
         }
+
         let key_type = self.key_type().ok_or(ReturnCode::KEY_HANDLE_INVALID)?;
         let mut attributes = self.unseal(masking)?;
         attributes.remove(A::VALUE_LEN);
 
-        // Only a token in SoftHSM's place stores values that form no key.
+        // Parsing can fail only in SoftHSM mode, which stores the values of a key without checking them.
         let key = Key::from_attributes(self.class(), key_type, &attributes).map_err(|error| {
             Error::new(ReturnCode::GENERAL_ERROR, format!("the key can't be used: {}", error.message))
         })?;
-        Ok(Arc::clone(self.ready.get_or_init(|| Arc::new(key))))
+        Ok(Arc::clone(self.parsed_key.get_or_init(|| Arc::new(key))))
     }
 
-    /// One attribute as a caller may see it; `reveals` is whether key material may be seen if the object itself allows it.
+    /// Returns one attribute for `C_GetAttributeValue`. Key material is returned only if `may_read_secrets`
+    /// is `true`, and the object is extractable and not sensitive.
     pub(crate) fn read_attribute(
         &self,
         masking: &MaskingKeys,
         subject: Subject,
         attribute: A,
-        reveals: bool,
+        may_read_secrets: bool,
     ) -> Result<AttributeResult> {
-        let class = self.class();
         if subject.is_softhsm
-            && let Some(answer) = self.answer_as_softhsm(masking, attribute, reveals)
+            && let Some(result) = self.read_softhsm_attribute(masking, attribute, may_read_secrets)
         {
-            return Ok(answer);
+            return Ok(result);
         }
+
+        let class = self.class();
         if attribute == A::PUBLIC_HALF && matches!(class, ObjectClass::PrivateKey | ObjectClass::PublicKey) {
-            return Ok(self
-                .attributes
-                .get(A::PUBLIC_KEY_INFO)
-                .cloned()
-                .map_or(AttributeResult::Invalid, AttributeResult::Value));
+            return Ok(value_or_invalid(self.attributes.get(A::PUBLIC_KEY_INFO).cloned()));
         }
         if !rules::is_readable(subject.profile_settings, attribute, class, subject.key) {
             return Ok(AttributeResult::Invalid);
         }
         if !rules::is_secret(attribute, class) {
-            return Ok(self
-                .attributes
-                .get(attribute)
-                .cloned()
-                .or_else(|| rules::implied_value(attribute, &self.attributes))
-                // On CloudHSM, public keys have these too.
-                .or_else(|| {
-                    matches!(attribute, A::ALWAYS_SENSITIVE | A::NEVER_EXTRACTABLE)
-                        .then_some(Value::Bool(false))
-                })
-                .map_or(AttributeResult::Invalid, AttributeResult::Value));
+            return Ok(value_or_invalid(self.plain_value(attribute)));
         }
-        if !reveals || !self.is(A::EXTRACTABLE) || self.is(A::SENSITIVE) {
+
+        if !may_read_secrets || !self.is(A::EXTRACTABLE) || self.is(A::SENSITIVE) {
             return Ok(AttributeResult::Sensitive);
         }
-        Ok(self.secrets(masking)?.remove(attribute).map_or(AttributeResult::Invalid, AttributeResult::Value))
+        Ok(value_or_invalid(self.secrets(masking)?.remove(attribute)))
     }
 
-    /// Returns an attribute that isn't read as it's stored in SoftHSM's place.
-    fn answer_as_softhsm(
+    /// Returns the stored or implied value of an attribute that isn't key material.
+    fn plain_value(&self, attribute: A) -> Option<Value> {
+        if let Some(value) = self.attributes.get(attribute) {
+            return Some(value.clone());
+        }
+
+        match attribute {
+            // Public keys don't store these attributes, but have them on CloudHSM.
+            A::ALWAYS_SENSITIVE | A::NEVER_EXTRACTABLE => Some(Value::Bool(false)),
+            _ => rules::implied_value(attribute, &self.attributes),
+        }
+    }
+
+    /// Returns an attribute that SoftHSM mode doesn't report as it's stored. Returns `None` for all other
+    /// attributes.
+    fn read_softhsm_attribute(
         &self,
         masking: &MaskingKeys,
         attribute: A,
-        reveals: bool,
+        may_read_secrets: bool,
     ) -> Option<AttributeResult> {
         let value = match attribute {
             A::UNIQUE_ID => None,
             A::PUBLIC_HALF => self.key(masking).and_then(|key| key.public_key_info()).ok().map(Value::from),
-            A::DIGESTED_VALUE if reveals => self.unseal(masking).ok()?.remove(A::VALUE),
-            // Only a public key that was made by the rules of `standard` has a check value. Its point on a
-            // curve of RFC 8410 lacks the OCTET STRING, and has at most 57 bytes.
+            A::DIGESTED_VALUE if may_read_secrets => self.unseal(masking).ok()?.remove(A::VALUE),
+            // A public key has a check value only if it was created by the rules of `standard`. Those rules
+            // store a point on a curve of RFC 8410 without the OCTET STRING that SoftHSM has around it. The
+            // point has at most 57 bytes, so its length fits into one byte.
             A::EC_POINT
                 if self.attributes.contains(A::CHECK_VALUE) && self.key_type() != Some(KeyType::Ec) =>
             {
                 let point = strongroom_crypto::bare_point(self.attributes.bytes(attribute)?);
-                Some([&[4, u8::try_from(point.len()).ok()?], point].concat().into())
+                Some([&[OCTET_STRING_TAG, u8::try_from(point.len()).ok()?], point].concat().into())
             }
             _ => return None,
         };
-        Some(value.map_or(AttributeResult::Invalid, AttributeResult::Value))
+        Some(value_or_invalid(value))
     }
 
-    /// Whether the object has all attributes of a search template. Key material never matches.
+    /// Returns whether the object has all attributes of a search template. Key material never matches.
     pub(crate) fn matches(&self, template: &Attributes) -> bool {
         template.iter().all(|(attribute, value)| match (self.attributes.get(attribute), value) {
-            (Some(Value::Bytes(own)), Value::Bytes(wanted)) if attribute == A::EC_POINT => {
-                strongroom_crypto::bare_point(own) == strongroom_crypto::bare_point(wanted)
+            // A point matches with or without its DER encoding.
+            (Some(Value::Bytes(own)), Value::Bytes(requested)) if attribute == A::EC_POINT => {
+                strongroom_crypto::bare_point(own) == strongroom_crypto::bare_point(requested)
             }
             (Some(own), _) => own == value,
             (None, _) => rules::implied_value(attribute, &self.attributes).as_ref() == Some(value),
@@ -272,17 +308,19 @@ impl StoredObject {
         class_of(&self.attributes).unwrap_or(ObjectClass::Data)
     }
 
+    /// Returns the key type. In SoftHSM mode, an Edwards key on a Montgomery curve counts as a Montgomery
+    /// key.
     pub(crate) fn key_type(&self) -> Option<KeyType> {
-        let stated = self.attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck)?;
-        Some(if leniency::is_enabled() { real_key_type(stated, &self.attributes) } else { stated })
+        let stored = self.attributes.ulong(A::KEY_TYPE).and_then(KeyType::from_ck)?;
+        Some(if leniency::is_enabled() { real_key_type(stored, &self.attributes) } else { stored })
     }
 
-    /// Whether a boolean attribute is true.
+    /// Returns whether a boolean attribute is present and true.
     pub(crate) fn is(&self, attribute: A) -> bool {
         self.attributes.bool(attribute) == Some(true)
     }
 
-    /// What clients keep of the object.
+    /// Returns the description of the object that clients cache.
     pub(crate) fn info(&self, handle: Handle) -> ObjectInfo {
         let mut usage = Usage::default();
         for attribute in Usage::ATTRIBUTES {
@@ -290,30 +328,29 @@ impl StoredObject {
                 usage.allow(attribute);
             }
         }
+
+        let allowed_mechanisms = match self.attributes.get(A::ALLOWED_MECHANISMS) {
+            Some(Value::Mechanisms(mechanisms)) => mechanisms.clone(),
+            _ => Vec::new(),
+        };
+        let key_type = self.key_type();
+        let subprime_bits = if key_type == Some(KeyType::Dsa) { self.bit_length(A::SUBPRIME) } else { 0 };
+
         ObjectInfo {
             handle,
             class: self.class(),
-            key_type: self.key_type(),
+            key_type,
             size: self.key_size(),
             usage,
             token: self.is(A::TOKEN),
             private: self.is(A::PRIVATE),
             always_authenticate: self.is(A::ALWAYS_AUTHENTICATE),
-            allowed_mechanisms: match self.attributes.get(A::ALLOWED_MECHANISMS) {
-                Some(Value::Mechanisms(kinds)) => kinds.clone(),
-                _ => Vec::new(),
-            },
-            subprime_bits: match self.key_type() {
-                Some(KeyType::Dsa) => {
-                    u16::try_from(self.attributes.bytes(A::SUBPRIME).map_or(0, rules::bit_length))
-                        .unwrap_or(u16::MAX)
-                }
-                _ => 0,
-            },
+            allowed_mechanisms,
+            subprime_bits: u16::try_from(subprime_bits).unwrap_or(u16::MAX),
         }
     }
 
-    /// What its strength as a key follows from.
+    /// Returns the properties that determine the key's cryptographic strength.
     pub(crate) fn strength(&self) -> Strength<'_> {
         Strength {
             class: self.class(),
@@ -323,24 +360,10 @@ impl StoredObject {
         }
     }
 
-    /// About how many bytes the object takes.
+    /// Returns the approximate size of the object in bytes.
     pub(crate) fn size(&self) -> usize {
-        fn of(attributes: &Attributes) -> usize {
-            attributes
-                .iter()
-                .map(|(_, value)| {
-                    8 + match value {
-                        Value::Bool(_) => 1,
-                        Value::Ulong(_) => 8,
-                        Value::Bytes(bytes) => bytes.len(),
-                        Value::Mechanisms(kinds) => 8 * kinds.len(),
-                        Value::Template(nested) => of(nested),
-                    }
-                })
-                .sum()
-        }
-        let names: usize = self.terms.share_with.iter().map(|name| 1 + name.as_str().len()).sum();
-        of(&self.attributes) + self.key_material.len() + names
+        let acl_size: usize = self.terms.share_with.iter().map(|name| 1 + name.as_str().len()).sum();
+        attributes_size(&self.attributes) + self.key_material.len() + acl_size
     }
 
     fn secrets(&self, masking: &MaskingKeys) -> Result<Attributes> {
@@ -351,14 +374,13 @@ impl StoredObject {
         self.attributes.bytes(A::UNIQUE_ID).unwrap_or_default()
     }
 
-    /// As [`ObjectInfo::size`], from the attributes alone: the key needn't be parsed for it.
+    /// Returns the value for [`ObjectInfo::size`]. It's computed from the plain attributes, so the key
+    /// needn't be parsed.
     fn key_size(&self) -> u32 {
         let size = match self.key_type() {
             None => 0,
-            Some(KeyType::Rsa) => self.attributes.bytes(A::MODULUS).map_or(0, rules::bit_length),
-            Some(KeyType::Dsa | KeyType::Dh | KeyType::X942Dh) => {
-                self.attributes.bytes(A::PRIME).map_or(0, rules::bit_length)
-            }
+            Some(KeyType::Rsa) => self.bit_length(A::MODULUS),
+            Some(KeyType::Dsa | KeyType::Dh | KeyType::X942Dh) => self.bit_length(A::PRIME),
             Some(key @ (KeyType::Ec | KeyType::EcEdwards | KeyType::EcMontgomery)) => {
                 return strongroom_crypto::curve_bits(key, &self.attributes);
             }
@@ -372,6 +394,53 @@ impl StoredObject {
         };
         u32::try_from(size).unwrap_or(u32::MAX)
     }
+
+    /// Returns the length in bits of a big-integer attribute, or 0 if the attribute is missing.
+    fn bit_length(&self, attribute: A) -> u64 {
+        self.attributes.bytes(attribute).map_or(0, rules::bit_length)
+    }
+}
+
+/// Returns the `CKA_CLASS` of a template or an object.
+///
+/// # Errors
+///
+/// `CKR_TEMPLATE_INCOMPLETE` if the attribute is missing, `CKR_ATTRIBUTE_VALUE_INVALID` if the class is
+/// unknown.
+pub(crate) fn class_of(attributes: &Attributes) -> Result<ObjectClass> {
+    let class = attributes.ulong(A::CLASS).ok_or_else(|| missing_attribute(A::CLASS))?;
+    ObjectClass::from_ck(class).ok_or_else(|| {
+        Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("there are no objects of class {class:#x}"))
+    })
+}
+
+/// Returns the `CKA_KEY_TYPE` of a template.
+///
+/// # Errors
+///
+/// `CKR_TEMPLATE_INCOMPLETE` if the attribute is missing, `CKR_ATTRIBUTE_VALUE_INVALID` if the type is
+/// unknown.
+pub(crate) fn key_type_of(attributes: &Attributes) -> Result<KeyType> {
+    let key_type = attributes.ulong(A::KEY_TYPE).ok_or_else(|| missing_attribute(A::KEY_TYPE))?;
+    KeyType::from_ck(key_type).ok_or_else(|| {
+        Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("there are no keys of type {key_type:#x}"))
+    })
+}
+
+/// Returns the approximate size of attributes in bytes. Each attribute's type counts as 8 bytes.
+fn attributes_size(attributes: &Attributes) -> usize {
+    let value_sizes = attributes.iter().map(|(_, value)| match value {
+        Value::Bool(_) => 1,
+        Value::Ulong(_) => 8,
+        Value::Bytes(bytes) => bytes.len(),
+        Value::Mechanisms(mechanisms) => 8 * mechanisms.len(),
+        Value::Template(nested) => attributes_size(nested),
+    });
+    8 * attributes.len() + value_sizes.sum::<usize>()
+}
+
+fn value_or_invalid(value: Option<Value>) -> AttributeResult {
+    value.map_or(AttributeResult::Invalid, AttributeResult::Value)
 }
 
 fn too_large() -> Error {
@@ -379,32 +448,4 @@ fn too_large() -> Error {
         ReturnCode::ATTRIBUTE_VALUE_INVALID,
         format!("the object is larger than {} bytes", leniency::max_size(limits::MAX_OBJECT)),
     )
-}
-
-/// The class that a template or an object states.
-///
-/// # Errors
-///
-/// `CKR_TEMPLATE_INCOMPLETE`, or `CKR_ATTRIBUTE_VALUE_INVALID` for a class that isn't known.
-pub(crate) fn class_of(attributes: &Attributes) -> Result<ObjectClass> {
-    let class = attributes.ulong(A::CLASS).ok_or_else(|| {
-        Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "CKA_CLASS is missing from the template")
-    })?;
-    ObjectClass::from_ck(class).ok_or_else(|| {
-        Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("there are no objects of class {class:#x}"))
-    })
-}
-
-/// The key type that a template states.
-///
-/// # Errors
-///
-/// As [`class_of`].
-pub(crate) fn key_type_of(attributes: &Attributes) -> Result<KeyType> {
-    let kind = attributes.ulong(A::KEY_TYPE).ok_or_else(|| {
-        Error::new(ReturnCode::TEMPLATE_INCOMPLETE, "CKA_KEY_TYPE is missing from the template")
-    })?;
-    KeyType::from_ck(kind).ok_or_else(|| {
-        Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, format!("there are no keys of type {kind:#x}"))
-    })
 }

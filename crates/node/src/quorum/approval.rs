@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use strongroom_model::{Blob, Handle, ObjectLocation, Result, ReturnCode, Service, UserName, limits};
+use strongroom_model::{Blob, Handle, ObjectLocation, Result, Service, UserName, limits};
 use strongroom_wire::Approval;
 
 use super::data::PART_LEN;
@@ -13,74 +13,90 @@ use crate::access::Caller;
 use crate::objects::stored_object::StoredObject;
 use crate::state::{Change, Expect, QuorumToken, RecordKey, Replica, Revision, Versioned, Write};
 
-/// The most approvals with one request. The operations that need most need one for each of two keys.
+/// The maximum number of approvals in one request. This leaves a margin, since wrapping needs only two: one
+/// for each of its keys.
 pub(super) const MAX_APPROVALS: usize = 8;
 
-/// The proof that enough users have approved a change. It becomes part of that change.
+/// The proof that enough users have approved a change. [`Change::with_approval`] makes it part of that
+/// change.
 #[derive(Debug, Default)]
 pub(crate) struct Approved {
-    /// Deletes the approved token; `None` if no approval was needed.
+    /// The write that deletes the approved token, or `None` if no approval was needed.
     used_token: Option<Write>,
-    /// The records that the decision depends on, such as those of the approvers. They must not change before the commit.
+    /// The records that the decision depends on, such as the approvers' records. The commit fails if one of
+    /// these records changes first.
     checks: Vec<(RecordKey, Expect)>,
+}
+
+/// A user who can approve an operation.
+pub(super) struct Approver<'r> {
+    /// The key and the version of the user's record.
+    record: (RecordKey, Revision),
+    pub(super) public_key: &'r Blob,
 }
 
 impl Approved {
     /// Adds a record that the decision depends on.
-    pub(crate) fn given(mut self, key: RecordKey, expect: Expect) -> Self {
+    pub(crate) fn with_check(mut self, key: RecordKey, expect: Expect) -> Self {
         self.checks.push((key, expect));
         self
     }
 }
 
 impl Change {
-    /// Adds the checks of an approval, and deletes its token.
+    /// Adds the checks of an approval to the change, and deletes the approval's token.
     pub(crate) fn with_approval(mut self, Approved { used_token, checks }: Approved) -> Self {
-        // The change may delete the token for another reason already.
-        self.writes.extend(used_token.filter(|write| self.writes.iter().all(|other| other.key != write.key)));
+        // A change can write each record only once, and may already delete the token for another reason.
+        if let Some(deletion) = used_token
+            && self.writes.iter().all(|write| write.key != deletion.key)
+        {
+            self.writes.push(deletion);
+        }
+
         self.checks.extend(checks);
         self
     }
 }
 
 impl Caller<'_> {
-    /// Decides whether at least `needed` users have approved the use of a service, for one key if the service is for keys.
+    /// Checks that at least `required` users have approved an operation of a service. `key` is the affected
+    /// key, if the service is for keys. A quorum value of 0 or 1 needs no approval.
     ///
-    /// The token must be the caller's own, detached or requested by the same process, for the same service
-    /// and key, unused and not expired. Each signer must still be able to approve. Each public key counts
-    /// once, and the caller's own approval counts
-    /// (AWS CloudHSM User Guide, "Using CloudHSM CLI to manage quorum authentication (M of N access control)":
+    /// The token must be the caller's own, either detached or requested by the same process. It must be for
+    /// the same service and key, and neither used nor expired. Each signer must still be able to approve.
+    /// Each public key counts once, and the caller's own approval counts (AWS CloudHSM User Guide, "Using
+    /// CloudHSM CLI to manage quorum authentication (M of N access control)":
     /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli.html>).
     ///
     /// # Errors
     ///
-    /// `CKR_FUNCTION_REJECTED` with one of [`messages`].
+    /// `CKR_FUNCTION_REJECTED`, with one of the [`messages`].
     pub(crate) fn check_approval(
         &self,
         replica: &Replica,
         service: Service,
         key: Option<Handle>,
-        needed: u8,
+        required: u8,
     ) -> Result<Approved> {
-        if needed <= 1 {
+        if required <= 1 {
             return Ok(Approved::default());
         }
         if self.extras.approvals.len() > MAX_APPROVALS {
             return Err(messages::malformed());
         }
-        let mut refusal = None;
+
+        // The first approval with a usable token decides. If there's none, the first error is reported.
+        let mut first_error = None;
         for approval in self.approvals.iter() {
             match self.usable_token(replica, approval, service, key) {
-                Ok(token) => return self.count_approvals(replica, token, approval, needed),
-                Err(error) => {
-                    refusal.get_or_insert(error);
-                }
+                Ok(token) => return self.count_approvals(replica, token, approval, required),
+                Err(error) => first_error = first_error.or(Some(error)),
             }
         }
-        Err(refusal.unwrap_or_else(|| messages::missing(service)))
+        Err(first_error.unwrap_or_else(|| messages::missing(service)))
     }
 
-    /// Returns the token that was approved, if the caller can use it for this service and key.
+    /// Returns an approval's token, if the caller can use the token for this service and key.
     pub(super) fn usable_token<'r>(
         &self,
         replica: &'r Replica,
@@ -88,38 +104,37 @@ impl Caller<'_> {
         service: Service,
         key: Option<Handle>,
     ) -> Result<&'r Versioned<Arc<QuorumToken>>> {
-        let record =
-            self.own_token(replica, &approval.token.ok_or_else(messages::malformed)?, approval.has_mark)?;
+        let id = approval.token.ok_or_else(messages::malformed)?;
+        let record = self.own_token(replica, &id, approval.has_mark)?;
+
         let token = &record.value;
-        if (token.service, token.key) != (service, key) {
+        if token.service != service || token.key != key {
             return Err(messages::mismatch(token.service, service));
         }
         self.check_expiry(token)?;
         Ok(record)
     }
 
-    /// Returns a token that the caller has requested, and can use in this process. `has_mark` says whether
-    /// the token's data has this cluster's mark.
+    /// Returns a token that the caller has requested, and can use in this process. `has_mark` is whether the
+    /// token's data has this cluster's mark, and selects the message for a token that doesn't exist.
     pub(super) fn own_token<'r>(
         &self,
         replica: &'r Replica,
         id: &[u8; 32],
         has_mark: bool,
     ) -> Result<&'r Versioned<Arc<QuorumToken>>> {
-        let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
-        let refuse = |error| Err(self.with_vendor_message(Service::INVALID_PAIR, error));
+        let principal = self.require_login()?;
 
-        let Some(record) = replica.token(id) else {
-            return refuse(if has_mark { messages::ended() } else { messages::other_cluster() });
+        let error = match replica.token(id) {
+            None if has_mark => messages::ended(),
+            None => messages::other_cluster(),
+            Some(record) if !record.value.is_requested_by(principal.role, &principal.user) => {
+                messages::other_requester(record.value.role, &record.value.user)
+            }
+            Some(record) if !record.value.is_usable_in(self.hello.instance) => messages::other_program(),
+            Some(record) => return Ok(record),
         };
-        let token = &record.value;
-        if (token.role, &token.user) != (principal.role, &principal.user) {
-            return refuse(messages::other_requester(token.role, &token.user));
-        }
-        if !token.is_usable_in(self.hello.instance) {
-            return refuse(messages::other_program());
-        }
-        Ok(record)
+        Err(self.with_vendor_message(Service::INVALID_PAIR, error))
     }
 
     pub(super) fn check_expiry(&self, token: &QuorumToken) -> Result<()> {
@@ -129,72 +144,84 @@ impl Caller<'_> {
         Ok(())
     }
 
-    /// Checks that at least `needed` users who can approve now, each with a key of its own, signed the token.
+    /// Checks that a token was signed with at least `required` different keys, and that each signer can still
+    /// approve with the same key.
     pub(super) fn count_approvals(
         &self,
         replica: &Replica,
         record: &Versioned<Arc<QuorumToken>>,
         approval: &VerifiedApproval,
-        needed: u8,
+        required: u8,
     ) -> Result<Approved> {
         let id = approval.token.ok_or_else(messages::malformed)?;
         let signers = approval.signers.as_ref().map_err(Clone::clone)?;
         let token = &record.value;
-        let object = token.key.and_then(|key| self.find_object(replica, key));
-        let mut keys: BTreeSet<&Blob> = BTreeSet::new();
+        let object = self.token_key(replica, token);
+
+        let mut distinct_keys: BTreeSet<&Blob> = BTreeSet::new();
         let mut checks = Vec::with_capacity(signers.len() + 1);
         for Signer { user, public_key } in signers {
-            let (role_and_name, version, current_key) =
-                approver(replica, token.service, object.as_deref(), user)
-                    .ok_or_else(messages::invalid_pair)?;
-            if current_key != public_key {
-                return Err(messages::invalid_pair());
-            }
-            keys.insert(public_key);
-            checks.push((role_and_name, Expect::Version(version)));
+            let approver = find_approver(replica, token.service, object.as_deref(), user)
+                .filter(|approver| approver.public_key == public_key)
+                .ok_or_else(messages::invalid_pair)?;
+            distinct_keys.insert(public_key);
+
+            let (record_key, version) = approver.record;
+            checks.push((record_key, Expect::Version(version)));
         }
-        if keys.len() < usize::from(needed) {
-            return Err(messages::too_few(keys.len(), needed));
+        if distinct_keys.len() < usize::from(required) {
+            return Err(messages::too_few(distinct_keys.len(), required));
         }
+
+        // The key's ACL determines who can approve, so the key must not change before the commit either.
         if let Some(handle) = token.key
-            && let Some(record) = replica.object(handle)
+            && let Some(key_record) = replica.object(handle)
         {
-            checks.push((RecordKey::Object(handle), Expect::Version(record.version)));
+            checks.push((RecordKey::Object(handle), Expect::Version(key_record.version)));
         }
+
         let used_token =
             Write { key: RecordKey::Token(id), expect: Expect::Version(record.version), record: None };
         Ok(Approved { used_token: Some(used_token), checks })
     }
 
-    pub(super) fn find_object(&self, replica: &Replica, handle: Handle) -> Option<Arc<StoredObject>> {
+    /// Returns the key that a token is for, if the token names a key that still exists.
+    pub(super) fn token_key(&self, replica: &Replica, token: &QuorumToken) -> Option<Arc<StoredObject>> {
+        let handle = token.key?;
         match handle.location() {
-            ObjectLocation::Cluster => replica.object(handle).map(|record| Arc::clone(&record.value)),
+            ObjectLocation::Cluster => replica.token_object(handle).cloned(),
             ObjectLocation::Node(_) => self.process_group.get(handle),
         }
     }
 }
 
-/// Returns the id of the token whose data an approval contains, if the data have the length of a token.
+/// Returns the ID of the token whose data an approval contains. Returns `None` if no token can have data of
+/// that length.
 pub(super) fn token_id(Approval { data, .. }: &Approval) -> Option<[u8; 32]> {
-    let fits =
-        !data.is_empty() && data.len().is_multiple_of(PART_LEN) && data.len() <= PART_LEN * limits::MAX_NODES;
-    fits.then(|| token::id(data))
+    if data.is_empty() || !data.len().is_multiple_of(PART_LEN) || data.len() > PART_LEN * limits::MAX_NODES {
+        return None;
+    }
+    Some(token::id(data))
 }
 
-/// Returns the record and the public key of a user who can approve: an officer for operations of officers; for a key its
-/// owner and the users whom it's shared with.
-pub(super) fn approver<'r>(
+/// Looks up a user who has a registered key and may approve operations of a service.
+///
+/// Officers approve the operations of officers. Operations on the key `object` are approved by its owner, and
+/// by the users with whom the key is shared.
+pub(super) fn find_approver<'r>(
     replica: &'r Replica,
     service: Service,
     object: Option<&StoredObject>,
     user: &UserName,
-) -> Option<(RecordKey, Revision, &'r Blob)> {
+) -> Option<Approver<'r>> {
     if service.is_for_a_key() && !object.is_some_and(|object| object.has_user(user)) {
         return None;
     }
+
     let role = service.approvers();
     let record = replica.user(role, user)?;
-    Some((RecordKey::User(role, user.clone()), record.version, record.value.public_key.as_ref()?))
+    let public_key = record.value.public_key.as_ref()?;
+    Some(Approver { record: (RecordKey::User(role, user.clone()), record.version), public_key })
 }
 
 #[cfg(test)]

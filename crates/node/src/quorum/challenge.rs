@@ -1,7 +1,8 @@
-//! Challenges: random data that a user signs to prove that it has a private key.
+//! Challenges: data that a user signs to prove possession of a private key.
 //!
-//! Anybody can request challenges, so the node doesn't store them. It recognises its own by the nonce, which is a MAC over the
-//! other fields. It stores only the nonces of answered challenges, so that nobody can answer a challenge twice.
+//! Unauthenticated clients can request challenges, so the node doesn't store them. The node recognizes its
+//! own challenges by their nonce, which is a MAC over the other fields. Only the nonces of used challenges
+//! are stored, to prevent replays.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -15,27 +16,32 @@ use super::data::{self, NONCE, PART_LEN, TokenPart};
 use super::token;
 use crate::access::Caller;
 
-/// The time for answering a challenge, in seconds.
+/// The time within which a challenge must be signed and used, in seconds.
 const MAX_CHALLENGE_AGE_SECONDS: u64 = 600;
-/// The most answered challenges that a node stores; it deletes each after [`MAX_CHALLENGE_AGE_SECONDS`].
-const MAX_ANSWERED: usize = 16_384;
+/// The maximum number of used challenges that a node stores. Each is evicted after
+/// [`MAX_CHALLENGE_AGE_SECONDS`].
+const MAX_USED_CHALLENGES: usize = 16_384;
+/// The maximum number of signed challenges that a node examines in one request. A client may send one from
+/// each node.
+const MAX_SIGNED_CHALLENGES: usize = 2 * limits::MAX_NODES;
 
-/// A node's challenges.
+/// Issues and verifies a node's challenges.
 pub(crate) struct Challenges {
+    /// The key of the MAC that forms the nonces. It's random, so a restart invalidates all challenges.
     secret: Blob,
-    next: AtomicU32,
-    /// The nonces of answered challenges, and when they can be deleted.
-    answered: Mutex<HashMap<[u8; 16], u64>>,
+    next_id: AtomicU32,
+    /// The nonces of the used challenges, each with the time at which it can be evicted.
+    used: Mutex<HashMap<[u8; 16], u64>>,
 }
 
 impl Default for Challenges {
     fn default() -> Self {
-        Self { secret: random::blob(32), next: AtomicU32::new(1), answered: Mutex::default() }
+        Self { secret: random::blob(32), next_id: AtomicU32::new(1), used: Mutex::default() }
     }
 }
 
-/// The user and the purpose of a challenge.
-struct Purpose<'a> {
+/// The purpose, the process and the user for which a challenge is valid.
+struct Scope<'a> {
     kind: ChallengeKind,
     instance: InstanceId,
     role: Role,
@@ -43,23 +49,25 @@ struct Purpose<'a> {
 }
 
 impl Caller<'_> {
+    /// Returns a new challenge that is valid only for the caller's process and the given user.
     pub(crate) fn issue_challenge(
         &self,
         kind: ChallengeKind,
         role: Role,
         user: &UserName,
     ) -> Result<Response> {
-        let purpose = Purpose { kind, instance: self.hello.instance, role, user };
-        let part = self.node.auth.challenges.generate(&purpose, self.node.clock.now());
-        Ok(Response::Bytes(Blob::from(part)))
+        let scope = Scope { kind, instance: self.hello.instance, role, user };
+        let challenge = self.node.auth.challenges.generate(&scope, self.node.clock.now());
+        Ok(Response::Bytes(Blob::from(challenge)))
     }
 
-    /// Checks that one of the signed challenges is this node's, for this process, user and purpose, and signed with the key.
-    /// Marks it as used.
+    /// Checks that this node issued one of the `signed` challenges for this process, user and purpose, and
+    /// that `key` verifies its signature. Marks that challenge as used.
     ///
     /// # Errors
     ///
-    /// `CKR_SIGNATURE_INVALID` if there's none, or it's too old or used already; `CKR_DEVICE_MEMORY`.
+    /// `CKR_SIGNATURE_INVALID` if there's no such challenge, or if the challenge has expired or was used
+    /// before. `CKR_DEVICE_MEMORY` if too many challenges were used recently.
     pub(crate) fn verify_challenge(
         &self,
         kind: ChallengeKind,
@@ -68,86 +76,99 @@ impl Caller<'_> {
         key: &ApproverKey,
         signed: &[SignedChallenge],
     ) -> Result<()> {
-        let purpose = Purpose { kind, instance: self.hello.instance, role, user };
-        let (challenges, now) = (&self.node.auth.challenges, self.node.clock.now());
-        for SignedChallenge { data, signature } in signed.iter().take(2 * limits::MAX_NODES) {
-            let Some(part) = challenges.own(&purpose, data, now) else { continue };
-            if key.verifies(&token::id(part), signature) {
-                return challenges.use_up(part, now);
+        let scope = Scope { kind, instance: self.hello.instance, role, user };
+        let challenges = &self.node.auth.challenges;
+        let now = self.node.clock.now();
+
+        for SignedChallenge { data, signature } in signed.iter().take(MAX_SIGNED_CHALLENGES) {
+            let Some(challenge) = challenges.recognize(&scope, data, now) else { continue };
+            if key.verifies(&token::id(challenge), signature) {
+                return challenges.mark_used(challenge, now);
             }
         }
-        Err(Error::new(
-            ReturnCode::SIGNATURE_INVALID,
-            format!(
-                "no signed challenge is valid on this node: request one, sign it with the key, and use it within \
-                 {MAX_CHALLENGE_AGE_SECONDS} seconds"
-            ),
-        ))
+
+        let message = format!(
+            "no signed challenge is valid on this node: request one, sign it with the key, and use it within \
+             {MAX_CHALLENGE_AGE_SECONDS} seconds"
+        );
+        Err(Error::new(ReturnCode::SIGNATURE_INVALID, message))
     }
 }
 
 impl Challenges {
-    fn generate(&self, purpose: &Purpose<'_>, now: u64) -> [u8; PART_LEN] {
-        let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let service = purpose.service();
-        let part = TokenPart { service, id, key: None, nonce: [0; 16], user: purpose.user, time: now };
-        let mut part = part.encode();
-        let nonce = self.nonce(purpose, &part);
-        part[NONCE].copy_from_slice(&nonce);
-        part
+    fn generate(&self, scope: &Scope<'_>, now: u64) -> [u8; PART_LEN] {
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        let fields = TokenPart {
+            service: scope.service(),
+            id,
+            key: None,
+            nonce: [0; 16],
+            user: scope.user,
+            time: now,
+        };
+
+        let mut challenge = fields.encode();
+        let nonce = self.compute_nonce(scope, &challenge);
+        challenge[NONCE].copy_from_slice(&nonce);
+        challenge
     }
 
-    /// Returns the challenge, if this node generated it for the purpose and it isn't too old.
-    fn own<'a>(&self, purpose: &Purpose<'_>, data: &'a [u8], now: u64) -> Option<&'a [u8; PART_LEN]> {
-        let part: &[u8; PART_LEN] = data.try_into().ok()?;
-        let is_own = self.nonce(purpose, part)[..] == part[NONCE];
-        (is_own && now.saturating_sub(data::time(part)) < MAX_CHALLENGE_AGE_SECONDS).then_some(part)
+    /// Returns `data` as a challenge, if this node generated the challenge for `scope` and it hasn't expired.
+    fn recognize<'a>(&self, scope: &Scope<'_>, data: &'a [u8], now: u64) -> Option<&'a [u8; PART_LEN]> {
+        let challenge: &[u8; PART_LEN] = data.try_into().ok()?;
+        let is_authentic = self.compute_nonce(scope, challenge)[..] == challenge[NONCE];
+        let age = now.saturating_sub(data::time(challenge));
+        if is_authentic && age < MAX_CHALLENGE_AGE_SECONDS { Some(challenge) } else { None }
     }
 
-    fn use_up(&self, part: &[u8; PART_LEN], now: u64) -> Result<()> {
-        let mut answered = self.answered.lock();
-        answered.retain(|_, ends| *ends > now);
-        if answered.len() >= MAX_ANSWERED {
-            return Err(Error::new(
-                ReturnCode::DEVICE_MEMORY,
-                format!(
-                    "{MAX_ANSWERED} challenges were answered in the last {MAX_CHALLENGE_AGE_SECONDS} seconds: \
-                     try again later"
-                ),
-            ));
+    /// Records that a challenge is used. Fails if the challenge was used before, or if no capacity is left.
+    fn mark_used(&self, challenge: &[u8; PART_LEN], now: u64) -> Result<()> {
+        let mut used = self.used.lock();
+        used.retain(|_, evict_at| *evict_at > now);
+        if used.len() >= MAX_USED_CHALLENGES {
+            let message = format!(
+                "{MAX_USED_CHALLENGES} challenges were answered in the last {MAX_CHALLENGE_AGE_SECONDS} seconds: \
+                 try again later"
+            );
+            return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
         }
+
         let mut nonce = [0; 16];
-        nonce.copy_from_slice(&part[NONCE]);
-        // Stored for longer than the challenge is valid, in case the clock is set back.
-        match answered.insert(nonce, now.max(data::time(part)) + MAX_CHALLENGE_AGE_SECONDS) {
-            None => Ok(()),
-            Some(_) => Err(Error::new(
+        nonce.copy_from_slice(&challenge[NONCE]);
+
+        // The nonce is kept for at least as long as the challenge is valid, even if the clock was set back.
+        let evict_at = now.max(data::time(challenge)) + MAX_CHALLENGE_AGE_SECONDS;
+        if used.insert(nonce, evict_at).is_some() {
+            return Err(Error::new(
                 ReturnCode::SIGNATURE_INVALID,
                 "the challenge was used before: request another",
-            )),
+            ));
         }
+        Ok(())
     }
 
-    /// Computes the nonce: a MAC over the other fields of the challenge, its purpose and its user.
-    fn nonce(&self, purpose: &Purpose<'_>, part: &[u8; PART_LEN]) -> [u8; 16] {
-        // All parts except the user have a fixed length, so no two lists of parts give the same bytes.
-        let parts: [&[u8]; 7] = [
+    /// Computes a challenge's nonce, which is a MAC over the scope and over the challenge's other fields.
+    fn compute_nonce(&self, scope: &Scope<'_>, challenge: &[u8; PART_LEN]) -> [u8; 16] {
+        // Only the last input has a variable length, so different inputs never concatenate to the same bytes.
+        let inputs: [&[u8]; 7] = [
             b"strongroom challenge",
-            &purpose.service().to_be_bytes(),
-            &purpose.instance.0,
-            &[purpose.role as u8],
-            &part[..NONCE.start],
-            &part[NONCE.end..],
-            purpose.user.as_str().as_bytes(),
+            &scope.service().to_be_bytes(),
+            &scope.instance.0,
+            &[scope.role as u8],
+            &challenge[..NONCE.start],
+            &challenge[NONCE.end..],
+            scope.user.as_str().as_bytes(),
         ];
+
         let mut nonce = [0; 16];
-        nonce.copy_from_slice(&mac::hmac(Hash::Sha256, &self.secret, &parts)[..16]);
+        nonce.copy_from_slice(&mac::hmac(Hash::Sha256, &self.secret, &inputs)[..16]);
         nonce
     }
 }
 
-impl Purpose<'_> {
-    /// Returns a number that no quorum service has, so that an answer is never an approval.
+impl Scope<'_> {
+    /// Returns the challenge's service number. No quorum service has these numbers, so a signed challenge can
+    /// never serve as an approval.
     const fn service(&self) -> u16 {
         match self.kind {
             ChallengeKind::Registration => 1,
@@ -166,14 +187,14 @@ mod tests {
         let code = |time, now| {
             let user = UserName::first_officer();
             let part = TokenPart { service: 2, id: 0, key: None, nonce: [7; 16], user: &user, time };
-            challenges.use_up(&part.encode(), now).err().map(|error| error.code)
+            challenges.mark_used(&part.encode(), now).err().map(|error| error.code)
         };
         assert_eq!(code(1000, 1000), None);
         let nonce = |number: usize| (number as u128).to_be_bytes();
-        challenges.answered.lock().extend((1..MAX_ANSWERED).map(|number| (nonce(number), 1600)));
+        challenges.used.lock().extend((1..MAX_USED_CHALLENGES).map(|number| (nonce(number), 1600)));
         assert_eq!(code(1599, 1599), Some(ReturnCode::DEVICE_MEMORY));
         assert_eq!(code(1600, 1600), None);
-        assert_eq!(challenges.answered.lock().len(), 1, "the others are forgotten");
+        assert_eq!(challenges.used.lock().len(), 1, "the others are forgotten");
         assert_eq!(code(1600, 1300), Some(ReturnCode::SIGNATURE_INVALID), "the clock was set back");
     }
 }

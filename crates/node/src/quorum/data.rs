@@ -1,31 +1,40 @@
-//! The data of a quorum token or a challenge: 80 bytes for each node.
+//! The binary layout of a quorum token or a challenge. A token has one part of 80 bytes for each node, and a
+//! challenge is a single part.
 //!
-//! AWS doesn't document the layout. It was read from the sample in the AWS CloudHSM User Guide, "Using quorum authentication for
-//! admins": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli-admin.html>
+//! AWS doesn't document the layout. It was derived from the sample in the AWS CloudHSM User Guide, "Using
+//! quorum authentication for admins":
+//! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/quorum-auth-chsm-cli-admin.html>
 //!
-//! | offset | size | content, numbers big-endian |
+//! | offset | size | content, with numbers in big-endian order |
 //! |---|---|---|
 //! | 0 | 2 | version, 1 |
 //! | 2 | 2 | service |
-//! | 4 | 4 | token id; in a quorum token, the [mark](with_mark) of its cluster |
-//! | 8 | 8 | key handle, 0 for services of users |
+//! | 4 | 4 | token ID; in a quorum token, the [mark](with_mark) of its cluster |
+//! | 8 | 8 | key handle, or 0 if the service isn't for keys |
 //! | 16 | 16 | nonce |
 //! | 32 | 32 | user name, padded with zeros |
 //! | 64 | 8 | seconds since 1970 |
 //! | 72 | 8 | zero |
 
+use std::ops::Range;
+
 use strongroom_crypto::digest::digest;
 use strongroom_model::{Handle, Hash, UserName};
 
-/// The length of the data for one node, in bytes.
+/// The length of one part, in bytes.
 pub(super) const PART_LEN: usize = 80;
-/// The position of the nonce.
-pub(super) const NONCE: std::ops::Range<usize> = 16..32;
+const LAYOUT_VERSION: u16 = 1;
 
-const ID: std::ops::Range<usize> = 4..8;
-const VERSION: u16 = 1;
+// The positions of the fields within a part.
+const VERSION: Range<usize> = 0..2;
+const SERVICE: Range<usize> = 2..4;
+const ID: Range<usize> = 4..8;
+const KEY: Range<usize> = 8..16;
+pub(super) const NONCE: Range<usize> = 16..32;
+const USER: Range<usize> = 32..64;
+const TIME: Range<usize> = 64..72;
 
-/// The data for one node.
+/// The fields of one part.
 pub(super) struct TokenPart<'a> {
     pub(super) service: u16,
     pub(super) id: u32,
@@ -37,21 +46,24 @@ pub(super) struct TokenPart<'a> {
 
 impl TokenPart<'_> {
     pub(super) fn encode(&self) -> [u8; PART_LEN] {
-        let mut part = [0; PART_LEN];
-        part[..2].copy_from_slice(&VERSION.to_be_bytes());
-        part[2..4].copy_from_slice(&self.service.to_be_bytes());
-        part[ID].copy_from_slice(&self.id.to_be_bytes());
-        part[8..16].copy_from_slice(&self.key.map_or(0, |key| key.0).to_be_bytes());
-        part[NONCE].copy_from_slice(&self.nonce);
         let user = self.user.as_str().as_bytes();
-        part[32..][..user.len()].copy_from_slice(user);
-        part[64..72].copy_from_slice(&self.time.to_be_bytes());
+
+        let mut part = [0; PART_LEN];
+        part[VERSION].copy_from_slice(&LAYOUT_VERSION.to_be_bytes());
+        part[SERVICE].copy_from_slice(&self.service.to_be_bytes());
+        part[ID].copy_from_slice(&self.id.to_be_bytes());
+        part[KEY].copy_from_slice(&self.key.map_or(0, |key| key.0).to_be_bytes());
+        part[NONCE].copy_from_slice(&self.nonce);
+        part[USER][..user.len()].copy_from_slice(user);
+        part[TIME].copy_from_slice(&self.time.to_be_bytes());
         part
     }
 }
 
-/// Replaces the id of a part with a hash of the other fields, its position and a cluster's serial number.
-/// This mark only selects the message for a token that the cluster doesn't have. It proves nothing.
+/// Replaces a part's ID with the cluster's mark: a hash of the cluster's serial number, the part's position
+/// in the token, and the other fields.
+///
+/// The mark proves nothing. It only selects the error message for a token that the cluster doesn't have.
 pub(super) fn with_mark(mut part: [u8; PART_LEN], position: usize, serial: &str) -> [u8; PART_LEN] {
     let hash = digest(
         Hash::Sha256,
@@ -61,17 +73,17 @@ pub(super) fn with_mark(mut part: [u8; PART_LEN], position: usize, serial: &str)
     part
 }
 
-/// Returns whether all parts of a quorum token have the mark of a cluster.
+/// Returns whether all parts of a quorum token have the mark of the cluster with the serial number `serial`.
 pub(super) fn has_mark(data: &[u8], serial: &str) -> bool {
-    let mut parts = data.chunks(PART_LEN).enumerate();
-    parts
-        .all(|(position, part)| part.try_into().is_ok_and(|whole| with_mark(whole, position, serial) == part))
+    let (parts, remainder) = data.as_chunks::<PART_LEN>();
+    remainder.is_empty()
+        && parts.iter().enumerate().all(|(position, part)| with_mark(*part, position, serial) == *part)
 }
 
-/// The time in a part.
+/// Returns when a part was created, in seconds since 1970.
 pub(super) fn time(part: &[u8; PART_LEN]) -> u64 {
     let mut time = [0; 8];
-    time.copy_from_slice(&part[64..72]);
+    time.copy_from_slice(&part[TIME]);
     u64::from_be_bytes(time)
 }
 

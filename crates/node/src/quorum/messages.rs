@@ -1,55 +1,50 @@
-//! Messages for missing and wrong approvals. The constants are the messages of AWS CloudHSM's command line.
+//! The errors for missing and invalid approvals. Errors that are created with `Error::verbatim` have the
+//! message of AWS's cloudhsm-cli.
 
 use strongroom_model::{Error, ReturnCode, Role, Service, UserName};
 
-/// The quorum value is out of range, or higher than the number of users who can approve.
-const INVALID_VALUE: &str = "Invalid quorum value provided.";
-/// The approved data can't be a token, or there are too many signatures.
-const INVALID_SIGNATURE: &str = "InvalidQuorumSignature";
-/// The token has no signatures.
-const UNSIGNED: &str = "No token signatures provided";
+/// The return code of all errors about approvals.
+const REJECTED: ReturnCode = ReturnCode::FUNCTION_REJECTED;
+/// The hint for a token that can't be used.
+const GET_ANOTHER: &str = "get another with `strongroom quorum request FILE`, and have it approved";
 
 /// Returns the error for a request without an approval.
 pub(super) fn missing(service: Service) -> Error {
     Error::verbatim(REJECTED, service.refusal())
 }
 
-/// Returns the error for a wrong signature.
+/// Returns the error for a wrong signature, or for a signer who can't approve the operation.
 pub(super) fn invalid_pair() -> Error {
     Error::verbatim(REJECTED, Service::INVALID_PAIR)
 }
 
-/// Returns the error for something that isn't an approval.
+/// Returns the error for an approval whose data can't be a token, and for too many approvals or signatures.
 pub(super) fn malformed() -> Error {
-    Error::verbatim(REJECTED, INVALID_SIGNATURE)
+    Error::verbatim(REJECTED, "InvalidQuorumSignature")
 }
 
 /// Returns the error for a token without signatures.
 pub(super) fn unsigned() -> Error {
-    Error::verbatim(REJECTED, UNSIGNED)
+    Error::verbatim(REJECTED, "No token signatures provided")
 }
 
 /// Returns the error for too few valid signatures.
-pub(super) fn too_few(count: usize, needed: u8) -> Error {
-    Error::verbatim(
-        REJECTED,
-        format!(
-            "{}: currently {count} approvals, but {needed} approvals required",
-            Service::TOO_FEW_APPROVALS
-        ),
-    )
+pub(super) fn too_few(count: usize, required: u8) -> Error {
+    let message = format!(
+        "{}: currently {count} approvals, but {required} approvals required",
+        Service::TOO_FEW_APPROVALS
+    );
+    Error::verbatim(REJECTED, message)
 }
 
-/// Returns the error for the caller's own token that is for another service or key.
-pub(super) fn mismatch(made_for: Service, used_for: Service) -> Error {
-    Error::new(
-        REJECTED,
-        if made_for == used_for {
-            format!("the quorum token is for another key: generate one for this key and {used_for}")
-        } else {
-            format!("the quorum token is for the service {made_for}: generate one for {used_for}")
-        },
-    )
+/// Returns the error for a token that the caller requested for another service or another key.
+pub(super) fn mismatch(token_service: Service, requested_service: Service) -> Error {
+    let message = if token_service == requested_service {
+        format!("the quorum token is for another key: generate one for this key and {requested_service}")
+    } else {
+        format!("the quorum token is for the service {token_service}: generate one for {requested_service}")
+    };
+    Error::new(REJECTED, message)
 }
 
 /// Returns the error for an expired token.
@@ -57,7 +52,8 @@ pub(super) fn expired() -> Error {
     Error::new(REJECTED, format!("the quorum token has expired: {GET_ANOTHER}"))
 }
 
-/// Returns the error for a token of this cluster that no longer exists. The cluster keeps no trace of it.
+/// Returns the error for a token of this cluster that no longer exists. The message lists all possible
+/// causes, because the cluster keeps no trace of deleted tokens.
 pub(super) fn ended() -> Error {
     let cause =
         "the quorum token was used already, or a deletion, a logout, a new password or a restart ended it";
@@ -88,22 +84,17 @@ pub(super) fn other_program() -> Error {
     )
 }
 
-/// Returns the error for a user who has a token for the service already.
+/// Returns the error for a user who already has a token for the service.
 pub(super) fn second_token(user: &UserName, service: Service) -> Error {
-    Error::new(
-        REJECTED,
-        format!(
-            "{user} already has a quorum token for {service}: use it, or delete it with `quorum token-sign delete --scope user`"
-        ),
-    )
+    let message = format!(
+        "{user} already has a quorum token for {service}: use it, or delete it with `quorum token-sign delete \
+         --scope user`"
+    );
+    Error::new(REJECTED, message)
 }
 
-/// Returns the error for an invalid quorum value.
+/// Returns the error for a quorum value that is out of range, or higher than the number of users who can
+/// approve.
 pub(crate) fn invalid_value() -> Error {
-    Error::verbatim(ReturnCode::ARGUMENTS_BAD, INVALID_VALUE)
+    Error::verbatim(ReturnCode::ARGUMENTS_BAD, "Invalid quorum value provided.")
 }
-
-/// The remedy for a token that can't be used.
-const GET_ANOTHER: &str = "get another with `strongroom quorum request FILE`, and have it approved";
-/// The code of all errors about approvals.
-const REJECTED: ReturnCode = ReturnCode::FUNCTION_REJECTED;

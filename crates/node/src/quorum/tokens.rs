@@ -3,46 +3,38 @@
 use std::sync::Arc;
 
 use strongroom_crypto::random;
-use strongroom_model::{Blob, Error, Handle, Result, ReturnCode, Service, limits};
-use strongroom_wire::{InstanceId, QuorumTokenInfo, Response};
+use strongroom_model::{Blob, Error, Handle, Result, ReturnCode, Service, UserName, limits};
+use strongroom_wire::{InstanceId, QuorumSettings, QuorumTokenInfo, Response};
 
 use super::data::{self, TokenPart};
+use super::verified::VerifiedApproval;
 use super::{messages, token};
 use crate::access::Caller;
 use crate::node::Node;
-use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, Replica, Versioned};
+use crate::state::{Change, CommitError, Expect, QuorumToken, Record, RecordKey, Replica};
 use crate::users::permissions::Permission;
 
+/// The number of times that a node tries to delete a disconnected process's tokens if the commit conflicts.
+const MAX_CLEANUP_ATTEMPTS: usize = 3;
+
 impl Caller<'_> {
-    /// Creates a token for the caller in a process, or a [detached](super::DETACHED) one.
+    /// Creates a token that the caller can use in the process `instance`, or in any process if `instance` is
+    /// [`DETACHED`](super::DETACHED). Returns the data that approvers sign.
     pub(crate) fn create_quorum_token(
         &self,
         service: Service,
         key: Option<Handle>,
         instance: InstanceId,
     ) -> Result<Response> {
-        let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
+        let principal = self.require_login()?;
         self.check_policy_not_stale()?;
-        self.check_key(service, key)?;
+        self.check_token_key(service, key)?;
+
         let created = self.node.clock.now();
-        let parts = self.node.cluster_handle.members().0.len().max(1);
-        let data: Vec<u8> = (0..parts)
-            .flat_map(|position| {
-                let user = &principal.user;
-                let part = TokenPart {
-                    service: service.number(),
-                    id: 0,
-                    key,
-                    nonce: random::bytes(),
-                    user,
-                    time: created,
-                };
-                data::with_mark(part.encode(), position, self.node.serial())
-            })
-            .collect();
+        let data = self.new_token_data(service, key, &principal.user, created);
 
         self.commit(|replica| {
-            // The token keeps these lifetimes, so that `set-timeout` can't revive it.
+            // The token stores its lifetimes, so that a later `set-timeout` can't revive an expired token.
             let settings = token::settings(replica);
             let token = QuorumToken {
                 role: principal.role,
@@ -55,159 +47,195 @@ impl Caller<'_> {
                 seconds_to_approve: settings.generated,
                 seconds_to_use: settings.approved,
             };
-            let change = make_room(replica, &token)?;
+            check_new_token(replica, &token)?;
+
             let record = Record::Token(Arc::new(token));
+            let change = evict_expired_if_full(replica, created);
             Ok((change.and(RecordKey::Token(token::id(&data)), Expect::Absent, Some(record)), ()))
         })?;
         Ok(Response::Bytes(Blob::from(data)))
     }
 
-    /// Lists the tokens that haven't expired: the caller's own, or all if it may manage them.
+    /// Returns the data of a new token, which has one part with a random nonce for each node.
+    fn new_token_data(&self, service: Service, key: Option<Handle>, user: &UserName, time: u64) -> Vec<u8> {
+        let node_count = self.node.cluster_handle.members().0.len().max(1);
+
+        let parts = (0..node_count).flat_map(|position| {
+            let part =
+                TokenPart { service: service.number(), id: 0, key, nonce: random::bytes(), user, time };
+            data::with_mark(part.encode(), position, self.node.serial())
+        });
+        parts.collect()
+    }
+
+    /// Checks that a token names a key if and only if its service is for keys, and that the key needs
+    /// approvals.
+    fn check_token_key(&self, service: Service, key: Option<Handle>) -> Result<()> {
+        let message = match key {
+            None if !service.is_for_a_key() => return Ok(()),
+            None => {
+                format!("a quorum token for {service} needs a key: name it with `--filter key-reference=...`")
+            }
+            Some(_) if !service.is_for_a_key() => {
+                format!("a quorum token for {service} can't name a key: leave the key out")
+            }
+            Some(key) => {
+                let object = self.locate(key)?.object;
+                if token::required_approvals(&QuorumSettings::default(), service, Some(&object)) > 1 {
+                    return Ok(());
+                }
+                format!("key {key} has no quorum value for {service}, so it needs no token")
+            }
+        };
+        Err(Error::new(ReturnCode::ARGUMENTS_BAD, message))
+    }
+
+    /// Lists the caller's unexpired tokens. A caller who may manage all tokens also gets those of other
+    /// users.
     pub(crate) fn list_quorum_tokens(&self) -> Result<Response> {
-        let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
+        let principal = self.require_login()?;
         let now = self.node.clock.now();
         let replica = self.node.replica.read();
-        let settings = token::settings(&replica);
-        let mut tokens: Vec<QuorumTokenInfo> = replica
+
+        let lists_all = self.may(Permission::ManageAllTokens);
+        let mut tokens: Vec<_> = replica
             .tokens()
             .map(|(_, record)| &record.value)
-            .filter(|token| {
-                self.may(Permission::ManageAllTokens)
-                    || (token.role, &token.user) == (principal.role, &principal.user)
-            })
-            .filter_map(|token| {
-                let left = token.expires().checked_sub(now).filter(|left| *left > 0)?;
-                let object = token.key.and_then(|key| self.find_object(&replica, key));
-                let required = token::needed(&settings, token.service, object.as_deref());
-                Some(QuorumTokenInfo {
-                    user: token.user.clone(),
-                    role: token.role,
-                    service: token.service,
-                    key: token.key,
-                    required,
-                    approvals: if token.approved.is_some() { required } else { 0 },
-                    seconds_left: u32::try_from(left).unwrap_or(u32::MAX),
-                })
-            })
+            .filter(|token| lists_all || token.is_requested_by(principal.role, &principal.user))
+            .filter(|token| token.expires() > now)
+            .map(|token| self.token_info(&replica, token, now))
             .collect();
-        tokens.sort_by(|one, other| {
-            (one.service, &one.user, one.key, one.seconds_left).cmp(&(
-                other.service,
-                &other.user,
-                other.key,
-                other.seconds_left,
-            ))
-        });
+
+        tokens.sort_by(|left, right| sort_key(left).cmp(&sort_key(right)));
         Ok(Response::QuorumTokens(tokens))
     }
 
+    /// Describes a token that hasn't expired at the time `now`.
+    fn token_info(&self, replica: &Replica, token: &QuorumToken, now: u64) -> QuorumTokenInfo {
+        let required = self.required_approvals(replica, token);
+        QuorumTokenInfo {
+            user: token.user.clone(),
+            role: token.role,
+            service: token.service,
+            key: token.key,
+            required,
+            approvals: if token.approved.is_some() { required } else { 0 },
+            seconds_left: u32::try_from(token.expires() - now).unwrap_or(u32::MAX),
+        }
+    }
+
+    /// Deletes the caller's tokens, or the tokens of all users if `all` is `true`.
     pub(crate) fn delete_quorum_tokens(&self, all: bool) -> Result<Response> {
-        let principal = self.principal.ok_or(ReturnCode::USER_NOT_LOGGED_IN)?;
+        let principal = self.require_login()?;
+
         self.commit(|replica| {
             let change = Change::default().without_tokens(replica, |token| {
-                all || (token.role, &token.user) == (principal.role, &principal.user)
+                all || token.is_requested_by(principal.role, &principal.user)
             });
             Ok((change, ()))
         })?;
         Ok(Response::Done)
     }
 
-    /// Notes when the approved tokens of a failed request were approved. From then on their second lifetime counts.
+    /// After a failed request, records the time of approval in each token that had enough approvals. The
+    /// token's second lifetime starts at that time.
     pub(crate) fn record_approval_times(&self) {
         if self.principal.is_none() {
             return;
         }
-        let kept = self.commit(|replica| {
-            let settings = token::settings(replica);
-            let mut change = Change::default();
-            for approval in self.approvals.iter() {
-                let Some(id) = approval.token else { continue };
-                let written = change.writes.iter().any(|write| write.key == RecordKey::Token(id));
-                let unapproved = |record: &&Versioned<Arc<QuorumToken>>| record.value.approved.is_none();
-                let Some(record) = replica.token(&id).filter(unapproved).filter(|_| !written) else {
-                    continue;
-                };
-                let QuorumToken { service, key, .. } = *record.value;
-                let object = key.and_then(|key| self.find_object(replica, key));
-                let needed = token::needed(&settings, service, object.as_deref());
-                let token = self.usable_token(replica, approval, service, key);
-                let is_approved = |token| self.count_approvals(replica, token, approval, needed).is_ok();
-                if needed > 1 && token.is_ok_and(is_approved) {
-                    let token =
-                        QuorumToken { approved: Some(self.node.clock.now()), ..(*record.value).clone() };
-                    let record = (Expect::Version(record.version), Record::Token(Arc::new(token)));
-                    change = change.and(RecordKey::Token(id), record.0, Some(record.1));
-                }
-            }
-            Ok((change, ()))
-        });
-        if let Err(error) = kept {
+
+        if let Err(error) = self.commit(|replica| Ok((self.approval_times_change(replica), ()))) {
             tracing::debug!("the time of an approval wasn't stored: {error}");
         }
     }
 
-    fn check_key(&self, service: Service, key: Option<Handle>) -> Result<()> {
-        let bad = |why: String| Err(Error::new(ReturnCode::ARGUMENTS_BAD, why));
-        match (service.is_for_a_key(), key) {
-            (false, None) => Ok(()),
-            (false, Some(_)) => {
-                bad(format!("a quorum token for {service} can't name a key: leave the key out"))
+    /// Returns the change that marks the request's newly approved tokens as approved.
+    fn approval_times_change(&self, replica: &Replica) -> Change {
+        let mut change = Change::default();
+        for approval in self.approvals.iter() {
+            let Some(id) = approval.token else { continue };
+            let Some(record) = replica.token(&id) else { continue };
+
+            // A request may contain the same token twice, but a change can write the token only once.
+            let key = RecordKey::Token(id);
+            let is_recorded =
+                record.value.approved.is_some() || change.writes.iter().any(|write| write.key == key);
+            if is_recorded || !self.reaches_quorum(replica, &record.value, approval) {
+                continue;
             }
-            (true, None) => bad(format!(
-                "a quorum token for {service} needs a key: name it with `--filter key-reference=...`"
-            )),
-            (true, Some(key)) => {
-                let object = self.locate(key)?.object;
-                if token::needed(&Default::default(), service, Some(&object)) > 1 {
-                    Ok(())
-                } else {
-                    bad(format!("key {key} has no quorum value for {service}, so it needs no token"))
-                }
-            }
+
+            let approved = QuorumToken { approved: Some(self.node.clock.now()), ..(*record.value).clone() };
+            change =
+                change.and(key, Expect::Version(record.version), Some(Record::Token(Arc::new(approved))));
         }
+        change
+    }
+
+    /// Returns whether a token needs approvals, the caller can use the token, and `approval` has enough
+    /// signatures.
+    fn reaches_quorum(&self, replica: &Replica, token: &QuorumToken, approval: &VerifiedApproval) -> bool {
+        let required = self.required_approvals(replica, token);
+        let Ok(record) = self.usable_token(replica, approval, token.service, token.key) else { return false };
+        required > 1 && self.count_approvals(replica, record, approval, required).is_ok()
+    }
+
+    fn required_approvals(&self, replica: &Replica, token: &QuorumToken) -> u8 {
+        let key = self.token_key(replica, token);
+        token::required_approvals(&token::settings(replica), token.service, key.as_deref())
     }
 }
 
 impl Node {
-    /// Deletes the tokens of a process that has closed its last connection, because a token is valid for one connection
-    /// only. If this fails, they expire.
+    /// Deletes the tokens of a process that has closed its last connection, because a token is valid only
+    /// while its process is connected. A failure is ignored, since the tokens expire anyway.
     pub(crate) fn delete_process_tokens(&self, instance: InstanceId) {
-        for _ in 0..3 {
-            let change = {
-                let replica = self.replica.read();
-                Change::default().without_tokens(&replica, |token| token.ends_with(instance))
-            };
-            if change.writes.is_empty()
-                || !matches!(self.cluster_handle.commit(change), Err(CommitError::Conflict))
-            {
+        for _ in 0..MAX_CLEANUP_ATTEMPTS {
+            let change =
+                Change::default().without_tokens(&self.replica.read(), |token| token.ends_with(instance));
+            if change.writes.is_empty() {
+                return;
+            }
+
+            let has_conflict = matches!(self.cluster_handle.commit(change), Err(CommitError::Conflict));
+            if !has_conflict {
                 return;
             }
         }
     }
 }
 
-/// Checks that a cluster can have a new token, and returns the change that evicts expired ones. They stay
-/// until the cluster is at its limit, so that their users learn that they have expired.
-fn make_room(replica: &Replica, new: &QuorumToken) -> Result<Change> {
-    let is_expired = |token: &QuorumToken| token.expires() <= new.created;
+/// Checks the limits on unexpired tokens: one exclusive token for each user and service, and a total for the
+/// cluster.
+fn check_new_token(replica: &Replica, new: &QuorumToken) -> Result<()> {
+    let tokens = replica.tokens().map(|(_, record)| &record.value);
 
-    let mut live = 0;
-    for other in replica.tokens().map(|(_, other)| &other.value).filter(|other| !is_expired(other)) {
-        let is_same = (other.role, &other.user, other.service) == (new.role, &new.user, new.service);
-        if is_same && other.is_exclusive() && new.is_exclusive() {
+    let mut live_count = 0;
+    for token in tokens.filter(|token| token.expires() > new.created) {
+        let is_duplicate = token.is_requested_by(new.role, &new.user) && token.service == new.service;
+        if is_duplicate && token.is_exclusive() && new.is_exclusive() {
             return Err(messages::second_token(&new.user, new.service));
         }
-        live += 1;
-    }
-    if live >= limits::MAX_QUORUM_TOKENS {
-        return Err(Error::new(
-            ReturnCode::DEVICE_MEMORY,
-            format!(
-                "the cluster has reached its limit of {live} quorum tokens: delete some, or wait until they expire"
-            ),
-        ));
+        live_count += 1;
     }
 
-    let is_full = replica.tokens().count() >= limits::MAX_QUORUM_TOKENS;
-    Ok(Change::default().without_tokens(replica, |token| is_full && is_expired(token)))
+    if live_count >= limits::MAX_QUORUM_TOKENS {
+        let message = format!(
+            "the cluster has reached its limit of {live_count} quorum tokens: delete some, or wait until they expire"
+        );
+        return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
+    }
+    Ok(())
+}
+
+/// Returns the change that evicts the expired tokens, if the cluster is at its limit. Until then, expired
+/// tokens are kept so that their users get a precise error message.
+fn evict_expired_if_full(replica: &Replica, now: u64) -> Change {
+    if replica.tokens().count() < limits::MAX_QUORUM_TOKENS {
+        return Change::default();
+    }
+    Change::default().without_tokens(replica, |token| token.expires() <= now)
+}
+
+fn sort_key(info: &QuorumTokenInfo) -> (Service, &UserName, Option<Handle>, u32) {
+    (info.service, &info.user, info.key, info.seconds_left)
 }

@@ -1,30 +1,34 @@
-//! Approvals whose signatures the node has verified.
+//! Verifies the signatures of a request's approvals.
 //!
-//! Verifying a signature takes some 50 us, and a request can bring 512. So the node verifies them once, before it decides and
-//! without a lock on its replica, which would block all other requests. It verifies only approvals of the caller's own valid
-//! tokens: an unauthenticated client has none.
+//! Verifying a signature takes about 50 microseconds, and a request can contain 512 signatures. The node
+//! therefore verifies them once, before the request's handler runs, and without the replica's lock, which
+//! would block all other requests.
+//!
+//! Only approvals of the caller's own valid tokens are verified, so an unauthenticated client can't cause
+//! this work.
 
 use strongroom_crypto::ApproverKey;
-use strongroom_model::{Blob, Result, UserName, limits};
+use strongroom_model::{Blob, Result, Service, UserName, limits};
 use strongroom_wire::{Approval, Signature};
 
-use super::approval::{MAX_APPROVALS, approver, token_id};
+use super::approval::{MAX_APPROVALS, find_approver, token_id};
 use super::{data, messages};
 use crate::access::Caller;
+use crate::objects::stored_object::StoredObject;
 use crate::state::Replica;
 
-/// The approvals that came with a request.
+/// The approvals of one request, after the verification of their signatures.
 #[derive(Debug, Default)]
 pub(crate) struct VerifiedApprovals(Vec<VerifiedApproval>);
 
-/// An approval of a quorum token.
+/// The result of verifying the signatures on one quorum token.
 #[derive(Debug)]
 pub(super) struct VerifiedApproval {
-    /// The id of the token; `None` if the approved data can't be those of a token.
+    /// The token's ID, or `None` if the approved data can't be a token.
     pub(super) token: Option<[u8; 32]>,
     /// Whether the approved data has this cluster's mark.
     pub(super) has_mark: bool,
-    /// The users who signed the token, or why the signatures don't count.
+    /// The users who signed the token, or the reason why the signatures don't count.
     pub(super) signers: Result<Vec<Signer>>,
 }
 
@@ -32,7 +36,7 @@ pub(super) struct VerifiedApproval {
 #[derive(Debug)]
 pub(super) struct Signer {
     pub(super) user: UserName,
-    /// The key that made the signature. It was the user's when the node verified it.
+    /// The key that verified the signature. The user may have registered another key since then.
     pub(super) public_key: Blob,
 }
 
@@ -43,7 +47,7 @@ impl VerifiedApprovals {
 }
 
 impl Caller<'_> {
-    /// Verifies the approvals that came with the request. Must not be called with a lock on the replica.
+    /// Verifies the request's approvals. The caller must not hold a lock on the replica.
     pub(crate) fn verify_approvals(&self) -> VerifiedApprovals {
         let approvals = self.extras.approvals.iter().take(MAX_APPROVALS);
         VerifiedApprovals(approvals.map(|approval| self.verify_approval(approval)).collect())
@@ -54,20 +58,15 @@ impl Caller<'_> {
             return VerifiedApproval { token: None, has_mark: false, signers: Err(messages::malformed()) };
         };
         let has_mark = data::has_mark(&approval.data, self.node.serial());
+
+        // The replica is locked only while the signers' keys are looked up.
         let claimed = self.claimed_signers(&self.node.replica.read(), &id, has_mark, &approval.signatures);
-        let signers = claimed.and_then(|signers| {
-            for (signer, signature) in signers.iter().zip(&approval.signatures) {
-                let key = ApproverKey::from_spki(&signer.public_key);
-                if !key.is_ok_and(|key| key.verifies(&id, &signature.signature)) {
-                    return Err(messages::invalid_pair());
-                }
-            }
-            Ok(signers)
-        });
+        let signers = claimed.and_then(|signers| verify_signatures(&id, signers, &approval.signatures));
         VerifiedApproval { token: Some(id), has_mark, signers }
     }
 
-    /// Returns the users who claim to have signed a token, one for each signature, if all of them can approve it.
+    /// Returns the user and the public key for each signature on a token, without verifying the signatures.
+    /// Fails unless the caller can use the token, and all of these users can approve it.
     fn claimed_signers(
         &self,
         replica: &Replica,
@@ -83,15 +82,39 @@ impl Caller<'_> {
         if signatures.len() > limits::MAX_SIGNATURES {
             return Err(messages::malformed());
         }
-        let object = token.key.and_then(|key| self.find_object(replica, key));
-        let signer = |signature: &Signature| {
-            let role = token.service.approvers();
-            if signature.role.is_some_and(|claimed| claimed != role) {
-                return None;
-            }
-            let (_, _, public_key) = approver(replica, token.service, object.as_deref(), &signature.user)?;
-            Some(Signer { user: signature.user.clone(), public_key: public_key.clone() })
-        };
-        signatures.iter().map(|signature| signer(signature).ok_or_else(messages::invalid_pair)).collect()
+
+        let key = self.token_key(replica, token);
+        signatures
+            .iter()
+            .map(|signature| claimed_signer(replica, token.service, key.as_deref(), signature))
+            .collect()
     }
+}
+
+/// Returns the signer whom a signature names, if that user can approve an operation of `service` on `key`.
+fn claimed_signer(
+    replica: &Replica,
+    service: Service,
+    key: Option<&StoredObject>,
+    signature: &Signature,
+) -> Result<Signer> {
+    if signature.role.is_some_and(|role| role != service.approvers()) {
+        return Err(messages::invalid_pair());
+    }
+
+    let approver =
+        find_approver(replica, service, key, &signature.user).ok_or_else(messages::invalid_pair)?;
+    Ok(Signer { user: signature.user.clone(), public_key: approver.public_key.clone() })
+}
+
+/// Verifies each signature of the token `id` with the key of the signer at the same position. Returns the
+/// signers if all signatures are valid.
+fn verify_signatures(id: &[u8; 32], signers: Vec<Signer>, signatures: &[Signature]) -> Result<Vec<Signer>> {
+    for (signer, signature) in signers.iter().zip(signatures) {
+        let key = ApproverKey::from_spki(&signer.public_key);
+        if !key.is_ok_and(|key| key.verifies(id, &signature.signature)) {
+            return Err(messages::invalid_pair());
+        }
+    }
+    Ok(signers)
 }

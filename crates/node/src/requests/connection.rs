@@ -3,39 +3,53 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use strongroom_model::{Error, MechanismType, ProfileSettings, Quirk, Result, ReturnCode, UnusualAnswer, ck};
-use strongroom_wire::{Attach, Envelope, Extras, Hello, MechanismEntry, Readiness, Reply, Request, Response};
+use strongroom_model::{Error, ProfileSettings, Result, ReturnCode, Role, UnusualAnswer, UserName, limits};
+use strongroom_wire::{Attach, Envelope, Extras, Hello, Readiness, Reply, Request, Response};
 
+use super::mechanism_list::mechanism_list;
+use super::request_table::{RequestProperties, RequiredState};
+use super::staleness::RequestStaleness;
 use crate::access::Caller;
 use crate::audit::{AuditedRequest, is_failed_login, opcode};
 use crate::node::Node;
 use crate::quorum::{DETACHED, VerifiedApprovals};
-use crate::requests::request_table::{RequestProperties, RequiredState};
-use crate::requests::staleness::RequestStaleness;
-use crate::rules::{Allowed, all_allowed};
 use crate::sessions::process_group::{ProcessGroup, SessionId};
 use crate::state::{Admission, Revision};
 use crate::users::ConnectionId;
 use crate::users::permissions::Permission;
 use crate::users::ticket::Principal;
 
-/// The connection of a client. Dropping it disconnects the client.
+/// The session number for queries that the daemon makes on a client's behalf, outside of a request.
+pub(crate) const NO_SESSION: u64 = 0;
+
+/// A client's connection to a node. Dropping the connection disconnects the client.
 pub struct Connection {
     node: Arc<Node>,
     process_group: Arc<ProcessGroup>,
     hello: Hello,
-    /// Describes where the client is.
+    /// The client's address or process, for the audit log.
     peer: Option<Arc<dyn Display + Send + Sync>>,
+    /// The user who is logged in, if any.
     principal: Option<Principal>,
-    /// Of the principal's ticket.
-    admission: Admission,
+    /// The cluster's authorization of the principal's ticket.
+    authorization: Admission,
     connection_id: ConnectionId,
-    /// Of the present request.
+    /// Whether the current request can use the cluster's state.
     pub(crate) staleness: RequestStaleness,
-    /// Of the present request.
+    /// The verified approvals of the current request.
     approvals: VerifiedApprovals,
-    /// The signature that a fault plan wants for the present request.
+    /// The unusual kind of signature that a fault plan has chosen for the current request.
     chosen_signature: Option<UnusualAnswer>,
+}
+
+/// The result of checking a connection's login at the start of a request.
+enum LoginStatus {
+    /// The login is valid, or the client is unauthenticated.
+    Unchanged,
+    /// The login is no longer valid, and was removed from the connection.
+    Ended,
+    /// The login looks invalid, but this node may have missed a change. The error explains why.
+    Unverifiable(Error),
 }
 
 impl Connection {
@@ -47,7 +61,7 @@ impl Connection {
             hello,
             peer: None,
             principal: None,
-            admission: Admission::default(),
+            authorization: Admission::default(),
             connection_id,
             staleness: RequestStaleness::default(),
             approvals: VerifiedApprovals::default(),
@@ -55,14 +69,14 @@ impl Connection {
         }
     }
 
-    /// Names the client's address or process, for the audit records of its failed logins.
+    /// Sets the client's address or process, which the audit log records for failed logins.
     pub fn set_peer(&mut self, peer: Arc<dyn Display + Send + Sync>) {
         self.peer = Some(peer);
     }
 
-    /// Makes the next requests return signatures of this kind. Only a fault plan may ask for that.
-    pub fn choose_signatures(&mut self, answer: Option<UnusualAnswer>) {
-        self.chosen_signature = answer;
+    /// Makes the next requests return an unusual kind of signature. Only a fault plan may request this.
+    pub fn choose_signatures(&mut self, kind: Option<UnusualAnswer>) {
+        self.chosen_signature = kind;
     }
 
     /// Returns whether a user was logged in at the last request.
@@ -70,119 +84,133 @@ impl Connection {
         self.principal.is_some()
     }
 
-    /// Carries out a request.
+    /// Checks the client's login, executes a request, and returns the reply.
     pub fn handle(&mut self, envelope: Envelope) -> Reply {
         let Envelope { attach, session, extras, request } = envelope;
         let extras = extras.map(|extras| *extras).unwrap_or_default();
-        let attached = matches!(attach, Some(Attach::Ticket(_)));
-        let mut detached = match attach {
-            None => false,
-            Some(Attach::Nobody) => {
-                self.set_principal(None);
-                false
-            }
-            Some(Attach::Ticket(ticket)) => {
-                let now = self.node.clock.now();
-                self.set_principal(
-                    Principal::from_ticket(&ticket, &self.node.masking, &self.hello, now).ok(),
-                );
-                self.principal.is_none()
-            }
-        };
-        let connected = self.node.is_connected() && self.is_admitted();
-        let (revision, valid) = {
-            let replica = self.node.replica.read();
-            let profile_settings = ProfileSettings { library: extras.library, ..replica.profile_settings() };
-            self.staleness = RequestStaleness::new(connected, profile_settings);
-            let login = self.principal.as_ref().map(|principal| principal.user_version(&replica));
-            self.staleness.observe(login.map_or(0, |version| version.unwrap_or(Revision::MAX)));
-            (replica.revision(), login != Some(None))
-        };
-        if !valid {
-            let uncertain = self
-                .principal
-                .as_ref()
-                .and_then(|principal| self.node.unverifiable_login_error(principal, connected));
-            match uncertain {
-                // If the node reported the login as ended, the client would drop it, though it's valid on other nodes.
-                Some(error)
-                    if RequestProperties::for_request(&request, None).state != RequiredState::Nothing =>
-                {
-                    let (epoch, readiness) = (self.node.cluster_handle.epoch(), Readiness::Disconnected);
-                    return Reply { revision, epoch, detached: false, readiness, result: Err(error) };
-                }
-                Some(_) => {}
-                None => {
-                    self.principal.iter().for_each(|principal| self.node.wait_for_logout(principal));
-                    detached = true;
-                    self.set_principal(None);
-                }
-            }
+
+        let has_ticket = matches!(attach, Some(Attach::Ticket(_)));
+        if let Some(attach) = attach {
+            self.attach_login(attach);
         }
-        if attached && let Some(principal) = &self.principal {
+        let mut detached = has_ticket && self.principal.is_none();
+
+        let (revision_before, login_status) = self.start_request(&extras);
+        match login_status {
+            // If the node reported the login as ended, the client would discard a ticket that other nodes
+            // accept.
+            LoginStatus::Unverifiable(error) if depends_on_login(&request) => {
+                return self.redirect(revision_before, error);
+            }
+            LoginStatus::Ended => detached = true,
+            LoginStatus::Unchanged | LoginStatus::Unverifiable(_) => {}
+        }
+        if has_ticket && let Some(principal) = &self.principal {
             self.node.journal.record_ticket_login(self.hello.instance, principal);
         }
-        // An answer that only reads belongs to the revision before the request. A change is part of the revision after it.
-        let only_reads = request.is_idempotent();
-        if !extras.approvals.is_empty() {
-            self.approvals = self.caller(session, &extras).verify_approvals();
+
+        let is_read_only = request.is_idempotent();
+        let mut result = self.execute(session, &extras, request);
+
+        // A user who still appears to be logged in would look for the mistake in the handle.
+        if detached && result.as_ref().is_err_and(Error::is_missing_object) {
+            result = Err(login_ended());
         }
-        let properties = RequestProperties::for_request(&request, self.principal.as_ref());
-        let result = if extras.is_rehearsal {
-            self.handle_dry_run(&properties, session, &extras, request)
-        } else if properties.audit.is_none() && extras.approvals.is_empty() {
-            self.dispatch(&properties, session, &extras, request)
-        } else {
-            self.dispatch_and_log(&properties, session, &extras, request)
-        };
-        let result = result.map_err(|error| match error.code {
-            // A user who believes to be logged in would search for an error in the handle.
-            ReturnCode::KEY_HANDLE_INVALID | ReturnCode::OBJECT_HANDLE_INVALID if detached => {
-                let message =
-                    "the login has ended, because the user's password was changed or the user was deleted: log in again";
-                Error::new(ReturnCode::USER_NOT_LOGGED_IN, message)
-            }
-            _ => error,
-        });
-        if result.is_err() && !extras.approvals.is_empty() {
-            self.caller(session, &extras).record_approval_times();
-        }
-        if !extras.approvals.is_empty() {
-            self.approvals = VerifiedApprovals::default();
-        }
-        if properties.state != RequiredState::Nothing {
-            self.node.wait_for_replication(self.staleness.observed());
-        }
-        let revision = if only_reads { revision } else { self.node.revision() };
-        Reply {
-            revision,
-            epoch: self.node.cluster_handle.epoch(),
-            detached,
-            readiness: self.staleness.readiness(),
-            result,
-        }
+
+        // A read belongs to the revision before the request, and a change to the revision after the request.
+        let revision = if is_read_only { revision_before } else { self.node.revision() };
+        let epoch = self.node.cluster_handle.epoch();
+        Reply { revision, epoch, detached, readiness: self.staleness.readiness(), result }
     }
 
-    /// Returns whether the node can't miss a logout of the connection's ticket.
-    fn is_admitted(&mut self) -> bool {
+    /// Replaces the connection's login. A ticket that the node rejects leaves the client unauthenticated.
+    fn attach_login(&mut self, attach: Attach) {
+        let principal = match attach {
+            Attach::Nobody => None,
+            Attach::Ticket(ticket) => {
+                let now = self.node.clock.now();
+                Principal::from_ticket(&ticket, &self.node.masking, &self.hello, now).ok()
+            }
+        };
+        self.set_principal(principal);
+    }
+
+    /// Resets `staleness` for a new request, and checks the connection's login against the replica. Also
+    /// returns the replica's revision.
+    fn start_request(&mut self, extras: &Extras) -> (Revision, LoginStatus) {
+        let connected = self.node.is_connected() && self.authorize_ticket();
+
+        let replica = self.node.replica.read();
+        let profile_settings = ProfileSettings { library: extras.library, ..replica.profile_settings() };
+        self.staleness = RequestStaleness::new(connected, profile_settings);
+        let revision = replica.revision();
+
+        let Some(principal) = &self.principal else { return (revision, LoginStatus::Unchanged) };
+        let user_version = principal.user_version(&replica);
+        self.staleness.observe(user_version.unwrap_or(Revision::MAX));
+        drop(replica);
+
+        if user_version.is_some() {
+            return (revision, LoginStatus::Unchanged);
+        }
+        if let Some(error) = self.node.unverifiable_login_error(principal, connected) {
+            return (revision, LoginStatus::Unverifiable(error));
+        }
+
+        self.node.wait_for_logout(principal);
+        self.set_principal(None);
+        (revision, LoginStatus::Ended)
+    }
+
+    /// Ensures that the node can't miss a logout of the connection's ticket. Returns `false` on failure.
+    fn authorize_ticket(&mut self) -> bool {
         let Some(principal) = &self.principal else { return true };
-        self.node.cluster_handle.admit(&principal.origin(), &mut self.admission)
+        self.node.cluster_handle.admit(&principal.origin(), &mut self.authorization)
     }
 
     fn set_principal(&mut self, principal: Option<Principal>) {
         self.node.auth.connected_users.set(&self.connection_id, principal.as_ref());
         self.principal = principal;
-        self.admission = Admission::default();
+        self.authorization = Admission::default();
     }
 
-    /// Answers a login with a ticket.
-    fn issue(&mut self, principal: Principal) -> Result<Response> {
-        let ticket = principal.to_ticket(&self.node.masking)?;
-        self.set_principal(Some(principal));
-        Ok(Response::Ticket(ticket))
+    /// Returns a reply that rejects the request, and lets the client retry on another node.
+    fn redirect(&self, revision: Revision, error: Error) -> Reply {
+        let epoch = self.node.cluster_handle.epoch();
+        Reply { revision, epoch, detached: false, readiness: Readiness::Disconnected, result: Err(error) }
     }
 
-    /// Carries out a request, and writes its events to the audit log before the node answers.
+    /// Verifies a request's approvals, runs its handler, and waits until all nodes have the changes that the
+    /// result depends on.
+    fn execute(&mut self, session: u64, extras: &Extras, request: Request) -> Result<Response> {
+        let has_approvals = !extras.approvals.is_empty();
+        if has_approvals {
+            self.approvals = self.caller(session, extras).verify_approvals();
+        }
+
+        let properties = RequestProperties::for_request(&request, self.principal.as_ref());
+        let result = if extras.is_rehearsal {
+            self.handle_dry_run(&properties, session, extras, request)
+        } else if properties.audit.is_none() && !has_approvals {
+            self.dispatch(&properties, session, extras, request)
+        } else {
+            self.dispatch_and_log(&properties, session, extras, request)
+        };
+
+        if has_approvals {
+            if result.is_err() {
+                self.caller(session, extras).record_approval_times();
+            }
+            self.approvals = VerifiedApprovals::default();
+        }
+
+        if properties.state != RequiredState::Nothing {
+            self.node.wait_for_replication(self.staleness.observed());
+        }
+        result
+    }
+
+    /// Dispatches a request, and writes its events to the audit log before the node responds.
     fn dispatch_and_log(
         &mut self,
         properties: &RequestProperties,
@@ -193,41 +221,67 @@ impl Connection {
         if !self.node.journal.is_enabled() {
             return self.dispatch(properties, session, extras, request);
         }
-        // For the use of a key the log has only the approvers. It must not fail because the log is full.
+
+        // For the use of a key, the log records only the approvers. Such a request must not fail because the
+        // log is full.
         if properties.audit.is_some() {
             self.node.journal.reserve()?;
         }
+
         let instance = self.hello.instance;
-        let before = self.principal.as_ref().map(Principal::role_and_name);
-        let approvals = if before.is_some() { extras.approvals.as_slice() } else { &[] };
-        let requested = AuditedRequest::new(
+        let user_before = self.principal.as_ref().map(Principal::role_and_name);
+        let approvals = if user_before.is_some() { extras.approvals.as_slice() } else { &[] };
+        let audited = AuditedRequest::new(
             properties.audit.clone(),
             approvals,
             self.node.journal.session_handle(instance),
-            before.as_ref(),
+            user_before.as_ref(),
             &self.node.replica.read(),
         );
+
         let result = self.dispatch(properties, session, extras, request);
-        let after = self.principal.as_ref().map(Principal::role_and_name);
-        if let (Ok(Response::Ticket(_)), Some(principal)) = (&result, &self.principal) {
+
+        let user_after = self.principal.as_ref().map(Principal::role_and_name);
+        if let Ok(Response::Ticket(_)) = &result
+            && let Some(principal) = &self.principal
+        {
             self.node.journal.remember_login(instance, principal);
         }
-        let copies = self.node.cluster_handle.connected_count() > 1;
-        let is_unauthenticated = before.is_none() && after.is_none();
-        let mut events = requested.events(&result, after.or(before), copies);
-        if let (Err(error), Some(peer), Some(event)) = (&result, &self.peer, events.last_mut())
+
+        let written = self.write_events(audited, &result, user_after.or(user_before));
+        let response = result?;
+        written?;
+        Ok(response)
+    }
+
+    /// Writes the audit events of a finished request. `actor` is the user who was logged in before or after
+    /// the request.
+    fn write_events(
+        &self,
+        audited: AuditedRequest,
+        result: &Result<Response>,
+        actor: Option<(Role, UserName)>,
+    ) -> Result<()> {
+        let has_other_nodes = self.node.cluster_handle.connected_count() > 1;
+        let is_unauthenticated = actor.is_none();
+        let mut events = audited.events(result, actor, has_other_nodes);
+
+        if let Err(error) = result
+            && let Some(peer) = &self.peer
+            && let Some(event) = events.last_mut()
             && (event.opcode == opcode::LOGIN || is_failed_login(error.code))
         {
             event.note = Some(format!("from {peer}"));
         }
-        let written = if is_unauthenticated && result.is_err() {
+
+        if is_unauthenticated && result.is_err() {
             self.node.journal.write_failure(self.node.clock.now(), &events)
         } else {
             self.node.journal.write(&events)
-        };
-        result.and_then(|response| written.map(|()| response))
+        }
     }
 
+    /// Returns the context for the handler of a request.
     pub(crate) fn caller<'a>(&'a self, session: u64, extras: &'a Extras) -> Caller<'a> {
         Caller {
             node: &self.node,
@@ -243,7 +297,15 @@ impl Connection {
         }
     }
 
-    /// Checks that the caller can send the request, and carries it out.
+    /// Logs the connection in, and returns the ticket for the client.
+    fn issue_ticket(&mut self, principal: Principal) -> Result<Response> {
+        let ticket = principal.to_ticket(&self.node.masking)?;
+        self.set_principal(Some(principal));
+        Ok(Response::Ticket(ticket))
+    }
+
+    /// Checks that the caller may send the request, and calls the request's handler.
+    #[expect(clippy::too_many_lines, reason = "a flat dispatch, with one arm for each kind of request")]
     pub(crate) fn dispatch(
         &mut self,
         properties: &RequestProperties,
@@ -252,27 +314,16 @@ impl Connection {
         request: Request,
     ) -> Result<Response> {
         let caller = self.caller(session, extras);
-        if matches!(request, Request::Logout) {
-            // Its answer reveals no change of other clients, so it needn't wait for theirs.
-            caller.require_single_records()?;
-            // Also if the login has ended already, since the next login may be that of a new user with the same name.
-            self.process_group.log_out(self.hello.instance);
-        } else if properties.state == RequiredState::WholeCluster {
-            caller.require_cluster_state()?;
-        }
-        // SoftHSM's SO can use the same keys as a session without a login.
-        if !(properties.permission == Permission::UseKeys && self.node.imitates_softhsm()) {
-            properties.permission.check(caller.principal, caller.profile)?;
-        }
-        caller.check_acl_allowed(&request)?;
+        caller.accept_request(properties, &request)?;
+
         match request {
             Request::Login(login) => {
-                let principal = caller.login(&login)?;
-                self.issue(principal)
+                let principal = caller.login(&login, None)?;
+                self.issue_ticket(principal)
             }
             Request::LoginWithKey { login, signed } => {
-                let principal = caller.login_with_key(&login, &signed)?;
-                self.issue(principal)
+                let principal = caller.login(&login, Some(&signed))?;
+                self.issue_ticket(principal)
             }
             Request::Logout => {
                 caller.logout()?;
@@ -281,11 +332,11 @@ impl Connection {
             }
             Request::Renew => {
                 let principal = caller.renew()?;
-                self.issue(principal)
+                self.issue_ticket(principal)
             }
             Request::Confirm { key, password } => caller.confirm(key, &password),
             Request::Info => Ok(Response::Cluster(self.node.info())),
-            Request::Mechanisms => Ok(Response::Mechanisms(mechanisms(caller.profile_settings))),
+            Request::Mechanisms => Ok(Response::Mechanisms(mechanism_list(caller.profile_settings))),
             Request::Random { len } => caller.random(len),
             Request::InitToken { password, label } => caller.init_token(&password, label),
             Request::InitPin { user, password } => caller.init_pin(user, &password),
@@ -338,7 +389,7 @@ impl Connection {
                 Ok(Response::Done)
             }
             Request::Announce(call) => Ok(caller.call_names(&call)),
-            // The daemon handles these.
+            // The daemon handles these requests, so the node only acknowledges them.
             Request::Record(_) | Request::Ping | Request::ReportFailure(_) | Request::LastRemoval => {
                 Ok(Response::Done)
             }
@@ -347,7 +398,7 @@ impl Connection {
             Request::Persist { handle } => caller.persist(handle),
             Request::Activate { password } => caller.activate(&password),
             Request::Challenge { kind, role, user } => caller.issue_challenge(kind, role, &user),
-            Request::RegisterQuorumKey(own) => caller.register_quorum_key(&own),
+            Request::RegisterQuorumKey(own_key) => caller.register_quorum_key(&own_key),
             Request::ChangeMfa { role, user, key } => caller.change_mfa(role, &user, key.as_ref()),
             Request::QuorumToken { service, key } => {
                 caller.create_quorum_token(service, key, caller.hello.instance)
@@ -389,45 +440,46 @@ impl Drop for Connection {
     }
 }
 
-fn mechanisms(profile_settings: ProfileSettings) -> Vec<MechanismEntry> {
-    all_allowed(profile_settings)
-        .map(|allowed| {
-            let (min_key, max_key) = allowed.stated_sizes(profile_settings.profile);
-            let flags = allowed.purposes.0 | ck::CKF_HW | message_flags(profile_settings, &allowed);
-            MechanismEntry { kind: allowed.spec.kind.0, min_key, max_key, flags }
-        })
-        .collect()
-}
-
-/// Returns the flags for the message functions, such as `C_EncryptMessage`. A mechanism supports them for what it does to
-/// data, but encrypts messages only if it's authenticated.
-fn message_flags(profile_settings: ProfileSettings, allowed: &Allowed) -> u64 {
-    use strongroom_model::ck::{
-        CKF_DECRYPT, CKF_ENCRYPT, CKF_MESSAGE_DECRYPT, CKF_MESSAGE_ENCRYPT, CKF_MESSAGE_SIGN,
-        CKF_MESSAGE_VERIFY, CKF_MULTI_MESSAGE, CKF_SIGN, CKF_VERIFY,
-    };
-    if profile_settings.has(Quirk::MissingFunctions) {
-        return 0;
-    }
-    let authenticated = [MechanismType::AES_GCM, MechanismType::AES_CCM, MechanismType::CHACHA20_POLY1305];
-    let authenticated = authenticated.contains(&allowed.spec.kind);
-    let flags = [
-        (CKF_SIGN, CKF_MESSAGE_SIGN, true),
-        (CKF_VERIFY, CKF_MESSAGE_VERIFY, true),
-        (CKF_ENCRYPT, CKF_MESSAGE_ENCRYPT, authenticated),
-        (CKF_DECRYPT, CKF_MESSAGE_DECRYPT, authenticated),
-    ];
-    let supported =
-        flags.into_iter().filter(|(purpose, _, fits)| *fits && allowed.purposes.contains(*purpose));
-    let flags = supported.fold(0, |all, (_, flag, _)| all | flag);
-    if flags == 0 { 0 } else { flags | CKF_MULTI_MESSAGE }
-}
-
 impl Caller<'_> {
+    /// Runs the checks that precede every handler: the node's state, the caller's permission, and the ACL in
+    /// the request. For a logout, also deletes the private session objects of the caller's process.
+    fn accept_request(&self, properties: &RequestProperties, request: &Request) -> Result<()> {
+        if matches!(request, Request::Logout) {
+            // The response to a logout reveals no changes of other clients, so it needn't wait for them.
+            self.require_single_records()?;
+
+            // The session state is deleted even if the login has already ended and the permission check
+            // fails, because the next login may be that of a new user with the same name.
+            self.process_group.log_out(self.hello.instance);
+        } else if properties.state == RequiredState::WholeCluster {
+            self.require_cluster_state()?;
+        }
+
+        // SoftHSM's security officer can use the same keys as a session without a login.
+        let is_exempt = properties.permission == Permission::UseKeys && self.node.imitates_softhsm();
+        if !is_exempt {
+            properties.permission.check(self.principal, self.profile)?;
+        }
+
+        self.check_acl_allowed(request)
+    }
+
     fn random(&self, len: u32) -> Result<Response> {
-        if len as usize > strongroom_model::limits::MAX_RANDOM {
+        if len as usize > limits::MAX_RANDOM {
             return Err(ReturnCode::DATA_LEN_RANGE.into());
         }
         Ok(Response::Bytes(strongroom_crypto::random::blob(len as usize)))
     }
+}
+
+/// Returns whether the result of a request depends on the validity of the caller's login.
+fn depends_on_login(request: &Request) -> bool {
+    RequestProperties::for_request(request, None).state != RequiredState::Nothing
+}
+
+fn login_ended() -> Error {
+    Error::new(
+        ReturnCode::USER_NOT_LOGGED_IN,
+        "the login has ended, because the user's password was changed or the user was deleted: log in again",
+    )
 }

@@ -1,18 +1,19 @@
-//! Rehearsals: whether AWS CloudHSM would carry out a request.
+//! Dry runs, which determine whether AWS CloudHSM would accept a request.
 //!
-//! The request's own handler runs under the profile `cloudhsm`, and stops before it uses a key or changes
-//! anything. In a cluster of another profile, that's a forecast.
+//! The request's own handler runs with the `cloudhsm` profile, and stops before it uses a key or changes
+//! anything. In a cluster with another profile, the result is called a forecast.
 
 use strongroom_model::{Profile, ProfileSettings, Result, ReturnCode};
 use strongroom_wire::{AttributeResult, BASE_PROTOCOL, Extras, NoForecast, Request, Response};
 
+use super::connection::Connection;
+use super::request_table::RequestProperties;
 use crate::access::Caller;
-use crate::requests::connection::Connection;
-use crate::requests::request_table::RequestProperties;
 use crate::rules;
 
 impl Connection {
-    /// Rehearses a request. A cluster of the profile `cloudhsm` applies its own options.
+    /// Evaluates a request without executing it. A cluster with the `cloudhsm` profile uses its own options,
+    /// and any other cluster uses that profile's default options.
     pub(crate) fn handle_dry_run(
         &mut self,
         properties: &RequestProperties,
@@ -21,21 +22,25 @@ impl Connection {
         mut request: Request,
     ) -> Result<Response> {
         let caller = self.caller(session, extras);
-        // Older libraries also rehearse the lookups that they make for themselves.
-        let is_old = caller.hello.protocol <= BASE_PROTOCOL;
-        if is_old && !stops_by_itself(&request) {
+
+        // Older libraries also request dry runs of their own internal lookups, and don't know the response
+        // `NoForecast`.
+        let is_old_client = caller.hello.protocol <= BASE_PROTOCOL;
+        if is_old_client && !handler_supports_dry_run(&request) {
             return Ok(Response::Done);
         }
 
-        let actual = caller.profile_settings;
-        let mut doubt = None;
-        if actual.profile != Profile::CloudHsm {
-            let cloudhsm =
-                ProfileSettings { library: actual.library, ..ProfileSettings::of(Profile::CloudHsm) };
-            doubt = match caller.doubt_about_keys(cloudhsm, &mut request) {
-                Ok(doubt) => doubt,
-                Err(_) if is_old => return Ok(Response::Done),
-                // The key or the login has gone since the module cached the key.
+        let actual_settings = caller.profile_settings;
+        let mut no_forecast = None;
+        if actual_settings.profile != Profile::CloudHsm {
+            let cloudhsm = ProfileSettings {
+                library: actual_settings.library,
+                ..ProfileSettings::of(Profile::CloudHsm)
+            };
+            no_forecast = match caller.no_forecast_reason(cloudhsm, &mut request) {
+                Ok(reason) => reason,
+                Err(_) if is_old_client => return Ok(Response::Done),
+                // The key was deleted, or the login has ended, since the module cached the key.
                 Err(_) => return Ok(Response::NoForecast(NoForecast::Failed)),
             };
             self.staleness.profile_settings = cloudhsm;
@@ -43,13 +48,14 @@ impl Connection {
         }
 
         let result = self.simulate(properties, session, extras, request);
-        self.staleness.profile_settings = actual;
+        self.staleness.profile_settings = actual_settings;
         self.staleness.is_forecast = false;
 
         let response = result?;
-        Ok(if is_old { Response::Done } else { doubt.map_or(response, Response::NoForecast) })
+        Ok(if is_old_client { Response::Done } else { no_forecast.map_or(response, Response::NoForecast) })
     }
 
+    /// Runs the checks of a request under the current profile settings, without any of its effects.
     fn simulate(
         &mut self,
         properties: &RequestProperties,
@@ -57,7 +63,8 @@ impl Connection {
         extras: &Extras,
         request: Request,
     ) -> Result<Response> {
-        if stops_by_itself(&request) {
+        if handler_supports_dry_run(&request) {
+            // `Caller::stop_if_dry_run` reports success as an error with the code `CKR_OK`.
             return match self.dispatch(properties, session, extras, request) {
                 Err(error) if error.code != ReturnCode::OK => Err(error),
                 _ => Ok(Response::Done),
@@ -66,13 +73,15 @@ impl Connection {
 
         let caller = self.caller(session, extras);
         properties.permission.check(caller.principal, caller.profile)?;
+
         match request {
             Request::Mechanisms | Request::Object { .. } => {
                 return self.dispatch(properties, session, extras, request);
             }
             Request::Login(login) => _ = caller.login_name(login.role, login.user.as_ref())?,
             Request::Update { stream, data } => caller.check_part_len(stream, data.len())?,
-            // The values stay here: CloudHSM's defaults may protect a key less than its own attributes do.
+            // The values aren't returned, because CloudHSM's defaults may protect a key less than the key's
+            // actual attributes do.
             Request::GetAttributes { handle, types } => {
                 let results = caller.get_attributes(handle, &types)?.into_attributes()?;
                 if results.contains(&AttributeResult::Sensitive) {
@@ -89,49 +98,51 @@ impl Connection {
 }
 
 impl Caller<'_> {
-    /// Ends a rehearsal that the rules have allowed so far. Does nothing for a real request.
+    /// Stops the handler if the request is a dry run. A handler calls this method after its checks, and
+    /// before it uses a key or changes anything.
     ///
     /// # Errors
     ///
-    /// `CKR_OK` for a rehearsal.
+    /// An error with the code `CKR_OK` if the request is a dry run, so that `?` leaves the handler.
     pub(crate) fn stop_if_dry_run(&self) -> Result<()> {
         if self.extras.is_rehearsal { Err(ReturnCode::OK.into()) } else { Ok(()) }
     }
 
-    /// Returns why it's unknown what a request's keys would be on CloudHSM.
+    /// Returns the reason why the request's keys allow no forecast, if there is such a reason.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::locate`]. `cloudhsm` shows more public keys, which a rehearsal must not reveal.
-    fn doubt_about_keys(
+    /// Fails if the caller can't see one of the keys under the cluster's actual profile. The `cloudhsm`
+    /// profile shows more public keys, and a dry run must not reveal those keys.
+    fn no_forecast_reason(
         &self,
         cloudhsm: ProfileSettings,
         request: &mut Request,
     ) -> Result<Option<NoForecast>> {
         let depends_on_key = match request {
-            // The object is gone by now.
+            // The actual request has already destroyed the object, so a lookup would fail.
             Request::Destroy { .. } => return Ok(None),
             Request::GetAttributes { types, .. } => types.iter().any(|attribute| attribute.is_key_material()),
             _ => true,
         };
 
-        let mut doubt = None;
+        let mut reason = None;
         for handle in request.handles_mut() {
             let object = self.locate(*handle)?.object;
             let Some(key_type) = object.key_type() else { continue };
 
             if rules::check_imported(cloudhsm, key_type, &object.attributes).is_err() {
-                doubt = Some(NoForecast::UnsupportedKey);
+                reason = Some(NoForecast::UnsupportedKey);
             } else if object.provenance.is_none() {
-                doubt = Some(NoForecast::UnknownTemplate);
+                reason = Some(NoForecast::UnknownTemplate);
             }
         }
-        Ok(if depends_on_key { doubt } else { None })
+        Ok(if depends_on_key { reason } else { None })
     }
 }
 
-/// Reports whether a request's handler calls [`Caller::stop_if_dry_run`].
-const fn stops_by_itself(request: &Request) -> bool {
+/// Returns whether a request's handler calls [`Caller::stop_if_dry_run`].
+const fn handler_supports_dry_run(request: &Request) -> bool {
     matches!(
         request,
         Request::Create { .. }

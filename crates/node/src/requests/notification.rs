@@ -1,45 +1,51 @@
-//! Calls that clients announce.
+//! The node's support for the daemon's fault plans.
+//!
+//! Clients notify the daemon of the calls that a fault plan watches. The daemon needs the node to identify
+//! the user and the key of such a call, and to end a login.
 
 use strongroom_model::{AttributeType as A, Handle, KeyType, Result};
 use strongroom_wire::{AnnouncedCall, Extras, Request, Response};
 
+use super::connection::{Connection, NO_SESSION};
 use crate::access::Caller;
-use crate::requests::connection::Connection;
 
 impl Connection {
-    /// Returns the type of the key that a request uses, and its size in bits.
+    /// Returns the type and the size in bits of the key that a request uses. Returns `None` if the request
+    /// has no key, or if the client can't see the key.
     pub fn key_of(&self, request: &mut Request) -> Option<(KeyType, u64)> {
         let handle = **request.handles_mut().last()?;
-        let extras = Extras::default();
-        let object = self.caller(0, &extras).locate(handle).ok()?.object;
+        let object = self.caller(NO_SESSION, &Extras::default()).locate(handle).ok()?.object;
+
+        // The size of a secret key is in bytes.
         let strength = object.strength();
-        let bits = match strength.key {
-            key if key.is_secret() => u64::from(strength.size) * 8,
-            _ => u64::from(strength.size),
-        };
+        let size = u64::from(strength.size);
+        let bits = if strength.key.is_secret() { size * 8 } else { size };
         Some((strength.key, bits))
     }
 
-    /// Ends the login of the client, as if another of its connections had logged out. It notices that at its next request.
+    /// Ends the client's login, as if the client had logged out on another connection. The client notices the
+    /// logout at its next request.
     ///
     /// # Errors
     ///
-    /// `CKR_USER_NOT_LOGGED_IN`.
+    /// `CKR_USER_NOT_LOGGED_IN` if the client isn't logged in.
     pub fn end_login(&self) -> Result<()> {
-        self.caller(0, &Extras::default()).logout()
+        self.caller(NO_SESSION, &Extras::default()).logout()
     }
 }
 
 impl Caller<'_> {
-    /// Returns the names that a fault plan has for the user and the key of a call.
+    /// Returns the user's name and the key's label, by which a fault plan matches a call.
     pub(crate) fn call_names(&self, call: &AnnouncedCall) -> Response {
-        let label = |handle: Handle| {
-            let object = self.locate(handle).ok()?.object;
-            object.attributes.bytes(A::LABEL).map(|label| String::from_utf8_lossy(label).into_owned())
-        };
         Response::CallNames {
             user: self.principal.map(|principal| principal.user.clone()),
-            key: call.key.and_then(label),
+            key: call.key.and_then(|handle| self.key_label(handle)),
         }
+    }
+
+    /// Returns a key's label, if the caller can see the key.
+    fn key_label(&self, handle: Handle) -> Option<String> {
+        let object = self.locate(handle).ok()?.object;
+        object.attributes.bytes(A::LABEL).map(|label| String::from_utf8_lossy(label).into_owned())
     }
 }

@@ -1,48 +1,48 @@
-//! The properties of each kind of request: who may send it, which state it needs, and how the audit log records it.
+//! The table of requests: who may send each kind of request, which state the request needs, and how the audit
+//! log records it.
 //!
-//! A new kind of request needs a row here; without one the crate doesn't compile.
+//! The table is an exhaustive `match`, so the crate doesn't compile until a new kind of request has a row.
 
 use strongroom_model::{Algorithm, Mechanism, Role, UserName};
 use strongroom_wire::{ChallengeKind, Request};
 
-use crate::audit::{Entry, Target, opcode};
+use crate::audit::{Entry, Opcode, Target, opcode};
 use crate::users::permissions::Permission;
 use crate::users::ticket::Principal;
 
-/// A row of the table.
+/// The properties of one kind of request, which form a row of the table.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestProperties {
-    /// What the caller must be permitted to do.
+    /// The permission that the caller needs.
     pub(crate) permission: Permission,
-    /// Which part of the cluster's state must not be stale on the node.
+    /// The part of the cluster's state that must not be stale on the node.
     pub(crate) state: RequiredState,
-    /// How the audit log records the request; `None` if it doesn't.
+    /// How the audit log records the request, or `None` if the request isn't logged.
     pub(crate) audit: Option<Entry>,
 }
 
 /// The part of the cluster's state that a request depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequiredState {
-    /// Nothing, not even whether the caller's login still holds.
+    /// The request depends on no state, not even on the validity of the caller's login.
     Nothing,
-    /// The login, and the token objects that the request names. A node that is disconnected serves session objects.
+    /// The request depends on the login, and on the token objects that it names. A disconnected node can
+    /// serve the request if it names only session objects.
     NamedObjects,
-    /// Users, policy, or token objects that the request doesn't name.
+    /// The request depends on users, on the policy, or on token objects that it doesn't name.
     WholeCluster,
 }
 
 impl RequestProperties {
-    /// Looks up a request that a user sends, or an unauthenticated client.
+    /// Returns a request's row. Some permissions depend on whether the request concerns the `principal`'s own
+    /// user.
+    #[expect(clippy::too_many_lines, reason = "a flat table, with one row for each kind of request")]
     #[rustfmt::skip]
     pub(crate) fn for_request(request: &Request, principal: Option<&Principal>) -> Self {
         use Permission as P;
         use RequiredState::{NamedObjects, Nothing, WholeCluster};
 
-        let is_own = |role: Role, user: &UserName| {
-            principal.is_some_and(|principal| principal.role == role && principal.user == *user)
-        };
-        let log = |opcode, target| Some(Entry { opcode, target });
-        let user = |role: Role, name: &UserName| Target::User(role, Some(name.clone()));
+        let is_own = |role, name| principal.is_some_and(|principal| principal.is_user(role, name));
 
         let (permission, state, audit) = match request {
             // The connection and its operations.
@@ -68,13 +68,13 @@ impl RequestProperties {
             Request::ChangePassword(login) | Request::ChangePasswordAndDeregister(login) => match &login.user {
                 None => (P::ChangeOwnPassword, WholeCluster, log(opcode::CHANGE_PSWD, Target::Caller)),
                 Some(name) => {
-                    let own = is_own(login.role, name);
-                    let permission = if own { P::ChangeOwnPassword } else { P::ManageUsers };
+                    let permission = if is_own(login.role, name) { P::ChangeOwnPassword } else { P::ManageUsers };
                     (permission, WholeCluster, log(opcode::CHANGE_PSWD, user(login.role, name)))
                 }
             },
 
-            // Users. The log turns `CREATE_USER` of `C_InitPIN` into `CHANGE_PSWD` if there is such a user.
+            // Users. For `C_InitPIN`, the log records `CHANGE_PSWD` instead of `CREATE_USER` if the user
+            // exists.
             Request::ListUsers => (P::ReadClusterInfo, WholeCluster, None),
             Request::Activate { .. } => {
                 let admin = Target::User(Role::UnactivatedAdmin, Some(UserName::first_officer()));
@@ -105,10 +105,10 @@ impl RequestProperties {
             Request::RegisterQuorumKey(_) =>
                 (P::RegisterOwnKey, WholeCluster, log(opcode::REGISTER_APPROVER, Target::Caller)),
             Request::ChangeMfa { role, user: name, key } => {
-                let permission = match (is_own(*role, name), key) {
-                    (true, _) => P::RegisterOwnKey,
-                    (false, Some(_)) => P::RegisterOthersKey,
-                    (false, None) => P::ManageUsers,
+                let permission = match key {
+                    _ if is_own(*role, name) => P::RegisterOwnKey,
+                    Some(_) => P::RegisterOthersKey,
+                    None => P::ManageUsers,
                 };
                 (permission, WholeCluster, log(opcode::CHANGE_MFA, user(*role, name)))
             }
@@ -163,7 +163,8 @@ impl RequestProperties {
             Request::InsertMasked { .. } =>
                 (P::TransferObjects, WholeCluster, log(opcode::INSERT_MASKED_OBJECT_USER, Target::Created)),
 
-            // Uses of keys. The log records those that create keys or take them out of the cluster.
+            // Uses of keys. The log records only the uses that create a key, or export a key from the
+            // cluster.
             Request::Sign { .. } => (P::UseKeys, NamedObjects, None),
             Request::Verify { .. } => (P::UseKeys, NamedObjects, None),
             Request::SignRecover(_) => (P::UseKeys, NamedObjects, None),
@@ -177,11 +178,12 @@ impl RequestProperties {
             Request::Encapsulate { .. } => (P::UseKeys, NamedObjects, log(opcode::DERIVE_KEY, Target::Created)),
             Request::Decapsulate { .. } => (P::UseKeys, NamedObjects, log(opcode::DERIVE_KEY, Target::Created)),
             Request::Wrap { mechanism, wrapping, key } => {
-                let target = Target::Wrapped { key: *key, with: *wrapping, symmetric: is_symmetric(mechanism) };
+                let symmetric = is_symmetric(mechanism);
+                let target = Target::Wrapped { key: *key, wrapping_key: *wrapping, symmetric };
                 (P::UseKeys, NamedObjects, log(opcode::WRAP_KEY, target))
             }
             Request::Unwrap { mechanism, unwrapping, .. } => {
-                let target = Target::Unwrapped { with: *unwrapping, symmetric: is_symmetric(mechanism) };
+                let target = Target::Unwrapped { unwrapping_key: *unwrapping, symmetric: is_symmetric(mechanism) };
                 (P::UseKeys, NamedObjects, log(opcode::UNWRAP_KEY, target))
             }
         };
@@ -189,7 +191,18 @@ impl RequestProperties {
     }
 }
 
-/// Checks whether a mechanism wraps with a secret key. The log has a field of its own for public keys.
+/// Returns the audit column of a request that is logged.
+fn log(opcode: Opcode, target: Target) -> Option<Entry> {
+    Some(Entry { opcode, target })
+}
+
+/// Returns the audit target of a request that names a user.
+fn user(role: Role, name: &UserName) -> Target {
+    Target::User(role, Some(name.clone()))
+}
+
+/// Returns whether a mechanism wraps with a secret key. The log records a secret wrapping key in a separate
+/// event, and a public wrapping key in a field of the request's event.
 fn is_symmetric(mechanism: &Mechanism) -> bool {
     mechanism.kind.spec().is_none_or(|spec| {
         !matches!(spec.algorithm, Algorithm::RsaPkcs | Algorithm::RsaOaep | Algorithm::RsaX509)

@@ -1,8 +1,12 @@
-//! Requests on a node that is disconnected from its cluster, and so may have missed changes (docs/reference/attacks.md, A34).
+//! Decides which requests a node serves while it's disconnected from its cluster, and so may have missed
+//! changes (docs/reference/attacks.md, A34).
 //!
-//! Under `standard` and `strict` the node rejects each request that depends on the cluster's state, before it does anything.
-//! The client can then send the request to another node. Session objects stay usable. Under `cloudhsm` the node answers, as
-//! AWS CloudHSM's nodes do, and marks its answers as stale. It rejects only changes, which it can't commit.
+//! With the `standard` and `strict` profiles, the node rejects every request that depends on the cluster's
+//! state, before the request has any effect. The client can then retry on another node. Session objects stay
+//! usable.
+//!
+//! With the `cloudhsm` profile, the node responds as AWS CloudHSM's nodes do, and marks its responses as
+//! stale. The node rejects only changes, because it can't commit them.
 
 use std::cell::Cell;
 
@@ -14,51 +18,55 @@ use crate::node::Node;
 use crate::state::{Admission, RecordKey, Revision, TicketOrigin};
 use crate::users::ticket::Principal;
 
-/// Whether a node can use the cluster's state for one request.
+/// Tracks, for one request, whether the node can use the cluster's state, and which revision the response
+/// depends on.
 #[derive(Debug, Default)]
 pub(crate) struct RequestStaleness {
-    /// The cluster's profile and options.
+    /// The profile and the options that apply to the request.
     pub(crate) profile_settings: ProfileSettings,
-    /// True while a rehearsal has replaced them with those of `cloudhsm`.
+    /// Whether a dry run has replaced `profile_settings` with those of the `cloudhsm` profile.
     pub(crate) is_forecast: bool,
+    /// Whether the node was connected to its cluster when the request arrived.
     connected: bool,
-    /// Whether it answers requests that depend on the cluster's state.
-    serves: bool,
-    refused: Cell<bool>,
-    /// The latest change that the answer depends on.
+    /// Whether the node serves requests that depend on the cluster's state.
+    serves_cluster_state: bool,
+    /// Whether the node has rejected the request without any effect, so that another node can execute it.
+    redirected: Cell<bool>,
+    /// The latest revision that the response depends on.
     observed: Cell<Revision>,
 }
 
 impl RequestStaleness {
     pub(crate) fn new(connected: bool, profile_settings: ProfileSettings) -> Self {
-        let serves = connected || profile_settings.profile == Profile::CloudHsm;
-        Self { profile_settings, connected, serves, ..Self::default() }
+        let serves_cluster_state = connected || profile_settings.profile == Profile::CloudHsm;
+        Self { profile_settings, connected, serves_cluster_state, ..Self::default() }
     }
 
-    /// Notes that the answer depends on a change; [`Revision::MAX`] stands for the node's last one.
+    /// Records that the response depends on a revision. [`Revision::MAX`] means the node's latest revision.
     pub(crate) fn observe(&self, revision: Revision) {
         self.observed.set(self.observed.get().max(revision));
     }
 
-    /// Returns the latest change that the answer depends on.
+    /// Returns the latest revision that the response depends on.
     pub(crate) fn observed(&self) -> Revision {
         self.observed.get()
     }
 
     /// Returns the readiness that the reply reports.
     pub(crate) fn readiness(&self) -> Readiness {
-        match self {
-            Self { refused, .. } if refused.get() => Readiness::Disconnected,
-            Self { connected: true, .. } => Readiness::Ready,
-            // The answer didn't depend on the cluster's state, or else the request would have been refused.
-            Self { serves: false, .. } => Readiness::Ready,
-            Self { .. } => Readiness::Stale,
+        if self.redirected.get() {
+            return Readiness::Disconnected;
         }
+
+        // A node that doesn't serve the cluster's state has redirected every request that depends on that
+        // state, so its remaining responses can't be stale.
+        if !self.connected && self.serves_cluster_state { Readiness::Stale } else { Readiness::Ready }
     }
 }
 
 impl Caller<'_> {
-    /// Checks that the node can use the cluster's state. To be called before the request changes anything.
+    /// Checks that the node can use the cluster's state, and records that the response depends on all of that
+    /// state. Call this method before the request changes anything.
     ///
     /// # Errors
     ///
@@ -68,66 +76,74 @@ impl Caller<'_> {
         self.require_single_records()
     }
 
-    /// As [`Self::require_cluster_state`], for a request that depends on single records. The caller notes their versions.
+    /// Like [`Self::require_cluster_state`], but for a request that depends only on individual records. The
+    /// handler must pass the versions of those records to [`RequestStaleness::observe`].
     pub(crate) fn require_single_records(&self) -> Result<()> {
-        if self.staleness.serves {
+        if self.staleness.serves_cluster_state {
             return Ok(());
         }
-        self.staleness.refused.set(true);
-        Err(self.node.disconnected("serves only session objects"))
+
+        self.staleness.redirected.set(true);
+        Err(self.node.disconnected_error("serves only session objects"))
     }
 
-    /// Checks that the node has all logouts of the caller's processes, also those that didn't wait for this machine.
+    /// Checks that the node has all logouts of the caller's process group, including the logouts that didn't
+    /// wait for this machine.
     ///
     /// # Errors
     ///
-    /// As [`Self::require_cluster_state`].
+    /// `CKR_DEVICE_ERROR` if the node may have missed a logout. The reply then reports
+    /// [`Readiness::Disconnected`].
     pub(crate) fn require_logouts(&self) -> Result<()> {
         let origin = TicketOrigin { process_group: self.hello.process_group, machine: None };
-        let has_them =
+        let has_logouts =
             self.staleness.connected && self.node.cluster_handle.admit(&origin, &mut Admission::default());
-        if has_them || self.profile == Profile::CloudHsm {
+        if has_logouts || self.profile == Profile::CloudHsm {
             return Ok(());
         }
-        self.staleness.refused.set(true);
-        Err(self.node.disconnected("can't check the login"))
+
+        self.staleness.redirected.set(true);
+        Err(self.node.disconnected_error("can't check the login"))
     }
 
-    /// Marks a failed commit for another node, if this one is disconnected. Nothing was changed, so another can do it.
+    /// Returns the error of a failed commit, and lets the client retry on another node if this node is
+    /// disconnected. A retry is safe, because the failed commit has changed nothing.
     pub(crate) fn redirect_if_disconnected(&self, error: Error) -> Error {
         if !self.node.cluster_handle.is_connected() {
-            self.staleness.refused.set(true);
+            self.staleness.redirected.set(true);
         }
         error
     }
 
-    /// Marks a request for another node if the daemon's stop has ended its search for a prime. Nothing was
-    /// changed, so the client may retry.
+    /// Returns the error of a failed key generation. If the daemon's shutdown has canceled the search for a
+    /// prime, reports the cancellation instead, and lets the client retry on another node. A retry is safe,
+    /// because nothing has changed.
     pub(crate) fn redirect_if_canceled(&self, error: Error) -> Error {
         let Some(canceled) = strongroom_crypto::prime_search_cancellation() else { return error };
-        self.staleness.refused.set(true);
+        self.staleness.redirected.set(true);
         canceled
     }
 }
 
 impl Node {
-    /// Returns why a login that looks void here may still be valid: the node may have missed the user's new password, for
-    /// example. Returns `None` if the login has ended.
+    /// For a login that looks invalid on this node, returns an error that explains why the login may still be
+    /// valid. For example, the node may have missed the user's new password. Returns `None` if the login has
+    /// certainly ended.
     pub(crate) fn unverifiable_login_error(&self, principal: &Principal, connected: bool) -> Option<Error> {
-        if connected {
-            let (role, user) = principal.role_and_name();
-            return self.cluster_handle.must_not_be_stale(&[RecordKey::User(role, user)]).err();
+        if !connected {
+            return Some(self.disconnected_error("can't check the login"));
         }
-        Some(self.disconnected("can't check the login"))
+
+        let (role, name) = principal.role_and_name();
+        self.cluster_handle.must_not_be_stale(&[RecordKey::User(role, name)]).err()
     }
 
-    fn disconnected(&self, consequence: &str) -> Error {
-        Error::new(
-            ReturnCode::DEVICE_ERROR,
-            format!(
-                "node {} is disconnected from its cluster and {consequence}: run `strongroom status` to find a connected node",
-                self.id.0
-            ),
-        )
+    fn disconnected_error(&self, consequence: &str) -> Error {
+        let node = self.id.0;
+        let message = format!(
+            "node {node} is disconnected from its cluster and {consequence}: run `strongroom status` to find a \
+             connected node"
+        );
+        Error::new(ReturnCode::DEVICE_ERROR, message)
     }
 }

@@ -1,11 +1,16 @@
-//! The attributes of certificates (PKCS#11 3.2 section 4.6) and of trust objects (section 4.7).
+//! Checks the attributes of certificates (PKCS#11 3.2 section 4.6) and of trust objects (section 4.7).
 
 use strongroom_model::{AttributeType as A, Attributes, Error, Result, ReturnCode, ck};
 
-/// Attributes with one letter each for X.509 public-key, X.509 attribute and WTLS certificates: M if the template must have them,
-/// Y if it can, N if it can't. All certificates have the attributes that aren't here.
+use super::errors::missing_attribute;
+
+/// The attributes that depend on the type of a certificate. All certificates have the attributes that aren't
+/// listed.
+///
+/// Each row has three letters: for X.509 public-key, X.509 attribute, and WTLS certificates. `M` means that
+/// the template must have the attribute, `Y` that it may, and `N` that it must not.
 #[rustfmt::skip]
-static KINDS: &[(A, &[u8; 3])] = &[
+static ATTRIBUTES_BY_TYPE: &[(A, &[u8; 3])] = &[
     (A::SUBJECT,                    b"MNM"),
     (A::ID,                         b"YNN"),
     (A::ISSUER,                     b"YNY"),
@@ -20,93 +25,107 @@ static KINDS: &[(A, &[u8; 3])] = &[
     (A::ATTR_TYPES,                 b"NYN"),
 ];
 
+/// The attributes of a trust object that state its level of trust for one purpose.
+const TRUST_ATTRIBUTES: [A; 7] = [
+    A::TRUST_SERVER_AUTH,
+    A::TRUST_CLIENT_AUTH,
+    A::TRUST_CODE_SIGNING,
+    A::TRUST_EMAIL_PROTECTION,
+    A::TRUST_IPSEC_IKE,
+    A::TRUST_TIME_STAMPING,
+    A::TRUST_OCSP_SIGNING,
+];
+
 /// Checks that a template has the attributes of its type of certificate.
 ///
 /// # Errors
 ///
-/// `CKR_ATTRIBUTE_VALUE_INVALID` for an unknown type, `CKR_TEMPLATE_INCONSISTENT`, `CKR_TEMPLATE_INCOMPLETE`.
+/// `CKR_ATTRIBUTE_VALUE_INVALID` for an unknown type, `CKR_TEMPLATE_INCONSISTENT` for an attribute of another
+/// type, and `CKR_TEMPLATE_INCOMPLETE` for a missing attribute.
 pub(super) fn check(template: &Attributes) -> Result<()> {
-    let column = column(template)?;
-    for (attribute, letters) in KINDS {
-        match (letters[column], template.contains(*attribute)) {
-            (b'N', true) => {
+    let column = type_column(template)?;
+    for (attribute, letters) in ATTRIBUTES_BY_TYPE {
+        let is_present = template.contains(*attribute);
+        match letters[column] {
+            b'N' if is_present => {
                 let message = format!("certificates of this type have no {attribute}");
                 return Err(Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message));
             }
-            (b'M', false) => return Err(missing(*attribute)),
+            b'M' if !is_present => return Err(missing_attribute(*attribute)),
             _ => {}
         }
     }
-    let has = |attribute| template.bytes(attribute).is_some_and(|value| !value.is_empty());
-    if has(A::VALUE) {
+
+    if has_bytes(template, A::VALUE) {
         return Ok(());
     }
-    // Without the certificate itself there must be its URL and the hashes of its keys.
-    let wanted = [A::URL, A::HASH_OF_SUBJECT_PUBLIC_KEY, A::HASH_OF_ISSUER_PUBLIC_KEY];
-    match wanted.into_iter().find(|attribute| !has(*attribute)) {
-        Some(A::URL) => Err(missing(A::VALUE)),
-        Some(attribute) => Err(missing(attribute)),
-        None => Ok(()),
+
+    // A template without the certificate itself needs the certificate's URL, and the hashes of both public
+    // keys.
+    if !has_bytes(template, A::URL) {
+        return Err(missing_attribute(A::VALUE));
     }
+    for attribute in [A::HASH_OF_SUBJECT_PUBLIC_KEY, A::HASH_OF_ISSUER_PUBLIC_KEY] {
+        if !has_bytes(template, attribute) {
+            return Err(missing_attribute(attribute));
+        }
+    }
+    Ok(())
 }
 
-/// Removes the defaults of other types of certificates.
-pub(super) fn prune(attributes: &mut Attributes) {
-    // SoftHSM's own type has the attributes of X.509.
-    let column = column(attributes).unwrap_or(0);
-    for (attribute, _) in KINDS.iter().filter(|(_, letters)| letters[column] == b'N') {
+/// Removes the default attributes that belong only to other types of certificates.
+pub(super) fn remove_inapplicable(attributes: &mut Attributes) {
+    // The only type without a column is SoftHSM's type for OpenPGP, which has the attributes of X.509.
+    let column = type_column(attributes).unwrap_or(0);
+    for (attribute, _) in ATTRIBUTES_BY_TYPE.iter().filter(|(_, letters)| letters[column] == b'N') {
         attributes.remove(*attribute);
     }
 }
 
-/// Checks that a trust object which trusts a certificate identifies it.
+/// Checks a trust object's levels of trust. An object that grants any trust must identify its certificate by
+/// a hash.
 ///
 /// # Errors
 ///
-/// `CKR_TEMPLATE_INCOMPLETE`, `CKR_ATTRIBUTE_VALUE_INVALID`.
+/// `CKR_ATTRIBUTE_VALUE_INVALID` for an unknown level, `CKR_TEMPLATE_INCOMPLETE` if the hash or its algorithm
+/// is missing.
 pub(super) fn check_trust(template: &Attributes) -> Result<()> {
-    let trusts = [
-        A::TRUST_SERVER_AUTH,
-        A::TRUST_CLIENT_AUTH,
-        A::TRUST_CODE_SIGNING,
-        A::TRUST_EMAIL_PROTECTION,
-        A::TRUST_IPSEC_IKE,
-        A::TRUST_TIME_STAMPING,
-        A::TRUST_OCSP_SIGNING,
-    ];
-    let given = trusts.into_iter().filter_map(|attribute| Some((attribute, template.ulong(attribute)?)));
-    let mut empty = true;
-    for (attribute, trust) in given {
-        if trust > ck::CKT_TRUST_MUST_VERIFY_TRUST {
-            let message = format!("{attribute} can't have the value {trust}");
+    let mut grants_trust = false;
+    for attribute in TRUST_ATTRIBUTES {
+        let Some(level) = template.ulong(attribute) else { continue };
+        if level > ck::CKT_TRUST_MUST_VERIFY_TRUST {
+            let message = format!("{attribute} can't have the value {level}");
             return Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message));
         }
-        let nothing = [ck::CKT_TRUST_UNKNOWN, ck::CKT_NOT_TRUSTED];
-        empty &= nothing.contains(&trust);
+        grants_trust |= !matches!(level, ck::CKT_TRUST_UNKNOWN | ck::CKT_NOT_TRUSTED);
     }
-    let wanted = [A::HASH_OF_CERTIFICATE, A::NAME_HASH_ALGORITHM];
-    let none = |attribute: &A| {
-        !template.contains(*attribute) || template.bytes(*attribute).is_some_and(<[u8]>::is_empty)
-    };
-    match wanted.into_iter().find(none) {
-        Some(attribute) if !empty => Err(missing(attribute)),
-        _ => Ok(()),
+    if !grants_trust {
+        return Ok(());
     }
+
+    for attribute in [A::HASH_OF_CERTIFICATE, A::NAME_HASH_ALGORITHM] {
+        if !template.contains(attribute) || template.bytes(attribute).is_some_and(<[u8]>::is_empty) {
+            return Err(missing_attribute(attribute));
+        }
+    }
+    Ok(())
 }
 
-fn column(template: &Attributes) -> Result<usize> {
-    let kind = template.ulong(A::CERTIFICATE_TYPE).ok_or_else(|| missing(A::CERTIFICATE_TYPE))?;
-    match kind {
-        ck::CKC_X_509 => Ok(0),
-        ck::CKC_X_509_ATTR_CERT => Ok(1),
-        ck::CKC_WTLS => Ok(2),
-        _ => {
-            let message = format!("there are no certificates of type {kind:#x}");
+/// Returns the column of [`ATTRIBUTES_BY_TYPE`] for a template's `CKA_CERTIFICATE_TYPE`.
+fn type_column(template: &Attributes) -> Result<usize> {
+    match template.ulong(A::CERTIFICATE_TYPE) {
+        None => Err(missing_attribute(A::CERTIFICATE_TYPE)),
+        Some(ck::CKC_X_509) => Ok(0),
+        Some(ck::CKC_X_509_ATTR_CERT) => Ok(1),
+        Some(ck::CKC_WTLS) => Ok(2),
+        Some(unknown) => {
+            let message = format!("there are no certificates of type {unknown:#x}");
             Err(Error::new(ReturnCode::ATTRIBUTE_VALUE_INVALID, message))
         }
     }
 }
 
-fn missing(attribute: A) -> Error {
-    Error::new(ReturnCode::TEMPLATE_INCOMPLETE, format!("{attribute} is missing from the template"))
+/// Returns whether a template has a non-empty byte string for an attribute.
+fn has_bytes(template: &Attributes, attribute: A) -> bool {
+    template.bytes(attribute).is_some_and(|value| !value.is_empty())
 }

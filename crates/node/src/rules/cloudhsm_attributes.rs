@@ -1,42 +1,43 @@
-//! The attributes of keys under `cloudhsm`, as in AWS's tables for Client SDK 5 (AWS CloudHSM User Guide,
-//! "Supported key attributes for the PKCS #11 library":
+//! The attributes of keys with the `cloudhsm` profile, as in AWS's tables for Client SDK 5 (AWS CloudHSM User
+//! Guide, "Supported key attributes for the PKCS #11 library":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/pkcs11-attributes-interpreting.html>).
 //!
-//! Keys don't have attributes that aren't here. Where real clusters contradict a cell, a quirk
-//! overrides it in `cell.rs`.
+//! Keys have only the attributes that are listed here. Where real clusters contradict a cell of AWS's tables,
+//! a quirk overrides that cell in `cell.rs`.
 
-use strongroom_model::{AttributeType, CloudHsmOptions, HsmType, KeyType, ObjectClass};
+use strongroom_model::{AttributeType as A, CloudHsmOptions, HsmType, KeyType, ObjectClass};
 
-use super::apply::Origin;
+use super::subject::Origin;
 use super::table::{Fallback, Mutability};
 
-/// What AWS's tables say about an attribute in a template.
+/// The meaning of a letter in AWS's tables, which states whether a template may have an attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Letter {
-    /// Y: the template can have it.
+    /// `Y`: the template may have the attribute.
     Settable,
-    /// N: it isn't supported.
+    /// `N`: the attribute isn't supported.
     Unsupported,
-    /// R: it's read-only.
+    /// `R`: the attribute is read-only.
     ReadOnly,
-    /// 1: only its default is accepted.
+    /// `1`: the template may have the attribute only with its default value.
     OnlyDefault,
-    /// 2: the template must have it.
+    /// `2`: the template must have the attribute.
     Mandatory,
-    /// -: AWS's table has no row, so the rule of `standard` holds.
+    /// `-`: AWS's table has no row for the attribute, so the rule of `standard` applies.
     Unspecified,
 }
 
-/// The letters for an attribute, one for each of [`COLUMNS`].
+/// One attribute's letters from AWS's tables, from which the reference of attributes is generated.
 #[derive(Clone, Copy, Debug)]
 pub struct Letters {
-    /// The attribute.
-    pub attribute: AttributeType,
-    /// `C_CreateObject`, `C_GenerateKey` and `C_GenerateKeyPair`, `C_UnwrapKey`, `C_DeriveKey`, `C_GetAttributeValue`.
-    pub of: [&'static [u8; COLUMNS.len()]; 5],
+    /// The attribute that the letters describe.
+    pub attribute: A,
+    /// The letters for creating, generating, unwrapping, deriving and reading a key, in that order. Each
+    /// entry has one letter for each of [`COLUMNS`].
+    pub by_function: [&'static [u8; COLUMNS.len()]; 5],
 }
 
-/// The kinds of keys that the letters are for, in their order.
+/// The kinds of keys, in the order of their letters within a table entry.
 pub const COLUMNS: [&str; 9] = [
     "private EC",
     "public EC",
@@ -52,23 +53,22 @@ pub const COLUMNS: [&str; 9] = [
 /// Returns the letters of all attributes.
 pub fn letters() -> impl Iterator<Item = Letters> {
     ROWS.iter().flat_map(|row| {
-        let of = [row.create, row.generate, row.unwrap, row.derive, row.get];
-        row.attributes.iter().map(move |attribute| Letters { attribute: *attribute, of })
+        let by_function = [row.create, row.generate, row.unwrap, row.derive, row.get];
+        row.attributes.iter().map(move |attribute| Letters { attribute: *attribute, by_function })
     })
 }
 
-/// Attributes with one letter for each of [`COLUMNS`].
+/// Attributes that have the same letters. Each function's entry has one letter for each of [`COLUMNS`].
 struct Row {
-    attributes: &'static [AttributeType],
+    attributes: &'static [A],
     generate: &'static [u8; COLUMNS.len()],
     create: &'static [u8; COLUMNS.len()],
     unwrap: &'static [u8; COLUMNS.len()],
     derive: &'static [u8; COLUMNS.len()],
-    /// Whether `C_GetAttributeValue` returns it: Y and R, S (unless the key is sensitive), or N.
+    /// Whether `C_GetAttributeValue` returns the attribute: always for `Y` and `R`, for `S` only if the key
+    /// isn't sensitive, and never for `N`.
     get: &'static [u8; COLUMNS.len()],
 }
-
-use AttributeType as A;
 
 #[rustfmt::skip]
 static ROWS: &[Row] = &[
@@ -91,7 +91,8 @@ static ROWS: &[Row] = &[
     row(&[A::UNWRAP_TEMPLATE],              b"YNYNYYNNN", b"YNYNYYNNN", b"-N-N--NNN", b"NNNN--NNN", b"YNYNYYNNN"),
     row(&[A::TRUSTED],                      b"NYNYYYNNY", b"NYNYYYNNN", b"NNNN---NN", b"NNNN---NN", b"NYNYYYYNY"),
     row(&[A::WRAP_WITH_TRUSTED],            b"YNYNYYYYN", b"YNYNYYYNN", b"-N-N---NN", b"NNNN---NN", b"YNYNYYYYN"),
-    // The guide has R for derived keys, but a real cluster accepted true, and called false an invalid value.
+    // AWS's guide marks `CKA_SENSITIVE` of derived keys as read-only. A real cluster accepted true, and
+    // rejected false as an invalid value.
     row(&[A::SENSITIVE],                    b"1N1NYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNN111NN", b"YNYNYYYYN"),
     row(&[A::EXTRACTABLE],                  b"YNYNYYYYN", b"YNYNYYYNN", b"YNYNYYYNN", b"NNNNYYYNN", b"YNYNYYYYN"),
     row(&[A::ALWAYS_SENSITIVE],             b"RNRNNNNNN", b"RNRNRRRNN", b"RNRNRRRNN", b"NNNNRRRNN", b"RRRRRRRRR"),
@@ -107,20 +108,20 @@ static ROWS: &[Row] = &[
                                             b"NNNNNNNNN", b"NNYNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNSNNNNNN"),
     row(&[A::VALUE],                        b"NNNNNNNNN", b"2NNN222NN", b"NNNNNNNNN", b"NNNNNNNNN", b"SNNNYYYNN"),
     row(&[A::VALUE_LEN],                    b"NNNN2N2NN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNN2N2NN", b"NNNNYNYNN"),
-    // It stands in for `CKA_CLOUDHSM_PARAMETER_SET`, whose number isn't public.
+    // `CKA_PARAMETER_SET` replaces AWS's `CKA_CLOUDHSM_PARAMETER_SET`, whose number isn't public.
     row(&[A::PARAMETER_SET],                b"NNNNNNNY2", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNNN", b"NNNNNNNRR"),
 ];
 
 /// Returns the letter for an attribute in a template.
 pub(super) fn letter(attribute: A, class: ObjectClass, key: KeyType, origin: Origin) -> Letter {
-    let found = column(class, key).zip(ROWS.iter().find(|row| row.attributes.contains(&attribute)));
-    let Some((column, row)) = found else { return Letter::Unsupported };
+    let Some((row, column)) = find_entry(attribute, class, key) else { return Letter::Unsupported };
     let letters = match origin {
         Origin::Create => row.create,
         Origin::Generate => row.generate,
         Origin::Unwrap => row.unwrap,
         Origin::Derive => row.derive,
     };
+
     match letters[column] {
         b'Y' => Letter::Settable,
         b'R' => Letter::ReadOnly,
@@ -131,18 +132,18 @@ pub(super) fn letter(attribute: A, class: ObjectClass, key: KeyType, origin: Ori
     }
 }
 
-/// Returns whether `C_GetAttributeValue` returns an attribute of such keys.
+/// Returns whether `C_GetAttributeValue` returns an attribute for keys of a class and type.
 pub(super) fn is_readable(attribute: A, class: ObjectClass, key: KeyType) -> bool {
-    let row = ROWS.iter().find(|row| row.attributes.contains(&attribute));
-    column(class, key).zip(row).is_some_and(|(column, row)| row.get[column] != b'N')
+    find_entry(attribute, class, key).is_some_and(|(row, column)| row.get[column] != b'N')
 }
 
-/// Returns whether CloudHSM has keys of a type.
+/// Returns whether CloudHSM has keys of a class and type.
 pub(super) fn has_keys(class: ObjectClass, key: KeyType) -> bool {
     column(class, key).is_some()
 }
 
-/// Returns an attribute's default value, if it isn't that of `standard`.
+/// Returns an attribute's default value on CloudHSM, where that value overrides the attribute table's
+/// default.
 pub(super) fn fallback(attribute: A, class: ObjectClass, origin: Origin) -> Option<Fallback> {
     match attribute {
         A::PRIVATE | A::EXTRACTABLE => Some(Fallback::True),
@@ -153,8 +154,8 @@ pub(super) fn fallback(attribute: A, class: ObjectClass, origin: Origin) -> Opti
     }
 }
 
-/// Returns the only value that an attribute of a new certificate can have, if it has just one (AWS CloudHSM
-/// User Guide, "Certificate storage attributes").
+/// Returns the only value that an attribute of a new certificate can have, or `None` if the caller can choose
+/// (AWS CloudHSM User Guide, "Certificate storage attributes").
 pub(super) const fn fixed_in_certificates(attribute: A) -> Option<Fallback> {
     match attribute {
         A::TOKEN | A::MODIFIABLE | A::DESTROYABLE => Some(Fallback::True),
@@ -163,16 +164,18 @@ pub(super) const fn fixed_in_certificates(attribute: A) -> Option<Fallback> {
     }
 }
 
-/// Returns how cloudhsm-cli can change an attribute; AWS's library can't change any (AWS CloudHSM User Guide, "Key attributes for
-/// CloudHSM CLI": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>).
+/// Returns how cloudhsm-cli can change an attribute (AWS CloudHSM User Guide, "Key attributes for CloudHSM
+/// CLI":
+/// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-key-attributes.html>). AWS's PKCS#11 library
+/// can't change any attribute.
 pub(super) fn mutability(attribute: A, class: ObjectClass, cloudhsm_options: CloudHsmOptions) -> Mutability {
-    let newer = cloudhsm_options.hsm == HsmType::Hsm2m;
+    let is_hsm2m = cloudhsm_options.hsm == HsmType::Hsm2m;
     match attribute {
         A::LABEL | A::ENCRYPT | A::DECRYPT | A::SIGN | A::VERIFY | A::WRAP | A::UNWRAP => Mutability::Free,
         A::WRAP_TEMPLATE | A::UNWRAP_TEMPLATE => Mutability::Free,
-        A::ID if newer => Mutability::Free,
-        A::DERIVE if newer && class != ObjectClass::PublicKey => Mutability::Free,
-        A::EXTRACTABLE if newer => Mutability::Down,
+        A::ID if is_hsm2m => Mutability::Free,
+        A::DERIVE if is_hsm2m && class != ObjectClass::PublicKey => Mutability::Free,
+        A::EXTRACTABLE if is_hsm2m => Mutability::Down,
         A::MODIFIABLE | A::DESTROYABLE => Mutability::Down,
         A::WRAP_WITH_TRUSTED => Mutability::Up,
         A::TRUSTED => Mutability::Officer,
@@ -180,6 +183,14 @@ pub(super) fn mutability(attribute: A, class: ObjectClass, cloudhsm_options: Clo
     }
 }
 
+/// Returns the row and the column of [`ROWS`] for an attribute of keys of a class and type.
+fn find_entry(attribute: A, class: ObjectClass, key: KeyType) -> Option<(&'static Row, usize)> {
+    let column = column(class, key)?;
+    let row = ROWS.iter().find(|row| row.attributes.contains(&attribute))?;
+    Some((row, column))
+}
+
+/// Returns the index in [`COLUMNS`] for keys of a class and type, or `None` if CloudHSM has no such keys.
 fn column(class: ObjectClass, key: KeyType) -> Option<usize> {
     match (class, key) {
         (ObjectClass::PrivateKey, KeyType::Ec | KeyType::EcEdwards) => Some(0),

@@ -1,44 +1,51 @@
-//! Which of a key's permissions are defaults, so that a forecast can give it those of another profile.
+//! Tracks which of a key's usages and protections came from defaults instead of a template. A forecast needs
+//! this to give the key the defaults of the `cloudhsm` profile.
 
 use strongroom_model::{AttributeType as A, Attributes, Usage};
 
-use super::apply::{Origin, Subject, default_value};
-use super::cell::cell;
+use super::cell::{Cell, cell};
+use super::subject::{Origin, Subject};
 
-/// How a key was created. It's only in memory, so a key from the store has none.
+/// How a key was created. The provenance isn't stored, so a key that was loaded from the store has none.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Provenance {
     origin: Origin,
-    /// A bit for each of [`permissions`] that a template has set.
-    given: u32,
+    /// A bit set over [`tracked_attributes`]. A bit is set if a template has set that attribute explicitly.
+    explicit: u32,
 }
 
 impl Provenance {
     pub(crate) fn new(origin: Origin, template: &Attributes) -> Self {
-        Self { origin, given: 0 }.after(template)
+        Self { origin, explicit: 0 }.with_template(template)
     }
 
-    /// Adds the attributes of a change.
-    pub(crate) fn after(mut self, template: &Attributes) -> Self {
-        for (bit, attribute) in permissions().enumerate() {
-            self.given |= u32::from(template.contains(attribute)) << bit;
+    /// Marks the attributes in a template as explicitly set.
+    pub(crate) fn with_template(mut self, template: &Attributes) -> Self {
+        for (bit, attribute) in tracked_attributes().enumerate() {
+            if template.contains(attribute) {
+                self.explicit |= 1 << bit;
+            }
         }
         self
     }
 
-    /// Gives a key's attributes the defaults of the subject's profile.
+    /// Replaces each tracked attribute that no template has set with its default under the subject's profile.
     pub(crate) fn apply_defaults(self, subject: Subject, attributes: &mut Attributes) {
-        for (bit, attribute) in permissions().enumerate() {
+        for (bit, attribute) in tracked_attributes().enumerate() {
+            let is_explicit = self.explicit & (1 << bit) != 0;
+            if is_explicit {
+                continue;
+            }
+
             let cell = cell(subject.profile_settings, attribute, subject.class, subject.key, self.origin);
-            if self.given & 1 << bit == 0
-                && let Some(value) = cell.and_then(default_value)
-            {
+            if let Some(value) = cell.and_then(Cell::default_value) {
                 attributes.set(attribute, value);
             }
         }
     }
 }
 
-fn permissions() -> impl Iterator<Item = A> {
+/// Returns the attributes that decide how a key can be used and whether it can be read.
+fn tracked_attributes() -> impl Iterator<Item = A> {
     Usage::ATTRIBUTES.into_iter().chain([A::SENSITIVE, A::EXTRACTABLE])
 }

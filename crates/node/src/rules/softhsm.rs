@@ -1,21 +1,22 @@
-//! The attributes of objects in SoftHSM's place. They follow `src/lib/P11Attributes.cpp` and `SoftHSM.cpp` of
-//! SoftHSM 2.6, and `tests/softhsm/test_differential.py` compares the two.
+//! The attribute rules of SoftHSM mode. They follow `src/lib/P11Attributes.cpp` and `SoftHSM.cpp` of SoftHSM
+//! 2.6, and `tests/softhsm/test_differential.py` compares the two implementations.
 
 use strongroom_crypto::Key;
 use strongroom_crypto::digest::digest;
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, Error, Hash, KeyType, ObjectClass, Result, ReturnCode, Value, ck,
+    AttributeType as A, Attributes, Blob, Error, Hash, KeyType, ObjectClass, Result, ReturnCode, ck,
     without_leading_zeros,
 };
 
-use super::apply::{Origin, Subject};
+use super::subject::{Origin, Subject};
 use super::table::Mutability;
 
-/// The type of SoftHSM's certificates for OpenPGP.
+/// SoftHSM's vendor-defined certificate type for OpenPGP.
 const CKC_OPENPGP: u64 = 0x8050_4750;
 
-/// Returns the default of a flag, if it can differ from that of `standard`.
-pub(super) const fn default_of(attribute: A) -> Option<bool> {
+/// Returns SoftHSM's default for a boolean attribute, or `None` if the default is the same as with
+/// `standard`.
+pub(super) const fn default_flag(attribute: A) -> Option<bool> {
     match attribute {
         A::ENCRYPT | A::DECRYPT | A::WRAP | A::UNWRAP => Some(true),
         A::SIGN | A::VERIFY | A::SIGN_RECOVER | A::VERIFY_RECOVER => Some(true),
@@ -24,33 +25,39 @@ pub(super) const fn default_of(attribute: A) -> Option<bool> {
     }
 }
 
-/// Returns how an attribute can change, given the rule of `standard`.
-pub(super) const fn mutability(attribute: A, class: ObjectClass, usual: Mutability) -> Mutability {
-    match (attribute, class, usual) {
-        (A::PUBLIC_KEY_INFO, ObjectClass::PrivateKey, _) | (A::DESTROYABLE, _, Mutability::Down) => {
-            Mutability::Free
-        }
-        _ => usual,
+/// Returns how an attribute can change in SoftHSM, given how it can change with the `standard` profile.
+pub(super) fn mutability(attribute: A, class: ObjectClass, standard: Mutability) -> Mutability {
+    match attribute {
+        A::PUBLIC_KEY_INFO if class == ObjectClass::PrivateKey => Mutability::Free,
+        A::DESTROYABLE if standard == Mutability::Down => Mutability::Free,
+        _ => standard,
     }
 }
 
-/// Returns whether SoftHSM takes a template for a certificate, whatever its values.
-pub(super) fn is_certificate(template: &Attributes) -> bool {
+/// Returns whether SoftHSM accepts a template as a certificate. The subject and the value must be present,
+/// but may be empty.
+pub(super) fn accepts_certificate(template: &Attributes) -> bool {
     matches!(template.ulong(A::CERTIFICATE_TYPE), Some(ck::CKC_X_509 | CKC_OPENPGP))
         && template.contains(A::SUBJECT)
         && template.contains(A::VALUE)
 }
 
-/// Returns whether SoftHSM has keys of a type. Others follow the rules of `standard`.
+/// Returns whether SoftHSM has keys of a type. Keys of other types follow the rules of the `standard`
+/// profile.
 pub(crate) const fn has_keys(key_type: KeyType) -> bool {
     use KeyType as K;
     matches!(key_type, K::Rsa | K::Dsa | K::Dh | K::Ec | K::EcEdwards | K::EcMontgomery)
         || matches!(key_type, K::Aes | K::Des | K::Des2 | K::Des3 | K::GenericSecret | K::Hmac(_))
 }
 
-/// Returns the attributes that `C_CreateObject` adds to a key. Its values stay as they were given, and
-/// needn't form a key until it's used.
-pub(crate) fn created(class: ObjectClass, key_type: KeyType, template: &Attributes) -> Attributes {
+/// Returns the attributes that `C_CreateObject` adds to a key's template.
+///
+/// SoftHSM stores the template's values unchanged. They needn't form a valid key until the key is used.
+pub(crate) fn computed_attributes(
+    class: ObjectClass,
+    key_type: KeyType,
+    template: &Attributes,
+) -> Attributes {
     let mut added = Attributes::new();
     match (class, key_type) {
         (ObjectClass::SecretKey, _) => {
@@ -82,18 +89,16 @@ pub(crate) fn created(class: ObjectClass, key_type: KeyType, template: &Attribut
 
 /// Gives the computed attributes of a new key the values that they have in SoftHSM.
 pub(super) fn adjust(subject: Subject, origin: Origin, template: &Attributes, key: &mut Attributes) {
-    let given = |attribute| Value::from(template.bytes(attribute).unwrap_or_default());
-
     if matches!(subject.class, ObjectClass::PublicKey | ObjectClass::PrivateKey) {
         key.remove(A::CHECK_VALUE);
-        key.set(A::PUBLIC_KEY_INFO, given(A::PUBLIC_KEY_INFO));
+        key.set(A::PUBLIC_KEY_INFO, template.bytes(A::PUBLIC_KEY_INFO).unwrap_or_default());
     }
 
     if subject.class == ObjectClass::PrivateKey && origin != Origin::Create {
         if let Some(name) = key.bytes(A::EC_PARAMS).and_then(curve_name) {
             key.set(A::EC_PARAMS, name);
         }
-        if (subject.key, origin) == (Some(KeyType::Ec), Origin::Unwrap) {
+        if subject.key == Some(KeyType::Ec) && origin == Origin::Unwrap {
             key.set(A::VALUE, Blob::from(without_leading_zeros(key.bytes(A::VALUE).unwrap_or_default())));
         }
     }
@@ -101,12 +106,13 @@ pub(super) fn adjust(subject: Subject, origin: Origin, template: &Attributes, ke
     if subject.class == ObjectClass::SecretKey && matches!(origin, Origin::Unwrap | Origin::Derive) {
         key.set(A::VALUE_LEN, template.ulong(A::VALUE_LEN).unwrap_or(0));
         if origin == Origin::Unwrap {
-            key.set(A::CHECK_VALUE, given(A::CHECK_VALUE));
+            key.set(A::CHECK_VALUE, template.bytes(A::CHECK_VALUE).unwrap_or_default());
         }
     }
 }
 
-/// Returns the part of an agreed secret that becomes a key: its last bytes, by default as many as fit.
+/// Returns the last `len` bytes of an agreed secret, which SoftHSM uses as the key. Without `len`, the key is
+/// as long as its type and the secret allow.
 ///
 /// # Errors
 ///
@@ -123,7 +129,8 @@ pub(crate) fn agreed_key(secret: &[u8], key_type: Option<KeyType>, len: Option<u
     Ok(Blob::from(&secret[start..]))
 }
 
-/// Returns the check value of a generic secret, which is also that of each derived key.
+/// Returns SoftHSM's check value of a generic secret or of a derived key: the first three bytes of the SHA-1
+/// hash.
 pub(crate) fn hashed_check_value(secret: &[u8]) -> [u8; 3] {
     *digest(Hash::Sha1, &[secret]).first_chunk().expect("SHA-1 is longer")
 }

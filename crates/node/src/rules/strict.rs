@@ -1,15 +1,17 @@
-//! Rules that only `strict` has, against the attacks in docs/reference/attacks.md.
+//! The rules that only the `strict` profile has. They prevent the attacks in docs/reference/attacks.md.
 
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Error, KeyType, MechanismType, ObjectClass, Result, ReturnCode,
 };
 
-use super::apply::Origin;
+use super::subject::Origin;
 
-/// Attributes that a wrapping key can't have, nor the private key of a wrapping public key. They can only unwrap as well.
+/// The attributes that must be false in a wrapping key, and in the private key of a public wrapping key. Such
+/// keys may still unwrap.
 ///
-/// Decryption, raw signatures and key agreement undo the wrapping (docs/reference/attacks.md, A1 and A22). Encryption reveals the keystream
-/// that GCM wraps with, and GMAC its subkey (A25). An extractable key could be unwrapped again with these usages (A16).
+/// Decryption, raw signatures and key agreement undo the wrapping (docs/reference/attacks.md, A1 and A22).
+/// Encryption reveals the keystream with which GCM wraps, and GMAC reveals GCM's hash subkey (A25). An
+/// extractable wrapping key could be wrapped, and then unwrapped with these usages (A16).
 pub const INCOMPATIBLE_WITH_WRAP: [A; 8] = [
     A::ENCRYPT,
     A::DECRYPT,
@@ -26,8 +28,10 @@ pub fn conflicts() -> impl Iterator<Item = (A, A)> {
     INCOMPATIBLE_WITH_WRAP.into_iter().map(|other| (A::WRAP, other)).chain([(A::UNWRAP, A::ENCRYPT)])
 }
 
-/// Returns whether an attribute is a usage. Usages can only be removed after a key is created: two copies with one usage each
-/// would be a forbidden pair (docs/reference/attacks.md, A3).
+/// Returns whether an attribute is a usage.
+///
+/// An existing key can only lose usages. Otherwise two copies of a key could each get one usage of a
+/// forbidden pair (docs/reference/attacks.md, A3).
 pub(super) const fn is_usage(attribute: A) -> bool {
     matches!(
         attribute,
@@ -45,134 +49,145 @@ pub(super) const fn is_usage(attribute: A) -> bool {
     )
 }
 
-/// Checks that a new object has no attributes that reveal keys.
+/// Checks that a new object has no combination of attributes that reveals keys.
 ///
 /// # Errors
 ///
-/// `CKR_TEMPLATE_INCONSISTENT`.
+/// `CKR_TEMPLATE_INCONSISTENT` if the object has such a combination.
 pub(super) fn check(origin: Origin, attributes: &Attributes) -> Result<()> {
-    check_pairs(attributes)?;
+    check_conflicts(attributes)?;
+
+    // Otherwise a key could be read by wrapping it and unwrapping it again (docs/reference/attacks.md, A16
+    // and A27).
     if origin == Origin::Unwrap && attributes.bool(A::SENSITIVE) == Some(false) {
-        // docs/reference/attacks.md, A16 and A27.
-        return Err(inconsistent(
-            "under the profile `strict` unwrapped keys must have CKA_SENSITIVE".to_owned(),
-        ));
+        return Err(inconsistent("under the profile `strict` unwrapped keys must have CKA_SENSITIVE"));
     }
-    let one_time = attributes.ulong(A::KEY_TYPE) == Some(KeyType::Poly1305.to_ck());
-    if one_time && matches!(origin, Origin::Unwrap | Origin::Derive) {
+
+    let is_one_time_key = attributes.ulong(A::KEY_TYPE) == Some(KeyType::Poly1305.to_ck());
+    if is_one_time_key && matches!(origin, Origin::Unwrap | Origin::Derive) {
         return Err(inconsistent(
-            "under the profile `strict` Poly1305 keys can't be unwrapped or derived, because two MACs with one key reveal it: \
-             generate the key"
-                .to_owned(),
+            "under the profile `strict` Poly1305 keys can't be unwrapped or derived, because two MACs with one \
+             key reveal it: generate the key",
         ));
     }
     Ok(())
 }
 
-/// Checks that the private key of a pair can't reveal keys that the public key wraps.
+/// Checks that the private key of a pair can't reveal the keys that the public key wraps.
 ///
 /// # Errors
 ///
-/// `CKR_TEMPLATE_INCONSISTENT`.
+/// `CKR_TEMPLATE_INCONSISTENT` if the public key can wrap, and the private key has one of
+/// [`INCOMPATIBLE_WITH_WRAP`].
 pub(crate) fn check_key_pair(public: &Attributes, private: &Attributes) -> Result<()> {
-    let other = INCOMPATIBLE_WITH_WRAP.into_iter().find(|attribute| private.bool(*attribute) == Some(true));
-    match other {
-        Some(other) if public.bool(A::WRAP) == Some(true) => Err(inconsistent(format!(
-            "under the profile `strict` a pair can't have CKA_WRAP in the public key and {other} in the private key"
-        ))),
-        _ => Ok(()),
+    if is_set(public, A::WRAP)
+        && let Some(conflict) =
+            INCOMPATIBLE_WITH_WRAP.into_iter().find(|attribute| is_set(private, *attribute))
+    {
+        return Err(inconsistent(format!(
+            "under the profile `strict` a pair can't have CKA_WRAP in the public key and {conflict} in the \
+             private key"
+        )));
     }
+    Ok(())
 }
 
-/// Checks that new usages don't conflict with those of the object (docs/reference/attacks.md, A3).
+/// Checks that the usages in a template don't conflict with an object's `old` attributes
+/// (docs/reference/attacks.md, A3).
 ///
 /// # Errors
 ///
-/// `CKR_ATTRIBUTE_VALUE_INVALID`.
+/// `CKR_ATTRIBUTE_VALUE_INVALID` if the changed object would have a forbidden combination.
 pub(super) fn check_added_usages(old: &Attributes, template: &Attributes) -> Result<()> {
     let mut new = old.clone();
     for (attribute, value) in template.iter().filter(|(attribute, _)| is_usage(*attribute)) {
         new.set(attribute, value.clone());
     }
-    check_pairs(&new).map_err(|error| Error { code: ReturnCode::ATTRIBUTE_VALUE_INVALID, ..error })
+    check_conflicts(&new).map_err(|error| Error { code: ReturnCode::ATTRIBUTE_VALUE_INVALID, ..error })
 }
 
-/// Checks that an object has no forbidden pair of usages, and doesn't wrap with a key that can be read.
-pub(super) fn check_pairs(attributes: &Attributes) -> Result<()> {
-    let has = |attribute| attributes.bool(attribute) == Some(true);
-    match conflicts().find(|(one, other)| has(*one) && has(*other)) {
-        Some((one, other)) => {
-            Err(inconsistent(format!("under the profile `strict` a key can't have both {one} and {other}")))
+/// Checks that a key has none of the pairs in [`conflicts`], and that a wrapping key is sensitive.
+fn check_conflicts(attributes: &Attributes) -> Result<()> {
+    for (first, second) in conflicts() {
+        if is_set(attributes, first) && is_set(attributes, second) {
+            return Err(inconsistent(format!(
+                "under the profile `strict` a key can't have both {first} and {second}"
+            )));
         }
-        None if has(A::WRAP) && attributes.bool(A::SENSITIVE) == Some(false) => Err(inconsistent(
-            "under the profile `strict` a key with CKA_WRAP must have CKA_SENSITIVE".to_owned(),
-        )),
-        None => Ok(()),
     }
-}
 
-/// Checks that a key can wrap another one. An officer must have marked it as trusted, unless it was generated here and not from a
-/// password (docs/reference/attacks.md, A8). It must be at least as strong as the wrapped key (A11).
-///
-/// # Errors
-///
-/// `CKR_KEY_FUNCTION_NOT_PERMITTED`, `CKR_WRAPPING_KEY_SIZE_RANGE`.
-pub(crate) fn check_wrapping(wrapping: &Strength<'_>, target: &Strength<'_>) -> Result<()> {
-    let is = |attribute| wrapping.attributes.bool(attribute) == Some(true);
-    let random = is(A::LOCAL) && !is_known(wrapping.attributes);
-    if !random && !is(A::TRUSTED) {
-        return Err(Error::new(
-            ReturnCode::KEY_FUNCTION_NOT_PERMITTED,
-            "under the profile `strict` only randomly generated keys can wrap: generate one, or have an officer mark this one as CKA_TRUSTED",
-        ));
-    }
-    let (wraps, wrapped) = (wrapping.bits(), target.bits());
-    if wraps < wrapped {
-        return Err(Error::new(
-            ReturnCode::WRAPPING_KEY_SIZE_RANGE,
-            format!(
-                "under the profile `strict` a key with a strength of {wraps} bits can't wrap one of {wrapped} bits"
-            ),
-        ));
+    if is_set(attributes, A::WRAP) && attributes.bool(A::SENSITIVE) == Some(false) {
+        return Err(inconsistent("under the profile `strict` a key with CKA_WRAP must have CKA_SENSITIVE"));
     }
     Ok(())
 }
 
-/// Returns whether a key was generated from a password, so that the user knows it.
-fn is_known(key: &Attributes) -> bool {
+/// Checks that the key `wrapping` may wrap the key `target`.
+///
+/// The wrapping key must be randomly generated here, or else an officer must have marked it as trusted
+/// (docs/reference/attacks.md, A8). The wrapping key must also be at least as strong as the target (A11).
+///
+/// # Errors
+///
+/// `CKR_KEY_FUNCTION_NOT_PERMITTED` if the wrapping key may be known outside the cluster,
+/// `CKR_WRAPPING_KEY_SIZE_RANGE` if it's too weak.
+pub(crate) fn check_wrapping(wrapping: &Strength<'_>, target: &Strength<'_>) -> Result<()> {
+    let is_random = is_set(wrapping.attributes, A::LOCAL) && !is_password_based(wrapping.attributes);
+    if !is_random && !is_set(wrapping.attributes, A::TRUSTED) {
+        return Err(Error::new(
+            ReturnCode::KEY_FUNCTION_NOT_PERMITTED,
+            "under the profile `strict` only randomly generated keys can wrap: generate one, or have an officer \
+             mark this one as CKA_TRUSTED",
+        ));
+    }
+
+    let wrapping_bits = wrapping.bits();
+    let target_bits = target.bits();
+    if wrapping_bits < target_bits {
+        let message = format!(
+            "under the profile `strict` a key with a strength of {wrapping_bits} bits can't wrap one of \
+             {target_bits} bits"
+        );
+        return Err(Error::new(ReturnCode::WRAPPING_KEY_SIZE_RANGE, message));
+    }
+    Ok(())
+}
+
+/// Returns whether a key was generated from a password, which means that the user can compute the key.
+fn is_password_based(key: &Attributes) -> bool {
     let generator = key.ulong(A::KEY_GEN_MECHANISM).and_then(|kind| MechanismType(kind).spec());
     generator.is_some_and(|spec| matches!(spec.algorithm, Algorithm::Pbkdf2 | Algorithm::Pkcs12Pbe))
 }
 
-/// Adds `CKA_WRAP_WITH_TRUSTED` to a key that a trusted key unwraps. Otherwise a key would lose that attribute when it's wrapped
-/// and unwrapped (docs/reference/attacks.md, A16).
+/// Adds `CKA_WRAP_WITH_TRUSTED` to the template for a key that a trusted key unwraps. Otherwise a key could
+/// lose that attribute by being wrapped and unwrapped (docs/reference/attacks.md, A16).
 ///
 /// # Errors
 ///
-/// `CKR_TEMPLATE_INCONSISTENT`.
-pub(crate) fn inherit_wrap_with_trusted(trusted: bool, template: Attributes) -> Result<Attributes> {
-    match template.bool(A::WRAP_WITH_TRUSTED) {
-        Some(true) => Ok(template),
-        _ if !trusted => Ok(template),
-        None => Ok(template.with(A::WRAP_WITH_TRUSTED, true)),
-        Some(false) => Err(inconsistent(
-            "under the profile `strict` keys that a trusted key unwraps must have CKA_WRAP_WITH_TRUSTED"
-                .to_owned(),
-        )),
+/// `CKR_TEMPLATE_INCONSISTENT` if the template sets the attribute to false.
+pub(crate) fn require_wrap_with_trusted(template: &mut Attributes) -> Result<()> {
+    if template.bool(A::WRAP_WITH_TRUSTED) == Some(false) {
+        return Err(inconsistent(
+            "under the profile `strict` keys that a trusted key unwraps must have CKA_WRAP_WITH_TRUSTED",
+        ));
     }
+    template.set(A::WRAP_WITH_TRUSTED, true);
+    Ok(())
 }
 
-/// The properties of a key that determine its strength.
+/// The properties of a key that determine its cryptographic strength.
 pub(crate) struct Strength<'a> {
     pub(crate) class: ObjectClass,
     pub(crate) key: KeyType,
-    /// As in `ObjectInfo::size`: in bits for RSA and EC keys, else in bytes.
+    /// The key's size as in `ObjectInfo::size`: in bytes for a secret key, and in bits for keys such as RSA
+    /// and EC.
     pub(crate) size: u32,
     pub(crate) attributes: &'a Attributes,
 }
 
 impl Strength<'_> {
-    /// Returns the strength in bits (NIST SP 800-57 part 1, table 2; FIPS 203 to 205 for the categories 1, 3 and 5).
+    /// Returns the security strength in bits (NIST SP 800-57 part 1, table 2; FIPS 203 to 205 for the
+    /// categories 1, 3 and 5).
     fn bits(&self) -> u32 {
         match self.key {
             KeyType::Rsa | KeyType::Dsa | KeyType::Dh | KeyType::X942Dh => match self.size {
@@ -193,7 +208,11 @@ impl Strength<'_> {
     }
 }
 
-fn inconsistent(message: String) -> Error {
+fn is_set(attributes: &Attributes, flag: A) -> bool {
+    attributes.bool(flag) == Some(true)
+}
+
+fn inconsistent(message: impl Into<String>) -> Error {
     Error::new(ReturnCode::TEMPLATE_INCONSISTENT, message)
 }
 

@@ -1,83 +1,86 @@
-//! The table of attributes (PKCS#11 3.2 section 4). Some attributes can only change in one direction, because of known attacks
-//! (docs/reference/attacks.md).
+//! The attribute table (PKCS#11 3.2 section 4), which has the rules of the `standard` profile. Some
+//! attributes can change in only one direction, to prevent known attacks (docs/reference/attacks.md).
 
 use std::sync::OnceLock;
 
 use strongroom_model::{AttributeType, KeyType, ObjectClass};
 
-use super::apply::Origin;
+use super::subject::Origin;
 
-/// Whether the template for a new object has an attribute.
+/// Whether the template for a new object must, may or must not have an attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Supply {
-    /// It must have it, else `CKR_TEMPLATE_INCOMPLETE`.
+    /// The attribute is required. A template without it causes `CKR_TEMPLATE_INCOMPLETE`.
     Must,
-    /// It can have it.
+    /// The attribute is optional.
     May,
-    /// It can have it, with the value that follows from the rest of the template, else `CKR_ATTRIBUTE_VALUE_INVALID`.
+    /// The attribute is optional, but its value follows from the rest of the object. Another value causes
+    /// `CKR_ATTRIBUTE_VALUE_INVALID`.
     Same,
-    /// It can't have it: `CKR_ATTRIBUTE_READ_ONLY`.
+    /// Only the token sets the attribute. A template with it causes `CKR_ATTRIBUTE_READ_ONLY`.
     Never,
-    /// It can have it, with the default value, else `CKR_ATTRIBUTE_VALUE_INVALID`.
+    /// The attribute is optional, but must have its default value. Another value causes
+    /// `CKR_ATTRIBUTE_VALUE_INVALID`.
     Default,
-    /// It can't have it, because the profile doesn't support it there: `CKR_TEMPLATE_INCONSISTENT`.
+    /// The profile doesn't support the attribute in this template, and reports `CKR_TEMPLATE_INCONSISTENT`.
     Unsupported,
 }
 
-/// How an attribute can change later. Other changes give `CKR_ATTRIBUTE_READ_ONLY`.
+/// How an attribute of an existing object can change. Any other change causes `CKR_ATTRIBUTE_READ_ONLY`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mutability {
-    /// Not at all.
+    /// The attribute can't change.
     Fixed,
-    /// In any way.
+    /// The attribute can get any value.
     Free,
-    /// From false to true.
+    /// The attribute can change only from false to true.
     Up,
-    /// From true to false.
+    /// The attribute can change only from true to false.
     Down,
-    /// By an officer only.
+    /// Only an officer can change the attribute.
     Officer,
 }
 
-/// The default value of an attribute.
+/// The value that an attribute gets if the template doesn't have the attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fallback {
-    /// Absent.
+    /// The attribute has no default, so the object stores it only if the template or the token sets it.
     Absent,
-    /// False.
+    /// The boolean value false.
     False,
-    /// True.
+    /// The boolean value true.
     True,
-    /// Under `standard` true if the key type supports the usage, else false.
+    /// The default of a usage: true if the profile is `standard` and the key type supports the usage, and
+    /// false otherwise.
     IfSupported,
-    /// Empty: no bytes or no mechanisms.
+    /// An empty byte string.
     Empty,
-    /// Zero.
+    /// The number 0.
     Zero,
 }
 
-/// A row of the table.
+/// A row of the attribute table: the rules for one attribute of some kinds of objects.
 #[derive(Debug)]
 pub struct Rule {
-    /// The attribute.
+    /// The attribute that the row describes.
     pub attribute: AttributeType,
-    /// The classes of objects that have it.
+    /// The classes of the objects to which the row applies.
     pub classes: &'static [ObjectClass],
-    /// The key types that have it; all if empty.
+    /// The kinds of keys to which the row applies. An empty list means all kinds.
     pub keys: &'static [Kind],
-    /// `C_CreateObject`.
+    /// The rule for the template of `C_CreateObject`.
     pub create: Supply,
-    /// `C_GenerateKey`, `C_GenerateKeyPair`.
+    /// The rule for the templates of `C_GenerateKey` and `C_GenerateKeyPair`.
     pub generate: Supply,
-    /// `C_UnwrapKey`.
+    /// The rule for the template of `C_UnwrapKey`.
     pub unwrap: Supply,
-    /// `C_DeriveKey`.
+    /// The rule for the template of `C_DeriveKey`.
     pub derive: Supply,
-    /// `C_SetAttributeValue`.
+    /// How `C_SetAttributeValue` can change the attribute.
     pub set: Mutability,
-    /// `C_CopyObject`.
+    /// How `C_CopyObject` can change the attribute in the copy.
     pub copy: Mutability,
-    /// The default value.
+    /// The attribute's default value.
     pub fallback: Fallback,
 }
 
@@ -87,7 +90,7 @@ impl Rule {
             && (self.keys.is_empty() || kind.is_some_and(|kind| self.keys.contains(&kind)))
     }
 
-    /// Returns whether the template has the attribute.
+    /// Returns the rule for the template of the function that creates the object.
     pub(super) fn supply(&self, origin: Origin) -> Supply {
         match origin {
             Origin::Create => self.create,
@@ -101,21 +104,21 @@ impl Rule {
 /// A group of key types with the same attributes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// RSA.
+    /// RSA keys.
     Rsa,
-    /// Elliptic curves of any form: short Weierstrass, Edwards, Montgomery.
+    /// Keys on elliptic curves of any form: short Weierstrass, Edwards or Montgomery.
     Ec,
-    /// Keys with a numbered parameter set: ML-DSA, ML-KEM, SLH-DSA.
+    /// Keys with a numbered parameter set: ML-DSA, ML-KEM and SLH-DSA.
     ParameterSet,
-    /// Stateful hash-based signatures: HSS, XMSS, XMSS^MT.
+    /// Keys for stateful hash-based signatures: HSS, XMSS and XMSS^MT.
     HashBased,
-    /// DSA.
+    /// DSA keys.
     Dsa,
-    /// Diffie-Hellman of PKCS #3, without a subprime.
+    /// Diffie-Hellman keys as in PKCS #3, which have no subprime.
     Dh,
-    /// Diffie-Hellman of X9.42.
+    /// Diffie-Hellman keys as in ANSI X9.42, which have a subprime.
     X942Dh,
-    /// Secret keys of any type. This must be the last kind.
+    /// Secret keys of any type. This variant must stay last, because the cache of rows is sized by its index.
     Secret,
 }
 
@@ -128,13 +131,18 @@ use ObjectClass::{
 };
 use Supply::{May, Must, Never, Same};
 
+// Shorthands for the column `classes`.
 const ALL: &[ObjectClass] = &ObjectClass::ALL;
 const KEYS: &[ObjectClass] = &[PublicKey, PrivateKey, SecretKey];
+/// The classes that have secret key material.
 const HIDDEN: &[ObjectClass] = &[PrivateKey, SecretKey];
+/// The classes whose `CKA_PRIVATE` is true by default.
 const CLOSED: &[ObjectClass] = &[Data, PrivateKey, SecretKey];
-const SHOWN: &[ObjectClass] =
+/// The classes whose `CKA_PRIVATE` is false by default.
+const OPEN: &[ObjectClass] =
     &[Certificate, PublicKey, DomainParameters, Trust, HwFeature, Mechanism, Profile, Validation];
 const DOMAIN: &[ObjectClass] = &[DomainParameters];
+/// The classes that have a `CKA_KEY_TYPE`.
 const TYPED: &[ObjectClass] = &[PublicKey, PrivateKey, SecretKey, DomainParameters];
 const TRUST: &[ObjectClass] = &[Trust];
 const FEATURE: &[ObjectClass] = &[HwFeature];
@@ -147,23 +155,28 @@ const PUBLIC: &[ObjectClass] = &[PublicKey];
 const PRIVATE: &[ObjectClass] = &[PrivateKey];
 const SECRET: &[ObjectClass] = &[SecretKey];
 const PAIR: &[ObjectClass] = &[PublicKey, PrivateKey];
+
+// Shorthands for the column `keys`.
 const ANY: &[Kind] = &[];
 const RSA: &[Kind] = &[Kind::Rsa];
 const EC: &[Kind] = &[Kind::Ec];
 const SETS: &[Kind] = &[Kind::ParameterSet];
 const HASHES: &[Kind] = &[Kind::HashBased];
 const DH: &[Kind] = &[Kind::Dh];
+/// The kinds of keys whose group has a subprime.
 const PRIMES: &[Kind] = &[Kind::Dsa, Kind::X942Dh];
+/// The kinds of keys that belong to a group with a prime and a base.
 const GROUPS: &[Kind] = &[Kind::Dsa, Kind::Dh, Kind::X942Dh];
 
-/// The table.
+/// The attribute table. An attribute can have several rows, but at most one row applies to any object.
 #[rustfmt::skip]
 pub static RULES: &[Rule] = &[
-    // attribute                    classes      keys  create generate unwrap derive set      copy     fallback
+    // attribute                    classes      keys  create generate unwrap derive set      copy
+    // fallback
     row(A::CLASS,                   ALL,         ANY,  Must,  Same,    Must,  Same,  Fixed,   Fixed,   Absent),
     row(A::TOKEN,                   ALL,         ANY,  May,   May,     May,   May,   Fixed,   Free,    False),
     row(A::PRIVATE,                 CLOSED,      ANY,  May,   May,     May,   May,   Fixed,   Up,      True),
-    row(A::PRIVATE,                 SHOWN,       ANY,  May,   May,     May,   May,   Fixed,   Up,      False),
+    row(A::PRIVATE,                 OPEN,        ANY,  May,   May,     May,   May,   Fixed,   Up,      False),
     row(A::MODIFIABLE,              ALL,         ANY,  May,   May,     May,   May,   Fixed,   Down,    True),
     row(A::COPYABLE,                ALL,         ANY,  May,   May,     May,   May,   Down,    Down,    True),
     row(A::DESTROYABLE,             ALL,         ANY,  May,   May,     May,   May,   Fixed,   Down,    True),
@@ -330,22 +343,22 @@ pub(crate) fn rule(
     rules(class, key).find(|rule| rule.attribute == attribute)
 }
 
-/// Returns all rows for objects of a class and key type. They are selected once, since a node goes through them several
-/// times for each new object.
+/// Returns all rows for objects of a class and key type. The selection is cached, because a node iterates
+/// over these rows several times for each new object.
 pub(crate) fn rules(
     class: ObjectClass,
     key: Option<KeyType>,
 ) -> impl ExactSizeIterator<Item = &'static Rule> {
-    /// One for each kind, and one for objects without a key type.
-    const KINDS: usize = Kind::Secret as usize + 2;
-    static SELECTED: [[OnceLock<Vec<&Rule>>; KINDS]; ALL.len()] =
-        [const { [const { OnceLock::new() }; KINDS] }; ALL.len()];
+    /// The number of cache entries for each class: one for objects without a key type, and one for each
+    /// [`Kind`].
+    const ENTRIES_PER_CLASS: usize = Kind::Secret as usize + 2;
+    static CACHE: [[OnceLock<Vec<&Rule>>; ENTRIES_PER_CLASS]; ALL.len()] =
+        [const { [const { OnceLock::new() }; ENTRIES_PER_CLASS] }; ALL.len()];
+
     let kind = key.map(Kind::from_key_type);
-    let selected = &SELECTED[class as usize][kind.map_or(0, |kind| kind as usize + 1)];
-    selected
-        .get_or_init(|| RULES.iter().filter(|rule| rule.applies_to(class, kind)).collect())
-        .iter()
-        .copied()
+    let entry = &CACHE[class as usize][kind.map_or(0, |kind| kind as usize + 1)];
+    let rows = entry.get_or_init(|| RULES.iter().filter(|rule| rule.applies_to(class, kind)).collect());
+    rows.iter().copied()
 }
 
 /// Returns whether an attribute is secret key material in objects of a class.
@@ -358,7 +371,8 @@ pub(crate) fn supports_usage(attribute: AttributeType, key: KeyType) -> bool {
     match key {
         KeyType::Rsa => !matches!(attribute, A::ENCAPSULATE | A::DECAPSULATE),
         KeyType::Aes | KeyType::Des | KeyType::Des2 | KeyType::Des3 => true,
-        // They can only derive, which no key can do by default (PKCS#11 3.2 section 4.8).
+        // These keys can only derive, and `CKA_DERIVE` is false by default for every key (PKCS#11 3.2 section
+        // 4.8).
         KeyType::EcMontgomery | KeyType::Dh | KeyType::X942Dh | KeyType::Hkdf => false,
         KeyType::MlKem => matches!(attribute, A::ENCAPSULATE | A::DECAPSULATE),
         KeyType::Ec

@@ -6,51 +6,57 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use strongroom_model::limits::MAX_HELD;
 use strongroom_model::{Error, ObjectClass, Result, ReturnCode};
 
-/// The session keys of all clients of a node.
+/// The number of session keys of all clients of a node.
 #[derive(Debug, Default)]
 pub(crate) struct SessionKeys {
-    all: AtomicUsize,
+    total: AtomicUsize,
     asymmetric: AtomicUsize,
 }
 
-/// A session key that counts until this is dropped.
+/// Keeps a session key counted in [`SessionKeys`] until the guard is dropped.
 #[derive(Debug)]
 pub(crate) struct SessionKeyGuard {
     keys: Arc<SessionKeys>,
-    asymmetric: usize,
+    is_asymmetric: bool,
 }
 
 impl SessionKeys {
-    /// Counts one more.
-    pub(crate) fn add(self: &Arc<Self>, class: ObjectClass) -> SessionKeyGuard {
-        let asymmetric = usize::from(class != ObjectClass::SecretKey);
-        self.all.fetch_add(1, Ordering::Relaxed);
-        self.asymmetric.fetch_add(asymmetric, Ordering::Relaxed);
-        SessionKeyGuard { keys: Arc::clone(self), asymmetric }
+    /// Counts a new session object if it's a key. Returns `None` for other classes.
+    pub(crate) fn add_if_key(self: &Arc<Self>, class: ObjectClass) -> Option<SessionKeyGuard> {
+        if !class.is_key() {
+            return None;
+        }
+
+        let is_asymmetric = class != ObjectClass::SecretKey;
+        self.total.fetch_add(1, Ordering::Relaxed);
+        self.asymmetric.fetch_add(usize::from(is_asymmetric), Ordering::Relaxed);
+        Some(SessionKeyGuard { keys: Arc::clone(self), is_asymmetric })
     }
 
-    /// Returns how many keys there are, and how many of them are public or private keys.
+    /// Returns the total number of session keys, and the number of public and private keys among them.
     pub(crate) fn count(&self) -> (usize, usize) {
-        (self.all.load(Ordering::Relaxed), self.asymmetric.load(Ordering::Relaxed))
+        (self.total.load(Ordering::Relaxed), self.asymmetric.load(Ordering::Relaxed))
     }
 }
 
 impl Drop for SessionKeyGuard {
     fn drop(&mut self) {
-        self.keys.all.fetch_sub(1, Ordering::Relaxed);
-        self.keys.asymmetric.fetch_sub(self.asymmetric, Ordering::Relaxed);
+        self.keys.total.fetch_sub(1, Ordering::Relaxed);
+        self.keys.asymmetric.fetch_sub(usize::from(self.is_asymmetric), Ordering::Relaxed);
     }
 }
 
-/// The memory that clients use between their calls: for session objects and for the data of unfinished operations. Anybody can
-/// connect, so unauthenticated clients get memory only while less than half of it is used.
+/// The memory that a node's clients use between their calls, for session objects and for the data of
+/// unfinished operations.
+///
+/// Connecting needs no credentials, so unauthenticated clients get memory only while less than half of
+/// [`MAX_HELD`] is in use.
 #[derive(Debug, Default)]
 pub(crate) struct Memory {
-    /// In bytes.
-    used: AtomicUsize,
+    used_bytes: AtomicUsize,
 }
 
-/// Memory that a client uses until this is dropped.
+/// A share of the node's [`Memory`], which is released when the reservation is dropped.
 #[derive(Debug)]
 pub(crate) struct MemoryReservation {
     memory: Arc<Memory>,
@@ -58,35 +64,43 @@ pub(crate) struct MemoryReservation {
 }
 
 impl Memory {
-    /// Reserves memory, for a user or for an unauthenticated client.
+    /// Reserves memory for a client.
     ///
     /// # Errors
     ///
-    /// `CKR_DEVICE_MEMORY`.
-    pub(crate) fn reserve(self: &Arc<Self>, bytes: usize, for_user: bool) -> Result<MemoryReservation> {
-        let mut held = MemoryReservation { memory: Arc::clone(self), bytes: 0 };
-        held.resize(bytes, for_user)?;
-        Ok(held)
+    /// `CKR_DEVICE_MEMORY` if the reservation would exceed the limit.
+    pub(crate) fn reserve(
+        self: &Arc<Self>,
+        bytes: usize,
+        is_authenticated: bool,
+    ) -> Result<MemoryReservation> {
+        let mut reservation = MemoryReservation { memory: Arc::clone(self), bytes: 0 };
+        reservation.resize(bytes, is_authenticated)?;
+        Ok(reservation)
     }
 }
 
 impl MemoryReservation {
-    /// Changes the size of the reserved memory. Changes nothing if there's too little.
+    /// Changes the size of the reservation.
     ///
     /// # Errors
     ///
-    /// As [`Memory::reserve`].
-    pub(crate) fn resize(&mut self, bytes: usize, for_user: bool) -> Result<()> {
+    /// `CKR_DEVICE_MEMORY` if the new size would exceed the limit. The reservation then keeps its old size.
+    pub(crate) fn resize(&mut self, bytes: usize, is_authenticated: bool) -> Result<()> {
+        let used_bytes = &self.memory.used_bytes;
+
         if bytes > self.bytes {
-            let (more, most) = (bytes - self.bytes, if for_user { MAX_HELD } else { MAX_HELD / 2 });
-            let before = self.memory.used.fetch_add(more, Ordering::Relaxed);
-            if before.saturating_add(more) > most {
-                self.memory.used.fetch_sub(more, Ordering::Relaxed);
-                return Err(full(most));
+            let growth = bytes - self.bytes;
+            let limit = if is_authenticated { MAX_HELD } else { MAX_HELD / 2 };
+            let used_before = used_bytes.fetch_add(growth, Ordering::Relaxed);
+            if used_before.saturating_add(growth) > limit {
+                used_bytes.fetch_sub(growth, Ordering::Relaxed);
+                return Err(out_of_memory(limit));
             }
         } else if bytes < self.bytes {
-            self.memory.used.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
+            used_bytes.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
         }
+
         self.bytes = bytes;
         Ok(())
     }
@@ -94,16 +108,14 @@ impl MemoryReservation {
 
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
-        self.memory.used.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.memory.used_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
-fn full(most: usize) -> Error {
-    Error::new(
-        ReturnCode::DEVICE_MEMORY,
-        format!(
-            "the session objects and unfinished operations of this node's clients have reached their limit of {most} bytes: \
-             destroy or end some"
-        ),
-    )
+fn out_of_memory(limit: usize) -> Error {
+    let message = format!(
+        "the session objects and unfinished operations of this node's clients have reached their limit of \
+         {limit} bytes: destroy or end some"
+    );
+    Error::new(ReturnCode::DEVICE_MEMORY, message)
 }

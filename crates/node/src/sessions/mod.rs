@@ -1,4 +1,7 @@
-//! What a node holds for its clients: session objects and multi-part operations.
+//! The state that a node holds for its clients between requests: session objects and multi-part operations.
+//!
+//! `process_group` stores that state, `counters` enforces the node's limits on it, and `occupancy` reports it
+//! for metrics.
 
 pub(crate) mod counters;
 pub(crate) mod occupancy;

@@ -1,26 +1,28 @@
-//! What clients occupy on a node, for metrics.
+//! Counts the resources that clients use on a node, for the daemon's metrics.
 //!
-//! The module opens and closes sessions without a request, so a node knows only those that have left something on it.
+//! The module opens and closes sessions without sending a request, so a node knows only the sessions that
+//! have a session object or a multi-part operation on the node.
 
 use crate::node::Node;
 
-/// What clients occupy on a node.
+/// A snapshot of the resources that clients use on a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Occupancy {
-    /// The connected processes. Each fork counts.
+    /// The number of connected processes. Each forked child counts separately.
     pub clients: usize,
-    /// The valid logins on its connections. A process shares one with its forks.
+    /// The number of valid logins on the node's connections. A process and its forked children share one
+    /// login.
     pub logins: usize,
-    /// The sessions that have session objects or multi-part operations on the node.
+    /// The number of sessions that have session objects or multi-part operations on the node.
     pub sessions_with_state: usize,
-    /// The session objects.
+    /// The number of session objects.
     pub session_objects: usize,
-    /// The multi-part operations that haven't ended.
+    /// The number of unfinished multi-part operations.
     pub operations: usize,
 }
 
 impl Node {
-    /// Returns what clients occupy now.
+    /// Counts the resources that clients currently use.
     pub fn occupancy(&self) -> Occupancy {
         let mut occupancy = Occupancy { logins: self.login_count(), ..Occupancy::default() };
         for process_group in self.process_groups() {

@@ -5,86 +5,99 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
 use strongroom_crypto::Stream;
-use strongroom_model::{Attributes, Error, Handle, Result, ReturnCode, limits};
+use strongroom_model::{
+    AttributeType, Attributes, Error, Handle, MechanismType, Result, ReturnCode, UserName, limits,
+};
 use strongroom_wire::{Hello, InstanceId, StreamKind};
 
-use crate::keys::crypt::PartLimit;
+use super::counters::{MemoryReservation, SessionKeyGuard};
+use super::occupancy::Occupancy;
 use crate::objects::stored_object::StoredObject;
-use crate::sessions::counters::{MemoryReservation, SessionKeyGuard};
-use crate::sessions::occupancy::Occupancy;
 use crate::state::Index;
 
-/// A process that loaded the module, and its forks. All of them see the same session objects. Those of a fork are deleted when
-/// it ends, those of the first process when the last of the group ends.
+/// A process that loaded the module, and its forked children. All of these processes see the same session
+/// objects.
+///
+/// A child's session objects are deleted when the child disconnects. The first process's session objects are
+/// deleted when the last process of the group disconnects.
 #[derive(Default)]
 pub(crate) struct ProcessGroup {
     inner: RwLock<Inner>,
-    /// Locked while a session object is changed, destroyed or made a token object.
+    /// Held while a session object is changed, destroyed or turned into a token object.
     pub(crate) persist_lock: Mutex<()>,
 }
 
 #[derive(Default)]
 struct Inner {
-    /// Open connections of each instance.
+    /// The number of open connections of each process.
     connections: HashMap<InstanceId, usize>,
     objects: BTreeMap<Handle, SessionObject>,
     index: Index,
-    /// Multi-part operations by random numbers, so that a number from before a restart doesn't name another operation.
-    streams: HashMap<u64, Arc<MultiPartOperation>>,
-    /// Keys that a session can use once, because its user has just given the password for that.
-    confirmed: Vec<(SessionId, Handle)>,
+    /// The multi-part operations by their IDs. The IDs are random, so that an ID from before a restart of the
+    /// node doesn't refer to another operation.
+    operations: HashMap<u64, Arc<MultiPartOperation>>,
+    /// The keys with `CKA_ALWAYS_AUTHENTICATE` that a session can use once, because the user has just entered
+    /// the password.
+    confirmations: Vec<(SessionId, Handle)>,
 }
 
 struct SessionObject {
     owner: SessionId,
     object: Arc<StoredObject>,
-    /// Set for keys.
-    _counted: Option<SessionKeyGuard>,
-    held: MemoryReservation,
+    /// Counts the object toward the node's limit on keys, if the object is a key.
+    _key_guard: Option<SessionKeyGuard>,
+    reservation: MemoryReservation,
 }
 
-/// A PKCS#11 session of an instance.
+/// Identifies a PKCS#11 session of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SessionId {
     pub(crate) instance: InstanceId,
     pub(crate) session: u64,
 }
 
-/// A multi-part operation.
+/// An unfinished encryption, decryption, signature or verification whose data arrives in parts.
 pub(crate) struct MultiPartOperation {
-    owner: SessionId,
+    pub(crate) owner: SessionId,
     pub(crate) kind: StreamKind,
-    /// The user who began it. The operation ends if another user logs in, or nobody is logged in.
-    pub(crate) user: Option<strongroom_model::UserName>,
+    /// The crypto user who started the operation. The operation ends if the connection's login changes.
+    pub(crate) user: Option<UserName>,
     pub(crate) key: Handle,
-    pub(crate) limit: PartLimit,
-    /// The stream and the memory that it uses; `None` after its end.
+    pub(crate) mechanism: MechanismType,
+    /// The maximum length of one part in bytes, under the profile that applied when the operation started.
+    pub(crate) max_part_len: Option<usize>,
+    /// The cryptographic state and the memory that it uses, or `None` after the operation has ended.
     pub(crate) stream: Mutex<Option<(Stream, MemoryReservation)>>,
 }
 
 impl ProcessGroup {
+    /// Adds a connection of a process.
     pub(crate) fn connect(&self, hello: &Hello) {
         *self.inner.write().connections.entry(hello.instance).or_default() += 1;
     }
 
-    /// Returns whether a process is connected.
+    /// Returns whether a process has an open connection.
     pub(crate) fn has_process(&self, instance: InstanceId) -> bool {
         self.inner.read().connections.contains_key(&instance)
     }
 
-    /// Removes a closed connection. Returns whether it was the last of the group.
+    /// Removes a closed connection. Returns whether the group has no connections left.
     pub(crate) fn disconnect(&self, hello: &Hello) -> bool {
         let mut inner = self.inner.write();
         let count = inner.connections.get_mut(&hello.instance).expect("`connect` has counted the connection");
         *count -= 1;
+
         if *count == 0 {
             inner.connections.remove(&hello.instance);
-            if hello.instance != hello.process_group {
-                inner.remove_where(|owner, _| owner.instance == hello.instance);
+
+            // The session objects of the group's first process stay available to its children.
+            let is_child = hello.instance != hello.process_group;
+            if is_child {
+                inner.remove_objects(|owner, _| owner.instance == hello.instance);
             }
-            inner.streams.retain(|_, running| running.owner.instance != hello.instance);
-            inner.confirmed.retain(|(owner, _)| owner.instance != hello.instance);
+            inner.end_operations(|owner| owner.instance == hello.instance);
         }
+
         inner.connections.is_empty()
     }
 
@@ -92,64 +105,69 @@ impl ProcessGroup {
         self.inner.read().connections.values().sum()
     }
 
-    /// Adds what the group occupies.
+    /// Adds the group's processes, sessions, objects and operations to the counts in `occupancy`.
     pub(crate) fn add_occupancy(&self, occupancy: &mut Occupancy) {
         let inner = self.inner.read();
-        let of_objects = inner.objects.values().map(|entry| entry.owner);
-        let owners: Vec<_> = of_objects.chain(inner.streams.values().map(|running| running.owner)).collect();
         occupancy.clients += inner.connections.len();
         occupancy.session_objects += inner.objects.len();
-        occupancy.operations += inner.streams.len();
-        // Hashing takes longest, and the group's requests would wait for it.
+        occupancy.operations += inner.operations.len();
+
+        let object_owners = inner.objects.values().map(|entry| entry.owner);
+        let operation_owners = inner.operations.values().map(|operation| operation.owner);
+        let owners: Vec<_> = object_owners.chain(operation_owners).collect();
+
+        // Removing duplicates is the slowest step, so the lock is released first to let the group's requests
+        // continue.
         drop(inner);
         occupancy.sessions_with_state += owners.into_iter().collect::<HashSet<_>>().len();
     }
 
+    /// Deletes a session's objects, and ends its operations.
     pub(crate) fn close_session(&self, session: SessionId) {
         let mut inner = self.inner.write();
-        inner.remove_where(|owner, _| owner == session);
-        inner.streams.retain(|_, running| running.owner != session);
-        inner.confirmed.retain(|(owner, _)| *owner != session);
+        inner.remove_objects(|owner, _| owner == session);
+        inner.end_operations(|owner| owner == session);
     }
 
-    /// Deletes everything that belongs to sessions.
+    /// Deletes the objects of all sessions, and ends their operations.
     pub(crate) fn clear(&self) {
         let mut inner = self.inner.write();
-        inner.remove_where(|_, _| true);
-        inner.streams.clear();
-        inner.confirmed.clear();
+        inner.remove_objects(|_, _| true);
+        inner.end_operations(|_| true);
     }
 
-    /// Deletes a process's private session objects at its logout (PKCS#11 3.2 section 5.6.9), and ends its operations.
+    /// Deletes the private session objects of a process that logs out (PKCS#11 3.2 section 5.6.9), and ends
+    /// the process's operations.
     pub(crate) fn log_out(&self, instance: InstanceId) {
         let mut inner = self.inner.write();
-        inner.remove_where(|owner, object| {
-            owner.instance == instance && object.is(strongroom_model::AttributeType::PRIVATE)
-        });
-        inner.streams.retain(|_, running| running.owner.instance != instance);
-        inner.confirmed.retain(|(owner, _)| owner.instance != instance);
+        inner.remove_objects(|owner, object| owner.instance == instance && object.is(AttributeType::PRIVATE));
+        inner.end_operations(|owner| owner.instance == instance);
     }
 
+    /// Adds a session object.
+    ///
+    /// # Errors
+    ///
+    /// `CKR_DEVICE_MEMORY` if the group has reached its limit of session objects.
     pub(crate) fn insert(
         &self,
         handle: Handle,
         owner: SessionId,
         object: Arc<StoredObject>,
-        counted: Option<SessionKeyGuard>,
-        held: MemoryReservation,
+        key_guard: Option<SessionKeyGuard>,
+        reservation: MemoryReservation,
     ) -> Result<()> {
         let mut inner = self.inner.write();
         if inner.objects.len() >= limits::MAX_SESSION_OBJECTS {
-            return Err(Error::new(
-                ReturnCode::DEVICE_MEMORY,
-                format!(
-                    "the client has reached its limit of {} session objects on this node: destroy some",
-                    limits::MAX_SESSION_OBJECTS
-                ),
-            ));
+            let message = format!(
+                "the client has reached its limit of {} session objects on this node: destroy some",
+                limits::MAX_SESSION_OBJECTS
+            );
+            return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
         }
+
         inner.index.insert(handle, &object.attributes);
-        inner.objects.insert(handle, SessionObject { owner, object, _counted: counted, held });
+        inner.objects.insert(handle, SessionObject { owner, object, _key_guard: key_guard, reservation });
         Ok(())
     }
 
@@ -157,8 +175,8 @@ impl ProcessGroup {
         self.inner.read().objects.get(&handle).map(|entry| Arc::clone(&entry.object))
     }
 
-    /// Replaces `old` by a changed object. Returns `false` if another request has changed or destroyed it. `for_user`: a user is
-    /// logged in.
+    /// Replaces the session object `old` with `new`. Returns `false` if another request has already changed
+    /// or destroyed `old`.
     ///
     /// # Errors
     ///
@@ -168,34 +186,31 @@ impl ProcessGroup {
         handle: Handle,
         old: &Arc<StoredObject>,
         new: Arc<StoredObject>,
-        for_user: bool,
+        is_authenticated: bool,
     ) -> Result<bool> {
-        let mut guard = self.inner.write();
-        let Inner { objects, index, .. } = &mut *guard;
-        match objects.get_mut(&handle) {
-            Some(entry) if Arc::ptr_eq(&entry.object, old) => {
-                entry.held.resize(new.size(), for_user)?;
-                index.remove(handle, &old.attributes);
-                index.insert(handle, &new.attributes);
-                entry.object = new;
-                Ok(true)
-            }
-            _ => Ok(false),
-        }
+        let mut inner = self.inner.write();
+        let Inner { objects, index, .. } = &mut *inner;
+        let Some(entry) = objects.get_mut(&handle).filter(|entry| Arc::ptr_eq(&entry.object, old)) else {
+            return Ok(false);
+        };
+
+        entry.reservation.resize(new.size(), is_authenticated)?;
+        index.remove(handle, &old.attributes);
+        index.insert(handle, &new.attributes);
+        entry.object = new;
+        Ok(true)
     }
 
+    /// Deletes a session object. Returns whether the object existed.
     pub(crate) fn remove(&self, handle: Handle) -> bool {
         let mut inner = self.inner.write();
-        match inner.objects.remove(&handle) {
-            Some(entry) => {
-                inner.index.remove(handle, &entry.object.attributes);
-                true
-            }
-            None => false,
-        }
+        let Some(entry) = inner.objects.remove(&handle) else { return false };
+        inner.index.remove(handle, &entry.object.attributes);
+        true
     }
 
-    /// Calls `visit` for the objects after `after` that may match, in ascending order, until it returns `false`.
+    /// Calls `visit` for each object that may match a template, until `visit` returns `false`. The objects
+    /// are visited in the order of their handles, starting after the handle `after`.
     pub(crate) fn search(
         &self,
         template: &Attributes,
@@ -211,72 +226,82 @@ impl ProcessGroup {
         }
     }
 
-    pub(crate) fn start_operation(
-        &self,
-        owner: SessionId,
-        kind: StreamKind,
-        user: Option<strongroom_model::UserName>,
-        key: Handle,
-        stream: (Stream, MemoryReservation),
-        limit: PartLimit,
-    ) -> Result<u64> {
+    /// Adds a multi-part operation, and returns its ID.
+    ///
+    /// # Errors
+    ///
+    /// `CKR_DEVICE_MEMORY` if the group has reached its limit of operations.
+    pub(crate) fn start_operation(&self, operation: MultiPartOperation) -> Result<u64> {
         let mut inner = self.inner.write();
-        if inner.streams.len() >= limits::MAX_OPERATIONS {
-            return Err(Error::new(
-                ReturnCode::DEVICE_MEMORY,
-                format!(
-                    "the client has reached its limit of {} multi-part operations on this node: end some",
-                    limits::MAX_OPERATIONS
-                ),
-            ));
+        if inner.operations.len() >= limits::MAX_OPERATIONS {
+            let message = format!(
+                "the client has reached its limit of {} multi-part operations on this node: end some",
+                limits::MAX_OPERATIONS
+            );
+            return Err(Error::new(ReturnCode::DEVICE_MEMORY, message));
         }
-        let number = u64::from_le_bytes(strongroom_crypto::random::bytes());
-        inner.streams.insert(
-            number,
-            Arc::new(MultiPartOperation { owner, kind, user, key, limit, stream: Mutex::new(Some(stream)) }),
-        );
-        Ok(number)
+
+        let id = u64::from_le_bytes(strongroom_crypto::random::bytes());
+        inner.operations.insert(id, Arc::new(operation));
+        Ok(id)
     }
 
-    /// Returns an operation, if the process began it.
-    pub(crate) fn operation(&self, number: u64, instance: InstanceId) -> Option<Arc<MultiPartOperation>> {
-        self.inner.read().streams.get(&number).filter(|running| running.owner.instance == instance).cloned()
+    /// Returns an operation, provided that the process `instance` started it.
+    pub(crate) fn operation(&self, id: u64, instance: InstanceId) -> Option<Arc<MultiPartOperation>> {
+        self.inner
+            .read()
+            .operations
+            .get(&id)
+            .filter(|operation| operation.owner.instance == instance)
+            .cloned()
     }
 
-    /// Allows a session to use a key once. It replaces an earlier permission of the session.
+    /// Removes an operation, provided that the process `instance` started it.
+    pub(crate) fn end_operation(&self, id: u64, instance: InstanceId) {
+        let mut inner = self.inner.write();
+        if inner.operations.get(&id).is_some_and(|operation| operation.owner.instance == instance) {
+            inner.operations.remove(&id);
+        }
+    }
+
+    /// Allows a session one use of a key with `CKA_ALWAYS_AUTHENTICATE`, and replaces the session's earlier
+    /// confirmation.
     pub(crate) fn confirm(&self, session: SessionId, key: Handle) {
         let mut inner = self.inner.write();
-        inner.confirmed.retain(|(other, _)| *other != session);
-        if inner.confirmed.len() >= limits::MAX_OPERATIONS {
-            inner.confirmed.remove(0);
+        inner.confirmations.retain(|(owner, _)| *owner != session);
+
+        if inner.confirmations.len() >= limits::MAX_OPERATIONS {
+            inner.confirmations.remove(0);
         }
-        inner.confirmed.push((session, key));
+        inner.confirmations.push((session, key));
     }
 
-    /// Returns whether a session can use a key once, and ends the permission.
+    /// Consumes a session's confirmation for a key. Returns `false` if the session has no such confirmation.
     pub(crate) fn take_confirmation(&self, session: SessionId, key: Handle) -> bool {
         let mut inner = self.inner.write();
-        let at = inner.confirmed.iter().position(|confirmed| *confirmed == (session, key));
-        at.map(|at| inner.confirmed.swap_remove(at)).is_some()
-    }
-
-    pub(crate) fn end_operation(&self, number: u64, instance: InstanceId) {
-        let mut inner = self.inner.write();
-        if inner.streams.get(&number).is_some_and(|running| running.owner.instance == instance) {
-            inner.streams.remove(&number);
-        }
+        let Some(position) = inner.confirmations.iter().position(|entry| *entry == (session, key)) else {
+            return false;
+        };
+        inner.confirmations.swap_remove(position);
+        true
     }
 }
 
 impl Inner {
-    fn remove_where(&mut self, condition: impl Fn(SessionId, &StoredObject) -> bool) {
+    fn remove_objects(&mut self, is_selected: impl Fn(SessionId, &StoredObject) -> bool) {
         let Self { objects, index, .. } = self;
         objects.retain(|handle, entry| {
-            let gone = condition(entry.owner, &entry.object);
-            if gone {
+            let is_removed = is_selected(entry.owner, &entry.object);
+            if is_removed {
                 index.remove(*handle, &entry.object.attributes);
             }
-            !gone
+            !is_removed
         });
+    }
+
+    /// Removes the multi-part operations and the unused confirmations of the selected sessions.
+    fn end_operations(&mut self, is_selected: impl Fn(SessionId) -> bool) {
+        self.operations.retain(|_, operation| !is_selected(operation.owner));
+        self.confirmations.retain(|(owner, _)| !is_selected(*owner));
     }
 }

@@ -14,14 +14,15 @@ pub enum Expect {
     Absent,
     /// The record exists.
     Present,
-    /// This revision was the last to write the record.
+    /// The record was last written by this revision.
     Version(Revision),
-    /// Any version, or none.
+    /// The record has any version, or doesn't exist.
     Anything,
 }
 
 impl Expect {
-    /// Returns whether a record meets the expectation. `version` is the revision that last wrote it; `None` if it doesn't exist.
+    /// Returns whether a record meets the expectation. `version` is the revision that last wrote the record,
+    /// or `None` if the record doesn't exist.
     pub fn is_met(self, version: Option<Revision>) -> bool {
         match self {
             Self::Absent => version.is_none(),
@@ -32,21 +33,21 @@ impl Expect {
     }
 }
 
-/// One record written or, with `None`, deleted.
+/// A write or a deletion of one record.
 #[derive(Clone, Debug)]
 pub struct Write {
     /// The record's key.
     pub key: RecordKey,
     /// The expected version of the record at the commit.
     pub expect: Expect,
-    /// Its new content.
+    /// The record's new content, or `None` to delete the record.
     pub record: Option<Record>,
 }
 
-/// A set of writes that is committed whole or not at all.
+/// A set of writes that is committed atomically.
 #[derive(Clone, Debug, Default)]
 pub struct Change {
-    /// The writes; at most one per key.
+    /// The writes, at most one for each key.
     pub writes: Vec<Write>,
     /// Records that the change depends on without writing them, with their expected versions.
     pub checks: Vec<(RecordKey, Expect)>,
@@ -60,21 +61,21 @@ impl Change {
         Self::default().and(key, expect, record)
     }
 
-    /// Adds a write.
+    /// Adds a write, or a deletion if `record` is `None`.
     #[must_use]
     pub fn and(mut self, key: RecordKey, expect: Expect, record: Option<Record>) -> Self {
         self.writes.push(Write { key, expect, record });
         self
     }
 
-    /// Adds a check of a record that it doesn't write.
+    /// Makes the change depend on the version of a record that the change doesn't write.
     #[must_use]
     pub fn given(mut self, key: RecordKey, expect: Expect) -> Self {
         self.checks.push((key, expect));
         self
     }
 
-    /// Adds a constraint.
+    /// Adds a constraint that the state must meet after the change.
     #[must_use]
     pub fn demanding(mut self, constraint: CommitConstraint) -> Self {
         self.constraints.push(constraint);
@@ -85,86 +86,98 @@ impl Change {
 /// A committed change, as all replicas apply it.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// The number of the change: that of the previous one plus 1.
+    /// The change's sequence number, which is one higher than that of the previous change.
     pub revision: Revision,
     /// The written records; `None` for deleted ones.
     pub writes: Vec<(RecordKey, Option<Record>)>,
 }
 
-/// The reasons why a change isn't committed. No part of it is then.
+/// The reason why a commit failed. No part of a failed change is applied.
 #[derive(Clone, Debug)]
 pub enum CommitError {
-    /// A record has changed that the change depends on: decide again with the current state.
+    /// A record that the change depends on has changed. The caller should rebuild the change from the current
+    /// state, and retry.
     Conflict,
-    /// The store failed: with `CKR_DEVICE_MEMORY` if it's full, else with `CKR_DEVICE_ERROR`.
+    /// The store failed. The code is `CKR_DEVICE_MEMORY` if the store is full, and `CKR_DEVICE_ERROR`
+    /// otherwise.
     Failed(Error),
 }
 
 /// A node's connection to its cluster.
 pub trait ClusterHandle: Send + Sync {
-    /// Makes a change durable and applies it to all connected nodes, this one included, before it returns. Must not be called
-    /// with a lock on the node's replica. For a logout, only [`Self::settle_logout`] waits for other machines.
+    /// Makes a change durable, and applies it to all connected nodes, including this node, before returning.
+    ///
+    /// The caller must not hold a lock on the node's replica. The commit of a logout doesn't wait for other
+    /// machines: the caller must use [`Self::settle_logout`] for that.
     ///
     /// # Errors
     ///
-    /// See [`CommitError`].
+    /// Fails if the change conflicts with another change, or if the store fails.
     fn commit(&self, change: Change) -> Result<Revision, CommitError>;
 
-    /// Returns a handle that no token object has had, at most [`Handle::MAX_TOKEN`].
+    /// Returns a handle that no token object has ever had. The handle is at most [`Handle::MAX_TOKEN`].
     ///
     /// # Errors
     ///
-    /// Those of the store, if it has to reserve a new range of handles.
+    /// Fails if a new range of handles must be reserved, and the store can't record the reservation.
     fn fresh_handle(&self) -> Result<Handle, Error>;
 
-    /// Returns the cluster's nodes and the epoch of their list.
+    /// Returns the cluster's nodes and the membership epoch.
     fn members(&self) -> (Vec<strongroom_wire::Member>, u64);
 
-    /// Returns the epoch of the list of nodes, which grows with each node that is added, moved or removed. Called for each
-    /// request.
+    /// Returns the membership epoch, which grows whenever a node is added, moved or removed. The node calls
+    /// this method for each request.
     fn epoch(&self) -> u64;
 
-    /// Returns how many nodes are connected. Called for requests that use token keys, if the client requires that
-    /// two nodes have them.
+    /// Returns the number of connected nodes. The node calls this method for each use of a token key, if the
+    /// client has enabled the key availability check.
     fn connected_count(&self) -> usize;
 
-    /// Returns whether this node receives changes. If not, its state may be stale.
+    /// Returns whether this node receives the cluster's changes. A disconnected node's state may be stale.
     fn is_connected(&self) -> bool;
 
-    /// Returns whether a node on any machine would miss a change now. Stopped nodes count.
+    /// Returns whether a node on any machine would miss a change that is committed now. A stopped node counts
+    /// as disconnected.
     fn has_disconnected_nodes(&self) -> bool {
         false
     }
 
-    /// Returns the last revision that every node has. Nodes that may not answer don't count. Called for each request.
+    /// Returns the latest revision that has reached every node that may respond to clients. The node calls
+    /// this method for each request.
     fn settled(&self) -> Revision {
         Revision::MAX
     }
 
-    /// Waits until all nodes that may answer have a revision. An answer that reveals it must not be sent earlier, or else a client
-    /// could see a change on one node, and then its absence on another. Other machines may still lack logouts.
+    /// Waits until a revision has reached every node that may respond to clients.
+    ///
+    /// A response that reveals the revision must not be sent earlier. Otherwise a client could see a change
+    /// on one node, and then miss the change on another node. Other machines may still be missing logouts
+    /// when this method returns.
     fn settle(&self, _revision: Revision) {}
 
-    /// Returns the id of this machine, if the cluster can have several.
+    /// Returns the ID of this machine, if the cluster can span several machines.
     fn machine(&self) -> Option<[u8; 16]> {
         None
     }
 
-    /// Makes sure that this node has the earlier logouts of a ticket, and that later ones wait for it. Returns false if that fails:
-    /// then the node counts as disconnected. Called for each request with a login, and slow only with a new `admission`. Must not
-    /// be called with a lock on the node's replica.
-    fn admit(&self, _origin: &TicketOrigin, _admission: &mut Admission) -> bool {
+    /// Ensures that this node has all earlier logouts that affect a ticket, and that later logouts wait for
+    /// this node. Returns `false` on failure, in which case the node counts as disconnected.
+    ///
+    /// The node calls this method for each request with a login. The method is slow only the first time that
+    /// it gets an `_authorization`. The caller must not hold a lock on the node's replica.
+    fn admit(&self, _origin: &TicketOrigin, _authorization: &mut Admission) -> bool {
         true
     }
 
-    /// Waits until all nodes that may serve a ticket have the revision of its logout; [`Revision::MAX`] stands for the last one.
+    /// Waits until the revision of a ticket's logout has reached every node that may accept the ticket.
+    /// [`Revision::MAX`] means the latest revision.
     fn settle_logout(&self, _revision: Revision, _origin: &TicketOrigin) {}
 
-    /// Checks that none of these records of users and policy is stale on this node.
+    /// Checks that this node has the current versions of the given user and policy records.
     ///
     /// # Errors
     ///
-    /// `CKR_FUNCTION_FAILED` if it missed a change of one while it was disconnected.
+    /// `CKR_FUNCTION_FAILED` if the node missed a change of one of the records while it was disconnected.
     fn must_not_be_stale(&self, _keys: &[RecordKey]) -> Result<(), Error> {
         Ok(())
     }

@@ -1,23 +1,26 @@
 //! Constraints of a change that concern more than single records, such as limits.
 //!
-//! The cluster checks them when it orders the change, since other changes may be committed after a node decided on it.
+//! The cluster checks the constraints when it orders the change, because other changes may be committed after
+//! a node has built the change.
 
 use std::collections::HashMap;
 
 use strongroom_model::{Attributes, Handle, ObjectClass, UserName};
 
 use super::{Record, RecordKey, Replica};
+use crate::objects::stored_object::StoredObject;
 
 /// A condition that must hold after a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommitConstraint {
-    /// No object is owned by this crypto user or shared with it. A later user with the same name mustn't get them.
+    /// No object is owned by this crypto user or shared with the user. Otherwise a later user with the same
+    /// name would get the object.
     NothingOf(UserName),
     /// No user and no object exists except this record.
     NothingBut(RecordKey),
-    /// No object except this one has all of these attributes.
+    /// No object except the one with this handle has all of these attributes.
     Unlike(Handle, Attributes),
-    /// The cluster has at most so many of a kind.
+    /// The number of users or objects of this kind doesn't exceed the given maximum.
     AtMost(Counted, usize),
 }
 
@@ -36,78 +39,128 @@ pub enum Counted {
     Certificates,
 }
 
-/// Users and objects that changes wrote which aren't applied yet; `None` for deleted ones.
+/// The users and objects that changes have written, but that the replica doesn't have yet. A deleted record
+/// has the value `None`.
 #[derive(Clone, Debug, Default)]
 pub struct Pending(HashMap<RecordKey, Option<Record>>);
 
 impl Pending {
-    /// Adds a write.
+    /// Records a write. Writes of records other than users and objects are ignored, because no constraint
+    /// depends on them.
     pub fn note(&mut self, key: &RecordKey, record: Option<&Record>) {
-        if matches!(key, RecordKey::User(..) | RecordKey::Object(_)) {
+        if key.is_user_or_object() {
             self.0.insert(key.clone(), record.cloned());
         }
     }
 }
 
 impl CommitConstraint {
-    /// Returns whether it holds after the changes `before` and the change `own`, which has the constraint.
-    pub fn holds(&self, state: &Replica, before: &Pending, own: &Pending) -> bool {
-        let written = || own.0.iter().chain(before.0.iter().filter(|(key, _)| !own.0.contains_key(key)));
-        let untouched = |key: &RecordKey| !own.0.contains_key(key) && !before.0.contains_key(key);
+    /// Returns whether the constraint holds once the `earlier` writes, and then the `own` writes of the
+    /// change that has the constraint, are applied to `replica`.
+    pub fn holds(&self, replica: &Replica, earlier: &Pending, own: &Pending) -> bool {
+        let state = StateAfterChange { replica, earlier, own };
         match self {
-            Self::NothingOf(user) => {
-                let has_user = |record: &Option<Record>| matches!(record, Some(Record::Object(object)) if object.has_user(user));
-                !written().any(|(_, record)| has_user(record))
-                    && !state.objects().any(|(handle, object)| {
-                        object.value.has_user(user) && untouched(&RecordKey::Object(handle))
-                    })
-            }
-            Self::NothingBut(kept) => {
-                let counts = |key: &RecordKey| {
-                    matches!(key, RecordKey::User(..) | RecordKey::Object(_)) && key != kept
-                };
-                !written().any(|(key, record)| record.is_some() && counts(key))
-                    && !state.keys().any(|key| counts(&key) && untouched(&key))
-            }
-            Self::Unlike(handle, like) => {
-                let is_like = |record: &Option<Record>| matches!(record, Some(Record::Object(object)) if object.matches(like));
-                let others = state.candidates(like, None).filter(|other| other != handle);
-                !written().any(|(key, record)| *key != RecordKey::Object(*handle) && is_like(record))
-                    && !others
-                        .filter(|other| untouched(&RecordKey::Object(*other)))
-                        .any(|other| state.object(other).is_some_and(|found| found.value.matches(like)))
-            }
-            Self::AtMost(counted, most) => {
-                let now = counted.count(state);
-                // Usually the limit is far away, so the written records needn't be counted.
-                if now.saturating_add(own.0.len()).saturating_add(before.0.len()) <= *most {
-                    return true;
-                }
-                let (mut more, mut fewer) = (0, 0);
-                for (key, record) in written() {
-                    more += usize::from(record.as_ref().is_some_and(|record| counted.counts(record)));
-                    fewer += usize::from(state.get(key).is_some_and(|(_, record)| counted.counts(&record)));
-                }
-                (now + more).saturating_sub(fewer) <= *most
-            }
+            Self::NothingOf(user) => !state.has_object_of(user),
+            Self::NothingBut(kept) => !state.has_user_or_object_except(kept),
+            Self::Unlike(handle, template) => !state.has_other_match(*handle, template),
+            Self::AtMost(counted, max) => state.is_within_limit(*counted, *max),
         }
     }
 }
 
-impl Counted {
-    /// Returns how many there are.
-    pub(crate) fn count(self, state: &Replica) -> usize {
-        let of = |classes: &[ObjectClass]| classes.iter().map(|class| state.count_by_class(*class)).sum();
-        match self {
-            Self::Users => state.users().count(),
-            Self::Objects => state.object_count(),
-            Self::Keys => of(&[ObjectClass::PublicKey, ObjectClass::PrivateKey, ObjectClass::SecretKey]),
-            Self::AsymmetricKeys => of(&[ObjectClass::PublicKey, ObjectClass::PrivateKey]),
-            Self::Certificates => of(&[ObjectClass::Certificate]),
+/// A view of the state after a change: a replica, overlaid with writes that aren't applied yet.
+struct StateAfterChange<'a> {
+    replica: &'a Replica,
+    /// The writes of the changes that are ordered before this change.
+    earlier: &'a Pending,
+    /// The writes of this change.
+    own: &'a Pending,
+}
+
+impl StateAfterChange<'_> {
+    fn has_object_of(&self, user: &UserName) -> bool {
+        if self.written_objects().any(|(_, object)| object.has_user(user)) {
+            return true;
         }
+
+        self.replica.objects().any(|(handle, object)| {
+            object.value.has_user(user) && !self.is_written(&RecordKey::Object(handle))
+        })
     }
 
-    /// Returns whether an object of a class counts.
+    fn has_user_or_object_except(&self, kept: &RecordKey) -> bool {
+        // `Pending` contains only users and objects.
+        if self.writes().any(|(key, record)| record.is_some() && key != kept) {
+            return true;
+        }
+
+        self.replica.keys().any(|key| key.is_user_or_object() && key != *kept && !self.is_written(&key))
+    }
+
+    /// Returns whether an object other than `handle` matches a template.
+    fn has_other_match(&self, handle: Handle, template: &Attributes) -> bool {
+        let own_key = RecordKey::Object(handle);
+        if self.written_objects().any(|(key, object)| *key != own_key && object.matches(template)) {
+            return true;
+        }
+
+        self.replica.candidate_objects(template, None).any(|(other, object)| {
+            other != handle && !self.is_written(&RecordKey::Object(other)) && object.matches(template)
+        })
+    }
+
+    fn is_within_limit(&self, counted: Counted, max: usize) -> bool {
+        let current = counted.count(self.replica);
+
+        // Usually the limit holds even if every write adds a record, so the writes needn't be inspected.
+        if current.saturating_add(self.own.0.len()).saturating_add(self.earlier.0.len()) <= max {
+            return true;
+        }
+
+        let mut added = 0;
+        let mut removed = 0;
+        for (key, record) in self.writes() {
+            added += usize::from(record.as_ref().is_some_and(|record| counted.includes_record(record)));
+            removed +=
+                usize::from(self.replica.get(key).is_some_and(|(_, old)| counted.includes_record(&old)));
+        }
+        (current + added).saturating_sub(removed) <= max
+    }
+
+    /// Returns the last pending write of each record.
+    fn writes(&self) -> impl Iterator<Item = (&RecordKey, &Option<Record>)> {
+        let not_overwritten = self.earlier.0.iter().filter(|(key, _)| !self.own.0.contains_key(key));
+        self.own.0.iter().chain(not_overwritten)
+    }
+
+    /// Returns the objects that the pending writes create or replace.
+    fn written_objects(&self) -> impl Iterator<Item = (&RecordKey, &StoredObject)> {
+        self.writes().filter_map(|(key, record)| match record {
+            Some(Record::Object(object)) => Some((key, &**object)),
+            _ => None,
+        })
+    }
+
+    /// Returns whether a pending write replaces or deletes the replica's record.
+    fn is_written(&self, key: &RecordKey) -> bool {
+        self.own.0.contains_key(key) || self.earlier.0.contains_key(key)
+    }
+}
+
+impl Counted {
+    /// Returns the number of users or objects of this kind in a replica.
+    pub(crate) fn count(self, replica: &Replica) -> usize {
+        let classes: &[ObjectClass] = match self {
+            Self::Users => return replica.users().count(),
+            Self::Objects => return replica.object_count(),
+            Self::Keys => &[ObjectClass::PublicKey, ObjectClass::PrivateKey, ObjectClass::SecretKey],
+            Self::AsymmetricKeys => &[ObjectClass::PublicKey, ObjectClass::PrivateKey],
+            Self::Certificates => &[ObjectClass::Certificate],
+        };
+        classes.iter().map(|class| replica.count_by_class(*class)).sum()
+    }
+
+    /// Returns whether objects of a class belong to this kind.
     pub(crate) const fn includes(self, class: ObjectClass) -> bool {
         match self {
             Self::Users => false,
@@ -118,7 +171,7 @@ impl Counted {
         }
     }
 
-    fn counts(self, record: &Record) -> bool {
+    fn includes_record(self, record: &Record) -> bool {
         match record {
             Record::User(_) => self == Self::Users,
             Record::Object(object) => self.includes(object.class()),

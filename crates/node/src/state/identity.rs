@@ -1,4 +1,5 @@
-//! Who a cluster is to its clients, and which clients it accepts.
+//! The records for TLS: the cluster's own key and certificates, and the trust anchors for client
+//! certificates.
 
 use std::fmt;
 
@@ -7,33 +8,33 @@ use strongroom_model::{Blob, Result};
 
 use super::MaskingKeySet;
 
-/// A cluster's key and the certificates of it, in DER. There is a request while it waits for its customer's certificate.
+/// A cluster's key pair and its certificates, all in DER.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The key, as SubjectPublicKeyInfo.
+    /// The public key, as a SubjectPublicKeyInfo.
     pub public_key_info: Vec<u8>,
-    /// The private key in PKCS#8, sealed under the cluster's masking key and bound to the public one.
+    /// The private key in PKCS#8, sealed under the cluster's masking key and bound to the public key.
     pub(super) sealed: Vec<u8>,
-    /// The request for a certificate (PKCS #10).
+    /// The certificate signing request (PKCS #10) for the customer to sign.
     pub request: Option<Vec<u8>>,
-    /// The key's certificate by the first HSM's hardware.
+    /// The certificate that the first HSM's hardware issued for the cluster's key.
     pub hsm: Option<Vec<u8>>,
-    /// The hardware's certificate by the service's root.
+    /// The certificate that the service's root CA issued for the hardware.
     pub aws_hardware: Option<Vec<u8>>,
-    /// The hardware's certificate by the maker's root.
+    /// The certificate that the manufacturer's root CA issued for the hardware.
     pub manufacturer_hardware: Option<Vec<u8>>,
-    /// The key's certificate by the customer.
+    /// The certificate that the customer issued for the cluster's key.
     pub cluster: Option<Vec<u8>>,
-    /// The customer's certificate.
+    /// The certificate of the customer's CA.
     pub trust_anchor: Option<Vec<u8>>,
-    /// The key that replaces this one when the customer has certified it.
+    /// The identity that replaces this identity once the customer has issued its certificate.
     pub next: Option<Box<Self>>,
 }
 
 impl Identity {
-    /// A key without certificates.
+    /// Creates an identity without certificates, and seals its private key.
     pub fn new(masking: &SealingKey, public_key_info: Vec<u8>, pkcs8: &Blob) -> Self {
-        let sealed = sealing(masking).seal(&public_key_info, pkcs8);
+        let sealed = derive_sealing_key(masking).seal(&public_key_info, pkcs8);
         Self {
             public_key_info,
             sealed,
@@ -47,23 +48,24 @@ impl Identity {
         }
     }
 
-    /// The private key in PKCS#8.
+    /// Unseals the private key, and returns it in PKCS#8.
     ///
     /// # Errors
     ///
-    /// `CKR_DEVICE_ERROR` if it was changed, or the masking key is another cluster's.
+    /// `CKR_DEVICE_ERROR` if the sealed key was modified, or if the masking key belongs to another cluster.
     pub fn private_key(&self, masking: &SealingKey) -> Result<Blob> {
-        sealing(masking).open(&self.public_key_info, &self.sealed)
+        derive_sealing_key(masking).open(&self.public_key_info, &self.sealed)
     }
 
-    /// Returns the same with its private keys sealed under the current masking key.
+    /// Returns a copy whose private keys are sealed under the current masking key.
     pub(super) fn remasked(&self, ring: &MaskingKeySet) -> Result<Self> {
         let pkcs8 = ring.open(|masking| self.private_key(masking))?;
         let next = self.next.as_ref().map(|next| next.remasked(ring).map(Box::new)).transpose()?;
-        Ok(Self { sealed: sealing(ring.current()).seal(&self.public_key_info, &pkcs8), next, ..self.clone() })
+        let sealed = derive_sealing_key(ring.current()).seal(&self.public_key_info, &pkcs8);
+        Ok(Self { sealed, next, ..self.clone() })
     }
 
-    /// Whether it waits for the customer's certificate.
+    /// Returns whether the cluster is waiting for the customer to sign its certificate signing request.
     pub fn is_awaiting(&self) -> bool {
         self.request.is_some() && self.cluster.is_none()
     }
@@ -78,25 +80,26 @@ impl fmt::Debug for Identity {
     }
 }
 
-fn sealing(masking: &SealingKey) -> SealingKey {
+/// Derives the key that seals an identity's private key.
+fn derive_sealing_key(masking: &SealingKey) -> SealingKey {
     masking.derive("cluster identity")
 }
 
-/// The certificates that clients' certificates must come from, and whether clients must have one.
+/// The cluster's settings for mutual TLS: the trusted CAs, and whether clients must present a certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientTrust {
-    /// In the order in which they were registered.
+    /// The trust anchors, in the order of their registration.
     pub anchors: Vec<TrustAnchor>,
-    /// The last number that was given.
+    /// The highest [`TrustAnchor::reference`] that has been assigned.
     pub last: u32,
-    /// Whether clients without a certificate are refused.
+    /// Whether clients without a certificate are rejected.
     pub enforced: bool,
 }
 
-/// A certificate that clients' certificates may come from.
+/// A CA whose client certificates the cluster accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrustAnchor {
-    /// What it's called by; no other has had the number.
+    /// The number that identifies the trust anchor in requests. Numbers are never reused.
     pub reference: u32,
     /// The certificate, in DER.
     pub certificate: Vec<u8>,

@@ -1,4 +1,7 @@
 //! The cluster's state: records, changes, and the replica that each node has.
+//!
+//! The state is a map from [`RecordKey`] to [`Record`]. A node builds a [`Change`] from its [`Replica`], and
+//! commits the change through the [`ClusterHandle`]. The cluster then sends an [`Update`] to every node.
 
 mod change;
 mod commit_constraint;
@@ -19,5 +22,6 @@ pub use masking_keys::{LoginId, MaskingKeySet, MaskingKeys};
 pub use record::{Policy, QuorumToken, Record, RecordKey, Revocation, User};
 pub use replica::Replica;
 pub(crate) use replica::Versioned;
+pub(crate) use stored::parse_user_name;
 pub use ticket_authorization::{Admission, TicketOrigin};
 pub use update::{Update, Written};

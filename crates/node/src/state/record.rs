@@ -13,47 +13,53 @@ use crate::objects::stored_object::StoredObject;
 /// The key of a record in the cluster's state. It isn't a cryptographic key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RecordKey {
-    /// The policy; there is one.
+    /// The cluster's only policy record.
     Policy,
-    /// A user.
+    /// A user, by role and name.
     User(Role, UserName),
-    /// A token object.
+    /// A token object, by its handle.
     Object(Handle),
-    /// A client instance that logged out.
+    /// The last logout of a client process.
     Revocation(InstanceId),
-    /// A quorum token, by SHA-256 of its `approval_data`.
+    /// A quorum token, by the SHA-256 hash of its `approval_data`.
     Token([u8; 32]),
-    /// The wrong passwords that one node counts for one user, where nodes count for themselves.
+    /// One node's count of a user's failed logins. Only the `cloudhsm` profile counts on each node.
     Failures(NodeId, Role, UserName),
-    /// The cluster's key and certificates; there is one, or none.
+    /// The cluster's key and certificates. A cluster has at most one such record.
     Identity,
     /// The rules for client certificates. There's no such record while all clients are accepted.
     ClientTrust,
 }
 
-/// A record's content. Cheap to clone: replicas in one daemon share it.
+impl RecordKey {
+    pub(crate) const fn is_user_or_object(&self) -> bool {
+        matches!(self, Self::User(..) | Self::Object(_))
+    }
+}
+
+/// A record's content. Cloning is cheap, so that all replicas in one daemon can share the content.
 #[derive(Clone, Debug)]
 pub enum Record {
-    /// For [`RecordKey::Policy`].
+    /// The content of [`RecordKey::Policy`].
     Policy(Arc<Policy>),
-    /// For [`RecordKey::User`].
+    /// The content of a [`RecordKey::User`].
     User(Arc<User>),
-    /// For [`RecordKey::Object`].
+    /// The content of a [`RecordKey::Object`].
     Object(Arc<StoredObject>),
-    /// For [`RecordKey::Revocation`].
+    /// The content of a [`RecordKey::Revocation`].
     Revocation(Revocation),
-    /// For [`RecordKey::Token`].
+    /// The content of a [`RecordKey::Token`].
     Token(Arc<QuorumToken>),
-    /// For [`RecordKey::Failures`].
+    /// The content of a [`RecordKey::Failures`]: the number of consecutive failed logins.
     Failures(u32),
-    /// For [`RecordKey::Identity`].
+    /// The content of [`RecordKey::Identity`].
     Identity(Arc<Identity>),
-    /// For [`RecordKey::ClientTrust`].
+    /// The content of [`RecordKey::ClientTrust`].
     ClientTrust(Arc<ClientTrust>),
 }
 
 impl Record {
-    /// Whether it's of its key's kind.
+    /// Returns whether the record is of the kind that belongs under `key`.
     pub fn fits(&self, key: &RecordKey) -> bool {
         matches!(
             (key, self),
@@ -69,62 +75,81 @@ impl Record {
     }
 }
 
-/// What holds for the whole cluster.
+/// The settings that apply to the whole cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
     /// The token's label, at most 32 bytes of UTF-8.
     pub label: String,
-    /// What the cluster allows.
+    /// The set of rules that the cluster's nodes enforce.
     pub profile: Profile,
-    /// Which HSM it plays under `cloudhsm`.
+    /// The HSM type, mode and quirks that the cluster imitates with the `cloudhsm` profile.
     pub cloudhsm_options: CloudHsmOptions,
-    /// Whose a PIN without a colon is; the first crypto user made.
+    /// The crypto user who logs in if the PIN contains no user name. Initially this is the first crypto user
+    /// that was created.
     pub default_user: Option<UserName>,
-    /// How many approvals are needed.
+    /// The quorum values for operations of officers, and the lifetimes of quorum tokens.
     pub quorum: QuorumSettings,
-    /// Whether the daemon's owner may reset passwords; `None` for the profile's default.
+    /// Whether the daemon's owner may reset passwords, or `None` for the profile's default.
     pub password_reset: Option<bool>,
 }
 
-/// A user. Only what's needed to check a password is kept of it.
+impl Policy {
+    /// Creates a policy with the `standard` profile and default settings.
+    pub(crate) fn standard(label: String) -> Self {
+        Self {
+            label,
+            profile: Profile::Standard,
+            cloudhsm_options: CloudHsmOptions::default(),
+            default_user: None,
+            quorum: QuorumSettings::default(),
+            password_reset: None,
+        }
+    }
+}
+
+/// A user's credentials. The role and the name are part of the record's key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct User {
-    /// Argon2id, in PHC form.
+    /// The Argon2id hash of the password, in the PHC string format.
     pub password: String,
-    /// Another after every change that must void the user's tickets.
+    /// The login epoch: a random number that is replaced by every change that must invalidate the user's
+    /// tickets.
     pub epoch: u64,
-    /// Wrong passwords since the last right one, where all nodes count together.
+    /// The number of consecutive failed logins, under the profiles whose nodes share one count.
     pub failures: u32,
-    /// The RSA-2048 public key that the user approves with, and that is its second factor if it has one:
-    /// SubjectPublicKeyInfo in DER.
+    /// The RSA-2048 public key that verifies the user's approvals, as a SubjectPublicKeyInfo in DER. If `mfa`
+    /// is set, the key is also the user's second factor.
     pub public_key: Option<Blob>,
-    /// Whether a login takes a signature by that key too.
+    /// Whether a login also requires a signature that `public_key` verifies.
     pub mfa: bool,
-    /// Whether wrong passwords don't count, because the daemon has set one that nobody can guess. Any other
-    /// password ends this.
+    /// Whether failed logins aren't counted, because the daemon has set a password that can't be guessed.
+    /// Setting another password clears this flag.
     pub never_locks: bool,
-    /// A random number that tells the user from earlier and later users of the same name, also in clones of
-    /// the cluster. A user from before format 6 has none.
+    /// A random number that distinguishes the user from earlier and later users of the same name, also in
+    /// clones of the cluster. Users that were stored before format 6 have no ID.
     pub id: Option<u64>,
 }
 
-/// A quorum token: the wish of one user, in one program, to have one thing done that others must approve.
-/// It's deleted by the change that does the thing, so it's used once in the whole cluster.
+/// A quorum token: a user's request to perform one operation that other users must approve.
+///
+/// The change that performs the operation also deletes the token, so the token is used only once in the whole
+/// cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumToken {
-    /// Who asked.
+    /// The role of the user who requested the token.
     pub role: Role,
-    /// Its name.
+    /// The name of the user who requested the token.
     pub user: UserName,
-    /// In which process; all zeros if any process of the user can use it.
+    /// The process that can use the token, or all zeros if any process of the user can use it.
     pub instance: InstanceId,
-    /// What for.
+    /// The kind of operation that the token allows.
     pub service: Service,
-    /// For which key.
+    /// The key that the operation applies to, if the service is for keys.
     pub key: Option<Handle>,
-    /// When it was made, in seconds since 1970.
+    /// When the token was created, in seconds since 1970.
     pub created: u64,
-    /// When enough had approved it for something that then failed: it may be used for a while from then on.
+    /// When a request first presented enough approvals but then failed, in seconds since 1970. The token
+    /// stays usable for `seconds_to_use` from then on.
     pub approved: Option<u64>,
     /// The seconds from `created` until the token must be approved.
     pub seconds_to_approve: u32,
@@ -132,15 +157,24 @@ pub struct QuorumToken {
     pub seconds_to_use: u32,
 }
 
-/// A logout: tickets that were issued before the revision that wrote this are void.
+impl QuorumToken {
+    pub(crate) fn is_requested_by(&self, role: Role, name: &UserName) -> bool {
+        self.role == role && self.user == *name
+    }
+}
+
+/// A logout. It invalidates the process's tickets that were issued before the revision that wrote this
+/// record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revocation {
-    /// When the last ticket that it voids has expired, so that the record may be dropped; seconds since 1970.
+    /// When the last of the invalidated tickets expires, in seconds since 1970. The record may be deleted
+    /// after that time.
     pub expires: u64,
 }
 
 impl User {
-    /// A user with this password and an epoch that no earlier user of the name had.
+    /// Creates a user with a password. The epoch is random, so the tickets of earlier users of the same name
+    /// aren't valid for the new user.
     ///
     /// # Errors
     ///

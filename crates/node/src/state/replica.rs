@@ -28,13 +28,14 @@ impl<T: Clone> Versioned<T> {
     }
 }
 
-/// The cluster's state at one revision. Changes are applied in order, each whole.
+/// The cluster's state at one revision. Changes are applied atomically and in order.
 #[derive(Clone, Debug, Default)]
 pub struct Replica {
     pub(super) revision: Revision,
     policy: Option<Versioned<Arc<Policy>>>,
     users: BTreeMap<(Role, UserName), Versioned<Arc<User>>>,
-    /// In order, because freeing 100,000 objects in a random one delays the daemon's end.
+    /// A sorted map, because freeing 100,000 objects in the random order of a hash map delays the daemon's
+    /// exit.
     objects: BTreeMap<Handle, Versioned<Arc<StoredObject>>>,
     revocations: HashMap<InstanceId, Versioned<Revocation>>,
     tokens: HashMap<[u8; 32], Versioned<Arc<QuorumToken>>>,
@@ -42,19 +43,19 @@ pub struct Replica {
     identity: Option<Versioned<Arc<Identity>>>,
     client_trust: Option<Versioned<Arc<ClientTrust>>>,
     index: Index,
-    unowned: Unowned,
+    unowned: UnownedUsage,
 }
 
-/// Token objects without an owner.
+/// The number and total size of the token objects that have no owner.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Unowned {
+pub(crate) struct UnownedUsage {
     pub(crate) count: usize,
-    /// The memory that they take, approximately.
+    /// The approximate size of the objects in memory.
     pub(crate) bytes: usize,
 }
 
 impl Replica {
-    /// Creates a replica of records and their versions.
+    /// Creates a replica from records and their versions.
     pub fn load(
         revision: Revision,
         records: impl IntoIterator<Item = (RecordKey, Revision, Record)>,
@@ -71,14 +72,21 @@ impl Replica {
         self.revision
     }
 
-    /// Returns whether the state has the record versions that a change expects, and meets its constraints afterwards.
+    /// Returns whether the replica has the record versions that a change expects, and would meet the change's
+    /// constraints afterwards.
     pub fn permits(&self, change: &Change) -> bool {
+        let mut own_writes = Pending::default();
+        for write in &change.writes {
+            own_writes.note(&write.key, write.record.as_ref());
+        }
+
         let written = change.writes.iter().map(|write| (&write.key, write.expect));
         let checked = change.checks.iter().map(|(key, expect)| (key, *expect));
-        let mut own = Pending::default();
-        change.writes.iter().for_each(|write| own.note(&write.key, write.record.as_ref()));
-        written.chain(checked).all(|(key, expect)| expect.is_met(self.version(key)))
-            && change.constraints.iter().all(|constraint| constraint.holds(self, &Pending::default(), &own))
+        if !written.chain(checked).all(|(key, expect)| expect.is_met(self.version(key))) {
+            return false;
+        }
+
+        change.constraints.iter().all(|constraint| constraint.holds(self, &Pending::default(), &own_writes))
     }
 
     /// Returns the revision that last wrote a record.
@@ -102,30 +110,30 @@ impl Replica {
     /// Returns a record and the revision that last wrote it.
     pub fn get(&self, key: &RecordKey) -> Option<(Revision, Record)> {
         match key {
-            RecordKey::Policy => self.policy.as_ref().map(|found| found.as_record(Record::Policy)),
-            RecordKey::User(role, name) => self.user(*role, name).map(|found| found.as_record(Record::User)),
+            RecordKey::Policy => self.policy.as_ref().map(|entry| entry.as_record(Record::Policy)),
+            RecordKey::User(role, name) => self.user(*role, name).map(|entry| entry.as_record(Record::User)),
             RecordKey::Object(handle) => {
-                self.objects.get(handle).map(|found| found.as_record(Record::Object))
+                self.objects.get(handle).map(|entry| entry.as_record(Record::Object))
             }
             RecordKey::Revocation(instance) => {
-                self.revocations.get(instance).map(|found| found.as_record(Record::Revocation))
+                self.revocations.get(instance).map(|entry| entry.as_record(Record::Revocation))
             }
-            RecordKey::Token(id) => self.tokens.get(id).map(|found| found.as_record(Record::Token)),
+            RecordKey::Token(id) => self.tokens.get(id).map(|entry| entry.as_record(Record::Token)),
             RecordKey::Failures(node, role, name) => {
-                self.node_failures(*node, *role, name).map(|found| found.as_record(Record::Failures))
+                self.node_failures(*node, *role, name).map(|entry| entry.as_record(Record::Failures))
             }
-            RecordKey::Identity => self.identity.as_ref().map(|found| found.as_record(Record::Identity)),
+            RecordKey::Identity => self.identity.as_ref().map(|entry| entry.as_record(Record::Identity)),
             RecordKey::ClientTrust => {
-                self.client_trust.as_ref().map(|found| found.as_record(Record::ClientTrust))
+                self.client_trust.as_ref().map(|entry| entry.as_record(Record::ClientTrust))
             }
         }
     }
 
-    /// Returns all records with their versions, in no order.
+    /// Returns all records with their versions, in arbitrary order.
     pub fn records(&self) -> impl Iterator<Item = (RecordKey, Revision, Record)> {
         // There can be a million objects, so they aren't looked up by key.
-        let objects = self.objects.iter().map(|(handle, found)| {
-            let (version, record) = found.as_record(Record::Object);
+        let objects = self.objects.iter().map(|(handle, entry)| {
+            let (version, record) = entry.as_record(Record::Object);
             (RecordKey::Object(*handle), version, record)
         });
         let others = self.non_object_keys().filter_map(|key| {
@@ -135,7 +143,7 @@ impl Replica {
         others.chain(objects)
     }
 
-    /// Returns the keys of all records, in no order.
+    /// Returns the keys of all records, in arbitrary order.
     pub fn keys(&self) -> impl Iterator<Item = RecordKey> {
         self.non_object_keys().chain(self.objects.keys().map(|handle| RecordKey::Object(*handle)))
     }
@@ -149,10 +157,12 @@ impl Replica {
             self.failures.keys().map(|(node, role, name)| RecordKey::Failures(*node, *role, name.clone()));
         let identity = self.identity.iter().map(|_| RecordKey::Identity);
         let trust = self.client_trust.iter().map(|_| RecordKey::ClientTrust);
+
         policy.chain(users).chain(revocations).chain(tokens).chain(failures).chain(identity).chain(trust)
     }
 
-    /// Returns the logouts that can be deleted, because all tickets from before them have expired.
+    /// Returns the processes whose logout records can be deleted, because all tickets that were issued before
+    /// the logout have expired.
     pub fn expired_revocations(&self, now: u64) -> impl Iterator<Item = InstanceId> {
         self.revocations
             .iter()
@@ -170,7 +180,7 @@ impl Replica {
         self.identity.as_ref().map(|record| &record.value)
     }
 
-    /// Returns which client certificates the cluster accepts; `None` if that was never set.
+    /// Returns the settings for client certificates, or `None` if they were never set.
     pub fn client_trust(&self) -> Option<&Arc<ClientTrust>> {
         self.client_trust.as_ref().map(|record| &record.value)
     }
@@ -193,7 +203,7 @@ impl Replica {
     }
 
     /// Returns the number and size of token objects without an owner.
-    pub(crate) fn unowned(&self) -> Unowned {
+    pub(crate) fn unowned(&self) -> UnownedUsage {
         self.unowned
     }
 
@@ -223,17 +233,17 @@ impl Replica {
         self.objects.get(&handle)
     }
 
-    /// Returns the revision of a process's last logout. It invalidates the process's earlier tickets.
+    /// Returns the revision of a process's last logout, which invalidates the process's earlier tickets.
     pub(crate) fn revoked_at(&self, instance: InstanceId) -> Option<Revision> {
         self.revocations.get(&instance).map(|record| record.version)
     }
 
-    /// Returns a quorum token by its id, the SHA-256 of its `approval_data`.
+    /// Returns a quorum token by its ID, which is the SHA-256 hash of its `approval_data`.
     pub(crate) fn token(&self, id: &[u8; 32]) -> Option<&Versioned<Arc<QuorumToken>>> {
         self.tokens.get(id)
     }
 
-    /// Returns the quorum tokens, in no order.
+    /// Returns the quorum tokens with their IDs, in arbitrary order.
     pub(crate) fn tokens(&self) -> impl Iterator<Item = (&[u8; 32], &Versioned<Arc<QuorumToken>>)> {
         self.tokens.iter()
     }
@@ -243,14 +253,25 @@ impl Replica {
         self.failures.get(&(node, role, name.clone()))
     }
 
-    /// Returns the nodes with own counts of a user's failed logins, and the versions of these records.
+    /// Returns the nodes that have their own count of a user's failed logins, with the version of each
+    /// count's record.
     pub(crate) fn failure_records(
         &self,
         role: Role,
         name: &UserName,
     ) -> impl Iterator<Item = (NodeId, Revision)> {
-        let of = move |key: &&(NodeId, Role, UserName)| (key.1, &key.2) == (role, name);
-        self.failures.keys().filter(of).map(|key| (key.0, self.failures[key].version))
+        self.failures
+            .iter()
+            .filter(move |((_, other_role, other_name), _)| *other_role == role && other_name == name)
+            .map(|((node, ..), record)| (*node, record.version))
+    }
+
+    /// Returns the highest count of a user's failed logins on any node, under profiles where each node has
+    /// its own count.
+    pub(crate) fn max_node_failures(&self, role: Role, name: &UserName) -> u32 {
+        let counts =
+            self.failure_records(role, name).filter_map(|(node, _)| self.node_failures(node, role, name));
+        counts.map(|count| count.value).max().unwrap_or(0)
     }
 
     /// Returns the token objects, in the order of their handles.
@@ -258,8 +279,8 @@ impl Replica {
         self.objects.iter().map(|(handle, object)| (*handle, object))
     }
 
-    /// Returns the handles after `after` of objects that may match a template, in ascending order. Uses the most selective
-    /// index, so some of them may not match.
+    /// Returns the handles of the objects that may match a template, in ascending order, starting after the
+    /// handle `after`. Only the most selective index is consulted, so some candidates may not match.
     pub(crate) fn candidates(
         &self,
         template: &Attributes,
@@ -268,7 +289,7 @@ impl Replica {
         self.index.candidates(&self.objects, template, after)
     }
 
-    /// Returns the objects of [`Self::candidates`].
+    /// Like [`Self::candidates`], but also returns the objects.
     pub(crate) fn candidate_objects<'a>(
         &'a self,
         template: &Attributes,
@@ -284,6 +305,7 @@ impl Replica {
         })
     }
 
+    /// Inserts or replaces a record. Panics if the record isn't of the kind that belongs under `key`.
     pub(super) fn put(&mut self, key: RecordKey, version: Revision, record: Record) {
         match (key, record) {
             (RecordKey::Policy, Record::Policy(value)) => self.policy = Some(Versioned { version, value }),
@@ -291,14 +313,13 @@ impl Replica {
                 self.users.insert((role, name), Versioned { version, value });
             }
             (RecordKey::Object(handle), Record::Object(value)) => {
-                if let Some(old) =
-                    self.objects.insert(handle, Versioned { version, value: Arc::clone(&value) })
-                {
+                let record = Versioned { version, value: Arc::clone(&value) };
+                if let Some(old) = self.objects.insert(handle, record) {
                     self.index.remove(handle, &old.value.attributes);
-                    self.unowned.lose(&old.value);
+                    self.unowned.subtract(&old.value);
                 }
                 self.index.insert(handle, &value.attributes);
-                self.unowned.gain(&value);
+                self.unowned.add(&value);
             }
             (RecordKey::Revocation(instance), Record::Revocation(value)) => {
                 self.revocations.insert(instance, Versioned { version, value });
@@ -310,12 +331,13 @@ impl Replica {
                 self.failures.insert((node, role, name), Versioned { version, value });
             }
             (RecordKey::Identity, Record::Identity(value)) => {
-                self.identity = Some(Versioned { version, value })
+                self.identity = Some(Versioned { version, value });
             }
             (RecordKey::ClientTrust, Record::ClientTrust(value)) => {
                 self.client_trust = Some(Versioned { version, value });
             }
-            // Records from the store and from other nodes are checked before.
+            // Records from the store and from other nodes are checked with `Record::fits` before they get
+            // here.
             (key, _) => unreachable!("a record of another kind under {key:?}"),
         }
     }
@@ -329,7 +351,7 @@ impl Replica {
             RecordKey::Object(handle) => {
                 if let Some(old) = self.objects.remove(handle) {
                     self.index.remove(*handle, &old.value.attributes);
-                    self.unowned.lose(&old.value);
+                    self.unowned.subtract(&old.value);
                 }
             }
             RecordKey::Revocation(instance) => {
@@ -347,15 +369,15 @@ impl Replica {
     }
 }
 
-impl Unowned {
-    fn gain(&mut self, object: &StoredObject) {
+impl UnownedUsage {
+    fn add(&mut self, object: &StoredObject) {
         if object.owner.is_none() {
             self.count += 1;
             self.bytes += object.size();
         }
     }
 
-    fn lose(&mut self, object: &StoredObject) {
+    fn subtract(&mut self, object: &StoredObject) {
         if object.owner.is_none() {
             self.count -= 1;
             self.bytes -= object.size();

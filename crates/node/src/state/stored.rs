@@ -1,4 +1,4 @@
-//! Records as they are stored: [`strongroom_formats`] has the structs, this converts them.
+//! Converts records to and from their stored form, whose structs are defined in [`strongroom_formats`].
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ impl Record {
     ///
     /// # Errors
     ///
-    /// [`Unreadable`].
+    /// Fails if the format is unknown, or if the bytes are corrupt.
     pub fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
         read::<v2::Record>(format, bytes)?.try_into()
     }
@@ -62,6 +62,7 @@ impl From<&Policy> for v2::Policy {
         let Policy { label, profile, cloudhsm_options, default_user, quorum, password_reset } = policy;
         let CloudHsmOptions { hsm, mode, quirks } = *cloudhsm_options;
         let QuorumSettings { user, quorum, cluster, generated, approved } = *quorum;
+
         Self {
             label: label.clone(),
             profile: (*profile).into(),
@@ -81,6 +82,7 @@ impl TryFrom<v2::Policy> for Policy {
     fn try_from(stored: v2::Policy) -> Result<Self, Unreadable> {
         let v2::Policy { label, profile, hsm, mode, quirks, default_user, quorum, password_reset } = stored;
         let v2::QuorumSettings { user, quorum, cluster, generated, approved } = quorum;
+
         Ok(Self {
             label,
             profile: profile.into(),
@@ -89,7 +91,7 @@ impl TryFrom<v2::Policy> for Policy {
                 mode: mode.into(),
                 quirks: (&quirks).into(),
             },
-            default_user: default_user.map(name).transpose()?,
+            default_user: default_user.map(parse_user_name).transpose()?,
             quorum: QuorumSettings { user, quorum, cluster, generated, approved },
             password_reset,
         })
@@ -137,6 +139,7 @@ impl From<&QuorumToken> for v2::QuorumToken {
             seconds_to_approve,
             seconds_to_use,
         } = token;
+
         Self {
             role: (*role).into(),
             user: user.to_string(),
@@ -155,11 +158,15 @@ impl TryFrom<v2::QuorumToken> for QuorumToken {
 
     fn try_from(stored: v2::QuorumToken) -> Result<Self, Unreadable> {
         let v2::QuorumToken { role, user, instance, service, key, created, approved, lifetimes } = stored;
-        let usual = QuorumSettings::default();
-        let (seconds_to_approve, seconds_to_use) = lifetimes.unwrap_or((usual.generated, usual.approved));
+
+        // A token that was stored without lifetimes has the default lifetimes.
+        let defaults = QuorumSettings::default();
+        let (seconds_to_approve, seconds_to_use) =
+            lifetimes.unwrap_or((defaults.generated, defaults.approved));
+
         Ok(Self {
             role: role.into(),
-            user: name(user)?,
+            user: parse_user_name(user)?,
             instance: InstanceId(instance),
             service: service.into(),
             key: key.map(Handle),
@@ -184,6 +191,7 @@ impl From<&Identity> for v2::Identity {
             trust_anchor,
             next,
         } = identity.clone();
+
         Self {
             public_key_info,
             private_key: sealed,
@@ -211,6 +219,7 @@ impl From<v2::Identity> for Identity {
             trust_anchor,
             next,
         } = stored;
+
         Self {
             public_key_info,
             sealed: private_key,
@@ -227,21 +236,24 @@ impl From<v2::Identity> for Identity {
 
 impl From<&ClientTrust> for v2::ClientTrust {
     fn from(ClientTrust { anchors, last, enforced }: &ClientTrust) -> Self {
-        let anchor = |TrustAnchor { reference, certificate }: &TrustAnchor| v2::TrustAnchor {
+        let anchors = anchors.iter().map(|TrustAnchor { reference, certificate }| v2::TrustAnchor {
             reference: *reference,
             certificate: certificate.clone(),
-        };
-        Self { anchors: anchors.iter().map(anchor).collect(), last: *last, enforced: *enforced }
+        });
+        Self { anchors: anchors.collect(), last: *last, enforced: *enforced }
     }
 }
 
 impl From<v2::ClientTrust> for ClientTrust {
     fn from(v2::ClientTrust { anchors, last, enforced }: v2::ClientTrust) -> Self {
-        let anchor = |v2::TrustAnchor { reference, certificate }| TrustAnchor { reference, certificate };
-        Self { anchors: anchors.into_iter().map(anchor).collect(), last, enforced }
+        let anchors = anchors
+            .into_iter()
+            .map(|v2::TrustAnchor { reference, certificate }| TrustAnchor { reference, certificate });
+        Self { anchors: anchors.collect(), last, enforced }
     }
 }
 
-fn name(text: String) -> Result<UserName, Unreadable> {
+/// Parses a user name from a stored record. An invalid name means that the record is corrupt.
+pub(crate) fn parse_user_name(text: String) -> Result<UserName, Unreadable> {
     UserName::try_from(text).map_err(|_| Unreadable::Damaged)
 }

@@ -1,24 +1,26 @@
-//! What a cluster on several machines must know of a ticket, so that a logout waits only for the machines that may serve it.
+//! Tracks which machines of a cluster may accept a ticket, so that a logout waits only for those machines.
 
 use std::any::Any;
 
 use strongroom_wire::InstanceId;
 
-/// Where a ticket comes from. Renewals don't change it.
+/// The process group and the machine of the login that a ticket proves. A renewed ticket has the same origin.
 #[derive(Clone, Copy, Debug)]
 pub struct TicketOrigin {
     /// The processes that can use the ticket.
     pub process_group: InstanceId,
-    /// The machine that checked the password, and serves the ticket without telling the others. With `None`, each machine tells
-    /// them, and the logout waits for all.
+    /// The machine that checked the password. This machine accepts the ticket without notifying the other
+    /// machines. With `None`, every machine notifies the others, and the logout waits for all machines.
     pub machine: Option<[u8; 16]>,
 }
 
-/// The cluster's note that a connection may use its ticket. Only the cluster reads and writes the members.
+/// The cluster's record that a connection may use its ticket. The connection stores this value, but only the
+/// cluster reads and writes the fields.
 #[derive(Debug, Default)]
 pub struct Admission {
-    /// The number of the store for which it holds; 0 for none.
+    /// The number of the store for which the ticket is authorized, or 0 if it isn't authorized yet.
     pub store_number: u64,
-    /// Makes logouts wait for this machine, until it's dropped.
+    /// A guard that is set if the ticket comes from another machine. Logouts wait for this machine until the
+    /// guard is dropped.
     pub guest: Option<Box<dyn Any + Send + Sync>>,
 }

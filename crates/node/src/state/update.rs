@@ -7,58 +7,65 @@ use super::{Committed, Record, RecordKey, Replica, Revision};
 pub struct Written {
     /// The record's key.
     pub key: RecordKey,
-    /// The revision that wrote or deleted it.
+    /// The revision that wrote or deleted the record.
     pub version: Revision,
-    /// Its content; `None` if it was deleted.
+    /// The record's content, or `None` if the record was deleted.
     pub record: Option<Record>,
 }
 
-/// The records that were written between two revisions, with their content at the later one. It brings a replica from any
-/// revision in between to the later one, and applying it twice changes nothing.
+/// The records that were written between two revisions, with their content at the later revision.
+///
+/// An update brings a replica from any revision in that range to the later revision. Applying an update twice
+/// changes nothing.
 #[derive(Clone, Debug)]
 pub struct Update {
-    /// The earliest revision that it can be applied to; `None` if it contains the whole state.
+    /// The earliest revision that the update can be applied to, or `None` if the update contains the whole
+    /// state.
     pub base: Option<Revision>,
     /// The revision of the replica after the update.
     pub to: Revision,
-    /// The records. If a key occurs more than once, the last one counts.
+    /// The written records. If a key occurs more than once, its last write wins.
     pub writes: Vec<Written>,
 }
 
 impl Update {
-    /// Returns whether it can be applied to a replica at this revision, and contains later changes.
-    pub fn helps(&self, revision: Revision) -> bool {
+    /// Returns whether the update can be applied to a replica at `revision`, and contains later changes.
+    pub fn advances(&self, revision: Revision) -> bool {
         revision < self.to && self.base.is_none_or(|base| base <= revision)
     }
 
-    /// Returns whether each record has the type of its key. Replicas ignore other updates, which only a bug can cause.
-    pub fn is_sound(&self) -> bool {
+    /// Returns whether each record is of the kind that belongs under its key. Only a bug can produce a
+    /// malformed update, and replicas ignore such an update.
+    pub fn is_well_formed(&self) -> bool {
         self.writes.iter().all(|write| write.record.as_ref().is_none_or(|record| record.fits(&write.key)))
     }
 }
 
 impl From<&Committed> for Update {
     fn from(change: &Committed) -> Self {
-        let written = |(key, record): &(RecordKey, Option<Record>)| Written {
+        let writes = change.writes.iter().map(|(key, record)| Written {
             key: key.clone(),
             version: change.revision,
             record: record.clone(),
-        };
+        });
         let base = change.revision.saturating_sub(1);
-        Self { base: Some(base), to: change.revision, writes: change.writes.iter().map(written).collect() }
+        Self { base: Some(base), to: change.revision, writes: writes.collect() }
     }
 }
 
 impl Replica {
-    /// Applies an update. Returns `false` and changes nothing if the update is old, is for a later revision, or isn't sound.
+    /// Applies an update. Returns `false` and changes nothing if the update is outdated, would leave a gap,
+    /// or is malformed.
     pub fn update(&mut self, update: &Update) -> bool {
-        if !update.helps(self.revision) || !update.is_sound() {
+        if !update.advances(self.revision) || !update.is_well_formed() {
             return false;
         }
+
         if update.base.is_none() {
-            *self = Self::whole(update);
+            *self = Self::from_snapshot(update);
             return true;
         }
+
         for write in &update.writes {
             match &write.record {
                 Some(record) => self.put(write.key.clone(), write.version, record.clone()),
@@ -70,7 +77,7 @@ impl Replica {
     }
 
     /// Creates a replica from an update that contains the whole state.
-    pub(crate) fn whole(update: &Update) -> Self {
+    pub(crate) fn from_snapshot(update: &Update) -> Self {
         let records = update.writes.iter().filter_map(|write| {
             let record = write.record.clone().filter(|record| record.fits(&write.key))?;
             Some((write.key.clone(), write.version, record))
@@ -78,7 +85,8 @@ impl Replica {
         Self::load(update.to, records)
     }
 
-    /// Applies the next change. Returns `false` and changes nothing if it isn't the next.
+    /// Applies a committed change. Returns `false` and changes nothing unless the change directly follows the
+    /// replica's revision.
     pub fn apply(&mut self, change: &Committed) -> bool {
         self.update(&change.into())
     }

@@ -2,63 +2,57 @@
 
 use std::sync::Arc;
 
-use strongroom_model::{Error, Profile, Result, ReturnCode, Role, UserName};
+use strongroom_model::{Error, Result, ReturnCode, Role, UserName};
 use strongroom_wire::Response;
 
 use crate::access::Caller;
-use crate::state::{Change, Policy, User};
-
-const ALREADY_ACTIVE: &str = "Cluster has already been activated";
+use crate::state::{Change, Policy, Replica, User};
 
 impl Caller<'_> {
-    /// Sets the password of the unactivated admin, which makes it the officer `admin` (AWS CloudHSM User Guide, "Activate the
-    /// cluster": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/activate-cluster.html>).
+    /// Sets the password of the unactivated admin, who thereby becomes the officer `admin` (AWS CloudHSM User
+    /// Guide, "Activate the cluster":
+    /// <https://docs.aws.amazon.com/cloudhsm/latest/userguide/activate-cluster.html>).
     ///
     /// # Errors
     ///
-    /// `CKR_ACTION_PROHIBITED` if there is an officer, or the cluster has no certificate yet; `CKR_PIN_LEN_RANGE`.
+    /// `CKR_ACTION_PROHIBITED` if the cluster already has an officer, or is still waiting for its
+    /// certificate. `CKR_PIN_LEN_RANGE` if the password is too short or too long.
     pub(crate) fn activate(&self, password: &[u8]) -> Result<Response> {
-        let active = || {
-            Error::new(ReturnCode::ACTION_PROHIBITED, "the cluster is already active: log in as an officer")
-        };
-        if self.node.replica.read().is_initialized() {
-            return Err(self.with_vendor_message(ALREADY_ACTIVE, active()));
-        }
+        self.check_not_activated(&self.node.replica.read())?;
         if self.node.replica.read().identity().is_some_and(|identity| identity.is_awaiting()) {
             return Err(Error::new(
                 ReturnCode::ACTION_PROHIBITED,
-                "the cluster isn't initialized: sign its certificate request, and install the certificate with `strongroom \
-                 cluster initialize` or InitializeCluster",
+                "the cluster isn't initialized: sign its certificate request, and install the certificate with \
+                 `strongroom cluster initialize` or InitializeCluster",
             ));
         }
         self.check_new_password(password)?;
+
         let officer = UserName::first_officer();
         let user = Arc::new(User::with_password(password, self.node.hash_cost)?);
-        let first = self.first_policy();
+        let default_policy = Policy::standard(self.node.info().label);
+
         self.commit(|replica| {
-            if replica.is_initialized() {
-                return Err(self.with_vendor_message(ALREADY_ACTIVE, active()));
+            // Another request may have activated the cluster while the password was hashed.
+            self.check_not_activated(replica)?;
+
+            let mut change = Change::default().and_user(Role::Admin, &officer, None, Some(Arc::clone(&user)));
+            // The policy is missing only if the cluster was created without one.
+            if replica.policy().is_none() {
+                change = change.and_policy(replica, default_policy.clone());
             }
-            let change = Change::default().and_user(Role::Admin, &officer, None, Some(Arc::clone(&user)));
-            // Only a cluster that was created without a policy lacks one.
-            let change = match replica.policy() {
-                Some(_) => change,
-                None => change.and_policy(replica, first.clone()),
-            };
             Ok((change, ()))
         })?;
         Ok(Response::Done)
     }
 
-    fn first_policy(&self) -> Policy {
-        let label = self.node.info().label;
-        Policy {
-            label,
-            profile: Profile::Standard,
-            cloudhsm_options: Default::default(),
-            default_user: None,
-            quorum: Default::default(),
-            password_reset: None,
+    fn check_not_activated(&self, replica: &Replica) -> Result<()> {
+        if !replica.is_initialized() {
+            return Ok(());
         }
+
+        let error =
+            Error::new(ReturnCode::ACTION_PROHIBITED, "the cluster is already active: log in as an officer");
+        Err(self.with_vendor_message("Cluster has already been activated", error))
     }
 }

@@ -6,26 +6,26 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use strongroom_model::{Role, UserName};
 
+use super::ticket::Principal;
 use crate::node::Node;
 use crate::state::LoginId;
-use crate::users::ticket::Principal;
 
-/// The users of this node's connections.
+/// Maps each authenticated connection of this node to its login.
 #[derive(Default)]
 pub(crate) struct ConnectedUsers {
-    next: AtomicU64,
+    next_id: AtomicU64,
     principals: Mutex<HashMap<u64, Principal>>,
 }
 
-/// The number of a connection.
+/// Identifies a connection in [`ConnectedUsers`].
 pub(crate) struct ConnectionId(u64);
 
 impl ConnectedUsers {
     pub(crate) fn new_connection_id(&self) -> ConnectionId {
-        ConnectionId(self.next.fetch_add(1, Ordering::Relaxed))
+        ConnectionId(self.next_id.fetch_add(1, Ordering::Relaxed))
     }
 
-    /// Sets the user of a connection.
+    /// Sets the login of a connection, or removes the connection's entry if `principal` is `None`.
     pub(crate) fn set(&self, connection_id: &ConnectionId, principal: Option<&Principal>) {
         let mut principals = self.principals.lock();
         match principal {
@@ -36,35 +36,35 @@ impl ConnectedUsers {
 }
 
 impl Node {
-    /// Returns whether a user has a valid login on a connection to this node. Connections to other nodes don't count.
+    /// Returns whether a user has a valid login on a connection to this node. Connections to other nodes
+    /// don't count.
     pub fn is_logged_in(&self, role: Role, user: &UserName) -> bool {
-        let principals: Vec<Principal> = {
+        let logins: Vec<Principal> = {
             let principals = self.auth.connected_users.principals.lock();
-            let same = |principal: &&Principal| principal.role == role && principal.user == *user;
-            principals.values().filter(same).cloned().collect()
+            principals.values().filter(|principal| principal.is_user(role, user)).cloned().collect()
         };
+
         let now = self.clock.now();
         let replica = self.replica.read();
-        principals.iter().any(|principal| principal.is_valid(&replica) && !principal.has_expired(now))
+        logins.iter().any(|login| login.is_valid(&replica) && !login.has_expired(now))
     }
 
-    /// Returns the number of processes whose valid logins are on connections to this node.
+    /// Returns the number of processes whose valid logins are in use on connections to this node.
     pub(crate) fn login_count(&self) -> usize {
-        let principals: Vec<Principal> =
-            self.auth.connected_users.principals.lock().values().cloned().collect();
+        let logins: Vec<Principal> = self.auth.connected_users.principals.lock().values().cloned().collect();
+
         let now = self.clock.now();
         let replica = self.replica.read();
-        let valid =
-            principals.iter().filter(|principal| principal.is_valid(&replica) && !principal.has_expired(now));
-        valid.map(Principal::instance).collect::<HashSet<_>>().len()
+        let valid_logins = logins.iter().filter(|login| login.is_valid(&replica) && !login.has_expired(now));
+        valid_logins.map(Principal::instance).collect::<HashSet<_>>().len()
     }
 
-    /// Returns the ids of the logins on connections to this node.
+    /// Returns the IDs of the logins on connections to this node.
     pub fn login_ids(&self) -> Vec<LoginId> {
         self.auth.connected_users.principals.lock().values().map(Principal::id).collect()
     }
 
-    /// Returns the users with a valid login on a connection to this node.
+    /// Returns the users who have a valid login on a connection to this node.
     pub fn logged_in(&self) -> BTreeSet<(Role, UserName)> {
         let users: BTreeSet<_> =
             self.auth.connected_users.principals.lock().values().map(Principal::role_and_name).collect();

@@ -1,55 +1,48 @@
-//! Lists users.
+//! Lists users, and counts their failed logins.
 
 use std::collections::HashMap;
 
 use strongroom_model::{Profile, Role, UserName};
 use strongroom_wire::{Response, UserInfo};
 
-use super::appliance_user;
+use super::{PasswordLimits, appliance_user};
 use crate::access::Caller;
-use crate::node::{Node, PasswordLimits};
+use crate::node::Node;
 use crate::state::Replica;
 
 impl Caller<'_> {
-    /// Lists the users by role and name, with the unactivated admin before activation, and the appliance user.
+    /// Lists the users, sorted by role and name. The list ends with the appliance user, and starts with the
+    /// unactivated admin if the cluster isn't activated yet.
     pub(crate) fn list_users(&self) -> Response {
-        let listed: Vec<(Role, UserName)> = {
-            let replica = self.node.replica.read();
-            replica.users().map(|(role, name, _)| (role, name.clone())).collect()
-        };
-        let uncommitted: HashMap<_, _> = listed
-            .into_iter()
-            .map(|(role, name)| {
-                let count = self.node.uncommitted_failures(role, &name);
-                ((role, name), count)
-            })
-            .collect();
+        let uncommitted = self.node.uncommitted_failures_by_user();
         let replica = self.node.replica.read();
-        let limit = PasswordLimits::of(replica.profile_settings()).failures;
-        let synthetic = |name, role| UserInfo { name, role, locked: false, mfa: false, quorum: false };
-        let mut users: Vec<UserInfo> = Vec::new();
+        let max_failures = PasswordLimits::of(replica.profile_settings()).failures;
+
+        let mut users = Vec::new();
         if !replica.is_initialized() {
-            users.push(synthetic(UserName::first_officer(), Role::UnactivatedAdmin));
+            users.push(built_in_user(UserName::first_officer(), Role::UnactivatedAdmin));
         }
-        users.extend(replica.users().map(|(role, name, user)| {
+
+        for (role, name, user) in replica.users() {
             let failures = self.node.recorded_failures(&replica, role, name)
                 + uncommitted.get(&(role, name.clone())).copied().unwrap_or(0);
-            UserInfo {
+            users.push(UserInfo {
                 name: name.clone(),
                 role,
-                locked: failures >= limit,
+                locked: failures >= max_failures,
                 mfa: user.value.mfa,
                 quorum: user.value.public_key.is_some(),
-            }
-        }));
-        users.push(synthetic(appliance_user(), Role::Appliance));
+            });
+        }
+
+        users.push(built_in_user(appliance_user(), Role::Appliance));
         Response::Users(users)
     }
 }
 
 impl Node {
-    /// Returns how many failed logins since the last successful one are committed. Under `cloudhsm` each node has its own count,
-    /// as on AWS CloudHSM.
+    /// Returns the committed count of a user's consecutive failed logins. With the `cloudhsm` profile each
+    /// node has its own count, as on AWS CloudHSM.
     pub(crate) fn recorded_failures(&self, replica: &Replica, role: Role, name: &UserName) -> u32 {
         match replica.profile() {
             Profile::CloudHsm => replica.node_failures(self.id, role, name).map_or(0, |count| count.value),
@@ -59,9 +52,26 @@ impl Node {
         }
     }
 
-    /// Returns how many failed logins this node couldn't commit. Must not be called with a lock on the replica.
+    /// Returns the number of a user's failed logins that this node couldn't commit. The caller must not hold
+    /// a lock on the replica.
     pub fn uncommitted_failures(&self, role: Role, name: &UserName) -> u32 {
         let epoch = self.replica.read().user(role, name).map(|user| user.value.epoch);
         epoch.map_or(0, |epoch| self.auth.login_throttle.uncommitted(role, name, epoch))
     }
+
+    /// Returns [`Self::uncommitted_failures`] for all users. The caller must not hold a lock on the replica.
+    fn uncommitted_failures_by_user(&self) -> HashMap<(Role, UserName), u32> {
+        let users: Vec<_> = self.replica.read().users().map(|(role, name, _)| (role, name.clone())).collect();
+
+        let counts = users.into_iter().map(|(role, name)| {
+            let count = self.uncommitted_failures(role, &name);
+            ((role, name), count)
+        });
+        counts.collect()
+    }
+}
+
+/// Describes a user that CloudHSM lists, but that has no record in the cluster's state.
+fn built_in_user(name: UserName, role: Role) -> UserInfo {
+    UserInfo { name, role, locked: false, mfa: false, quorum: false }
 }

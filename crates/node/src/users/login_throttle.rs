@@ -1,127 +1,146 @@
-//! Counts failed logins, so that nobody can try more passwords than the limit allows: not with many requests at once, and not
-//! while the node can't commit the count (docs/reference/attacks.md, A19).
+//! Enforces the limit on failed logins in the two cases where the committed count isn't enough: when many
+//! logins arrive at once, and when the node can't commit the count (docs/reference/attacks.md, A19).
 
 use std::collections::HashMap;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use strongroom_model::{Role, UserName};
 
-/// The logins that this node is checking, and the failed ones that it couldn't commit.
+/// Tracks the logins that this node is checking, and the failed logins that the node couldn't commit.
 #[derive(Default)]
 pub(crate) struct LoginThrottle {
-    tallies: Mutex<HashMap<UserKey, LoginCounts>>,
-    done: Condvar,
-    commits: Mutex<()>,
+    counts: Mutex<HashMap<UserKey, LoginCounts>>,
+    /// Signaled whenever a [`LoginAttempt`] is dropped.
+    attempt_finished: Condvar,
+    /// Serializes the commits of failure counts.
+    commit_lock: Mutex<()>,
 }
 
 type UserKey = (Role, UserName);
 
-/// The counts of one user. Only existing users have them, so there are few.
+/// The counts of one user. Only existing users get an entry, so clients can't make the map grow.
 #[derive(Clone, Copy, Default)]
 struct LoginCounts {
-    /// The user's epoch. A new password changes it, which invalidates the counts.
+    /// The login epoch that `uncommitted` applies to. A new password changes the epoch, which resets the
+    /// count.
     epoch: u64,
+    /// The failed logins that the node couldn't commit.
     uncommitted: u32,
+    /// The logins that the node is checking.
     in_progress: u32,
 }
 
-/// A login that the node is checking. It ends when this is dropped.
+/// A login that the node is checking. The login counts as in progress until this guard is dropped.
 pub(super) struct LoginAttempt<'a> {
-    login_throttle: &'a LoginThrottle,
+    throttle: &'a LoginThrottle,
     user_key: UserKey,
     pub(super) epoch: u64,
 }
 
 impl LoginThrottle {
-    /// Begins a login. Waits for others as long as all of them together could exceed the limit. Returns `None` if the user is
-    /// locked.
+    /// Starts a login, or returns `None` if the user is locked.
     ///
-    /// `recorded` returns how many failed logins are committed.
-    pub(super) fn begin(
+    /// The call blocks while the user's logins in progress would reach `max_failures` if all of them failed.
+    /// `recorded_failures` returns the committed count of failed logins.
+    pub(super) fn start(
         &self,
         role: Role,
         name: &UserName,
         epoch: u64,
-        limit: u32,
-        recorded: impl Fn() -> u32,
+        max_failures: u32,
+        recorded_failures: impl Fn() -> u32,
     ) -> Option<LoginAttempt<'_>> {
         let user_key = (role, name.clone());
-        let mut tallies = self.tallies.lock();
+        let mut all_counts = self.counts.lock();
+
         loop {
-            let tally = tallies.entry(user_key.clone()).or_default();
-            if tally.epoch != epoch {
-                tally.epoch = epoch;
-                tally.uncommitted = 0;
+            let counts = all_counts.entry(user_key.clone()).or_default();
+            if counts.epoch != epoch {
+                counts.epoch = epoch;
+                counts.uncommitted = 0;
             }
-            let count = recorded().saturating_add(tally.uncommitted);
-            if count.saturating_add(tally.in_progress) < limit {
-                tally.in_progress += 1;
-                return Some(LoginAttempt { login_throttle: self, user_key, epoch });
+
+            let failures = recorded_failures().saturating_add(counts.uncommitted);
+            if failures.saturating_add(counts.in_progress) < max_failures {
+                counts.in_progress += 1;
+                return Some(LoginAttempt { throttle: self, user_key, epoch });
             }
-            if count >= limit {
-                forget_if_idle(&mut tallies, &user_key);
+            if failures >= max_failures {
+                remove_if_idle(&mut all_counts, &user_key);
                 return None;
             }
-            self.done.wait(&mut tallies);
+
+            self.attempt_finished.wait(&mut all_counts);
         }
     }
 
-    /// Begins to commit failed logins that are counted only in memory; returns `None` if there are none.
-    pub(super) fn begin_commit(&self, role: Role, name: &UserName, epoch: u64) -> Option<LoginAttempt<'_>> {
+    /// Starts an attempt that only commits the failed logins that are counted in memory. Returns `None` if
+    /// the user has no such failures.
+    pub(super) fn start_commit(&self, role: Role, name: &UserName, epoch: u64) -> Option<LoginAttempt<'_>> {
         let user_key = (role, name.clone());
-        let mut tallies = self.tallies.lock();
-        let tally =
-            tallies.get_mut(&user_key).filter(|tally| tally.epoch == epoch && tally.uncommitted > 0)?;
-        tally.in_progress += 1;
-        Some(LoginAttempt { login_throttle: self, user_key, epoch })
+        let mut all_counts = self.counts.lock();
+        let counts = all_counts.get_mut(&user_key)?;
+        if counts.epoch != epoch || counts.uncommitted == 0 {
+            return None;
+        }
+
+        counts.in_progress += 1;
+        Some(LoginAttempt { throttle: self, user_key, epoch })
     }
 
-    /// Returns how many failed logins of a user with this epoch aren't committed. Must not be called with a lock on the replica,
-    /// because [`Self::begin`] locks both in the other order.
+    /// Returns the number of a user's failed logins in `epoch` that aren't committed.
+    ///
+    /// The caller must not hold a lock on the replica, because [`Self::start`] takes the two locks in the
+    /// opposite order.
     pub(crate) fn uncommitted(&self, role: Role, name: &UserName, epoch: u64) -> u32 {
-        let tallies = self.tallies.lock();
-        let tally = tallies.get(&(role, name.clone())).filter(|tally| tally.epoch == epoch);
-        tally.map_or(0, |tally| tally.uncommitted)
+        let all_counts = self.counts.lock();
+        let counts = all_counts.get(&(role, name.clone())).filter(|counts| counts.epoch == epoch);
+        counts.map_or(0, |counts| counts.uncommitted)
     }
 }
 
 impl LoginAttempt<'_> {
-    /// Locks the counts while one login commits its result.
+    /// Keeps other logins from committing failure counts until the returned guard is dropped.
     pub(super) fn lock_commits(&self) -> MutexGuard<'_, ()> {
-        self.login_throttle.commits.lock()
+        self.throttle.commit_lock.lock()
     }
 
+    /// Returns the number of the user's failed logins that aren't committed.
     pub(super) fn uncommitted(&self) -> u32 {
-        self.login_throttle.uncommitted(self.user_key.0, &self.user_key.1, self.epoch)
+        let (role, name) = &self.user_key;
+        self.throttle.uncommitted(*role, name, self.epoch)
     }
 
-    /// Sets how many failed logins aren't committed.
+    /// Sets the number of the user's failed logins that aren't committed. Does nothing if a login with
+    /// another epoch has started in the meantime.
     pub(super) fn set_uncommitted(&self, uncommitted: u32) {
-        let mut tallies = self.login_throttle.tallies.lock();
-        let tally = self.tally(&mut tallies);
-        if tally.epoch == self.epoch {
-            tally.uncommitted = uncommitted;
+        let mut all_counts = self.throttle.counts.lock();
+        let counts = self.own_counts(&mut all_counts);
+        if counts.epoch == self.epoch {
+            counts.uncommitted = uncommitted;
         }
     }
 
-    fn tally<'t>(&self, tallies: &'t mut HashMap<UserKey, LoginCounts>) -> &'t mut LoginCounts {
-        tallies.get_mut(&self.user_key).expect("a tally stays while a login is under way")
+    fn own_counts<'c>(&self, all_counts: &'c mut HashMap<UserKey, LoginCounts>) -> &'c mut LoginCounts {
+        all_counts.get_mut(&self.user_key).expect("a tally stays while a login is under way")
     }
 }
 
 impl Drop for LoginAttempt<'_> {
     fn drop(&mut self) {
-        let mut tallies = self.login_throttle.tallies.lock();
-        self.tally(&mut tallies).in_progress -= 1;
-        forget_if_idle(&mut tallies, &self.user_key);
-        drop(tallies);
-        self.login_throttle.done.notify_all();
+        let mut all_counts = self.throttle.counts.lock();
+        self.own_counts(&mut all_counts).in_progress -= 1;
+        remove_if_idle(&mut all_counts, &self.user_key);
+        drop(all_counts);
+
+        self.throttle.attempt_finished.notify_all();
     }
 }
 
-fn forget_if_idle(tallies: &mut HashMap<UserKey, LoginCounts>, user_key: &UserKey) {
-    if tallies.get(user_key).is_some_and(|tally| tally.uncommitted == 0 && tally.in_progress == 0) {
-        tallies.remove(user_key);
+/// Removes a user's entry if the user has neither uncommitted failures nor logins in progress.
+fn remove_if_idle(all_counts: &mut HashMap<UserKey, LoginCounts>, user_key: &UserKey) {
+    if all_counts.get(user_key).is_some_and(|counts| counts.uncommitted == 0 && counts.in_progress == 0) {
+        all_counts.remove(user_key);
     }
 }
 
@@ -141,12 +160,12 @@ mod tests {
     #[test]
     fn no_more_passwords_are_checked_at_once_than_the_limit_has_left() {
         let throttle = LoginThrottle::default();
-        let begin = || throttle.begin(ROLE, &app(), 1, 3, || 1).unwrap();
-        let (first, second) = (begin(), begin());
+        let start = || throttle.start(ROLE, &app(), 1, 3, || 1).unwrap();
+        let (first, second) = (start(), start());
         let (begun, third) = channel();
         std::thread::scope(|scope| {
             scope.spawn(|| {
-                let _third = begin();
+                let _third = start();
                 begun.send(()).unwrap();
             });
             let early = third.recv_timeout(Duration::from_millis(100));
@@ -155,19 +174,19 @@ mod tests {
             third.recv_timeout(Duration::from_secs(60)).unwrap();
         });
         drop(second);
-        assert!(throttle.tallies.lock().is_empty());
+        assert!(throttle.counts.lock().is_empty());
     }
 
     #[test]
     fn counts_in_memory_belong_to_one_password() {
         let throttle = LoginThrottle::default();
-        let can_commit = |epoch| throttle.begin_commit(ROLE, &app(), epoch).is_some();
-        let old = throttle.begin(ROLE, &app(), 1, 6, || 0).unwrap();
+        let can_commit = |epoch| throttle.start_commit(ROLE, &app(), epoch).is_some();
+        let old = throttle.start(ROLE, &app(), 1, 6, || 0).unwrap();
         assert!(!can_commit(1));
         old.set_uncommitted(2);
         assert!(can_commit(1) && !can_commit(2));
-        assert_eq!(throttle.tallies.lock()[&(ROLE, app())].in_progress, 1);
-        let new = throttle.begin(ROLE, &app(), 2, 6, || 0).unwrap();
+        assert_eq!(throttle.counts.lock()[&(ROLE, app())].in_progress, 1);
+        let new = throttle.start(ROLE, &app(), 2, 6, || 0).unwrap();
         old.set_uncommitted(3);
         assert_eq!(new.uncommitted(), 0);
     }

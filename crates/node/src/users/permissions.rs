@@ -1,24 +1,25 @@
-//! The permission table: which role may do what. The node asks it before it carries out a request
-//! (AWS CloudHSM User Guide, "HSM user permissions table for AWS CloudHSM Management Utility":
+//! The permission table, which defines what each role may do. The node consults the table before it executes
+//! a request (AWS CloudHSM User Guide, "HSM user permissions table for AWS CloudHSM Management Utility":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/user-permissions-table-cmu.html>).
 //!
-//! `request_table.rs` says which permission a request needs. Rules within a request ask `Caller::may`. No other code grants or
-//! refuses anything by the caller's role. These rules aren't about that role, and so they aren't here:
+//! `request_table.rs` lists the permission that each request needs, and handlers query further permissions
+//! with `Caller::may`. No other code grants or rejects anything because of the caller's role. The following
+//! rules don't depend on the caller's role, so they are defined elsewhere:
 //!
-//! - who owns an object, and whom it's shared with (`access.rs`);
+//! - who owns an object, and with whom the object is shared (`access.rs`);
 //! - whose approvals count for a service (`quorum/approval.rs`);
 //! - which roles can have users and logins (`users/manage.rs`, `users/login.rs`);
 //! - only the officer with the name `admin` sets the enforcement of mutual TLS (`client_trust.rs`).
 
 use strongroom_model::{Error, Profile, Result, ReturnCode, Role};
 
-use crate::users::ticket::Principal;
+use super::ticket::Principal;
 
-/// Something that a role may do or not.
+/// An action that the permission table grants or denies to each role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Permission {
-    /// Read what is public about the cluster, its users, quorum values and trust anchors; get random bytes; end one's own
-    /// operations.
+    /// Read the public information about the cluster, its users, quorum values and trust anchors. This
+    /// permission also covers getting random bytes, and abandoning one's own operations.
     ReadClusterInfo,
     /// Prove one's identity with a password.
     Authenticate,
@@ -50,42 +51,46 @@ pub(crate) enum Permission {
     ManageAllTokens,
     /// Find objects and read their attributes.
     FindObjects,
-    /// See the private objects of all users, except data objects. An officer must find a key to mark it as trusted.
+    /// See the private objects of all users, except data objects. An officer must find a key to mark it as
+    /// trusted.
     SeeOthersObjects,
-    /// Own objects: create private ones, and see one's own and shared ones. Under `cloudhsm` every new object needs an owner.
+    /// Own objects: create private objects, and see the objects that one owns or that are shared with one.
+    /// With the `cloudhsm` profile, every new object needs an owner.
     OwnObjects,
-    /// Change the attributes that `rules/table.rs` lets change, of one's own objects and of those without an owner.
+    /// Change the mutable attributes (`rules/table.rs`) of one's own objects, and of objects without an
+    /// owner.
     ChangeObjects,
-    /// Change `CKA_TRUSTED` of an object without its owner and its quorum, and create trusted certificates. A role with this
-    /// permission changes no other attribute.
+    /// Change an object's `CKA_TRUSTED` without the consent of its owner or its quorum, and create trusted
+    /// certificates. A role with this permission can't change any other attribute.
     MarkTrusted,
-    /// Create, copy and destroy objects. Without [`Self::OwnObjects`] only public ones.
+    /// Create, copy and destroy objects. Without [`Self::OwnObjects`], this applies only to public objects.
     CreateObjects,
-    /// Use keys. Without a login only public ones.
+    /// Use keys. Without a login, this applies only to public objects.
     UseKeys,
-    /// Share keys, and create shared or quorum-protected ones.
+    /// Share keys, and create shared or quorum-protected keys.
     ShareKeys,
     /// Transfer one's own masked keys to a clone of the cluster.
     TransferObjects,
-    /// Also transfer the keys of other users.
+    /// Transfer other users' masked keys to a clone of the cluster.
     TransferOthersKeys,
 }
 
 /// The profiles under which a role has a permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Granted {
-    /// All.
+    /// Granted under all profiles.
     Always,
-    /// None.
+    /// Granted under no profile.
     Never,
-    /// `standard` and `strict`, because PKCS#11 has public objects, which need no login.
+    /// Granted under `standard` and `strict`, because PKCS#11 has public objects, which need no login.
     ExceptCloudHsm,
-    /// `standard`, because PKCS#11 lets the security officer create public objects.
+    /// Granted only under `standard`, because PKCS#11 lets the security officer create public objects.
     OnlyStandard,
 }
 
 impl Permission {
-    /// Returns the row of the table: without a login, officer, crypto user. Nobody logs in as the appliance user.
+    /// Returns the permission's row of the table. The columns are for an unauthenticated client, an officer
+    /// and a crypto user. The appliance user has no column, because that user can't log in.
     #[rustfmt::skip]
     const fn row(self) -> [Granted; 3] {
         use Granted::{Always, ExceptCloudHsm, Never, OnlyStandard};
@@ -125,23 +130,24 @@ impl Permission {
         let granted = match role {
             Some(Role::CryptoUser) => crypto_user,
             Some(Role::Admin) => officer,
-            // Nobody logs in as these two.
+            // The unactivated admin and the appliance user can't log in.
             None | Some(Role::UnactivatedAdmin | Role::Appliance) => no_login,
         };
-        granted.under(profile)
+        granted.includes(profile)
     }
 
     /// Checks that a caller has the permission.
     ///
     /// # Errors
     ///
-    /// `CKR_USER_NOT_LOGGED_IN`, with the role to log in as.
+    /// `CKR_USER_NOT_LOGGED_IN`, with a message that names the role that has the permission.
     pub(crate) fn check(self, principal: Option<&Principal>, profile: Profile) -> Result<()> {
         let role = principal.map(|principal| principal.role);
         if self.is_granted(role, profile) {
             return Ok(());
         }
-        let refusal = match role {
+
+        let message = match role {
             Some(_) if self == Self::RegisterOthersKey => {
                 "users register their own keys: log in as that user"
             }
@@ -149,12 +155,12 @@ impl Permission {
             Some(Role::Admin) => "a crypto officer can't create or use keys: log in as a crypto user",
             None | Some(Role::UnactivatedAdmin | Role::Appliance) => "not logged in: log in first",
         };
-        Err(Error::new(ReturnCode::USER_NOT_LOGGED_IN, refusal))
+        Err(Error::new(ReturnCode::USER_NOT_LOGGED_IN, message))
     }
 }
 
 impl Granted {
-    const fn under(self, profile: Profile) -> bool {
+    const fn includes(self, profile: Profile) -> bool {
         match self {
             Self::Always => true,
             Self::Never => false,

@@ -1,34 +1,41 @@
-//! Tickets: proofs of a login that all nodes of the cluster accept, also after a restart.
+//! Tickets: sealed proofs of a login, which all nodes of the cluster accept, even after a restart.
+
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use strongroom_crypto::digest::digest;
 use strongroom_model::{Blob, Error, Hash, Result, ReturnCode, Role, UserName, limits};
 use strongroom_wire::{Hello, InstanceId, Ticket};
 
-use crate::state::{LoginId, MaskingKeys, Replica, Revision, TicketOrigin};
+use crate::state::{LoginId, MaskingKeys, Replica, Revision, TicketOrigin, User, Versioned};
 
-/// The user of a connection, as the ticket states it.
+/// The associated data with which every ticket is sealed.
+const TICKET_CONTEXT: &[u8] = b"strongroom ticket";
+
+/// A user's login. Its serialized form is the content of a ticket.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Principal {
     pub(crate) role: Role,
     pub(crate) user: UserName,
-    /// The user's epoch when the ticket was issued. A new password changes the epoch.
+    /// The user's login epoch when the ticket was issued. A new password changes the epoch.
     epoch: u64,
     /// The process that logged in.
     instance: InstanceId,
-    /// The process at the root of its forks.
+    /// The process group of `instance`, whose processes can all use the ticket.
     process_group: InstanceId,
     /// The cluster's revision when the ticket was issued.
     revision: Revision,
-    /// In seconds since 1970.
+    /// When the ticket expires, in seconds since 1970.
     expires: u64,
-    /// See [`TicketOrigin::machine`]. It follows the other members, where earlier versions ignore it.
+    /// The [`TicketOrigin::machine`]. A ticket has this value after the serialized fields, where earlier
+    /// versions of the daemon ignore it.
     #[serde(skip)]
     machine: Option<[u8; 16]>,
 }
 
 impl Principal {
-    /// Creates a login for a user who has just given the right password, or whose ticket is renewed.
+    /// Creates a login for a user who has just been authenticated, or whose ticket is renewed. Returns `None`
+    /// if the user doesn't exist.
     pub(crate) fn new(
         replica: &Replica,
         hello: &Hello,
@@ -49,11 +56,13 @@ impl Principal {
         })
     }
 
-    /// Returns the login with a new expiry, for a process of the same group; `None` if it's no longer valid.
+    /// Returns the login with a new expiry time, for a process of the same process group. Returns `None` if
+    /// the login is no longer valid.
     pub(crate) fn renewed(&self, replica: &Replica, hello: &Hello, now: u64) -> Option<Self> {
-        self.is_valid(replica)
-            .then(|| Self::new(replica, hello, self.role, &self.user, now, self.machine))
-            .flatten()
+        if !self.is_valid(replica) {
+            return None;
+        }
+        Self::new(replica, hello, self.role, &self.user, now, self.machine)
     }
 
     /// Returns whether the login has expired.
@@ -66,23 +75,35 @@ impl Principal {
         self.user_version(replica).is_some()
     }
 
-    /// Returns the version of the user's record; `None` if the login isn't valid any more.
+    /// Returns the version of the user's record, or `None` if the login is no longer valid.
     pub(crate) fn user_version(&self, replica: &Replica) -> Option<Revision> {
-        let user = replica.user(self.role, &self.user).filter(|user| user.value.epoch == self.epoch)?;
-        self.logout_revision(replica).is_none().then_some(user.version)
+        let user = self.user_record(replica)?;
+        if self.logout_revision(replica).is_some() {
+            return None;
+        }
+        Some(user.version)
     }
 
-    /// Returns the revision of the logout that has ended the login.
+    /// Returns the user's record, or `None` if the user was deleted or has got a new password since the
+    /// login.
+    pub(crate) fn user_record<'r>(&self, replica: &'r Replica) -> Option<&'r Versioned<Arc<User>>> {
+        replica.user(self.role, &self.user).filter(|user| user.value.epoch == self.epoch)
+    }
+
+    /// Returns the revision of the logout that has invalidated this login, if there is such a logout.
     pub(crate) fn logout_revision(&self, replica: &Replica) -> Option<Revision> {
         replica.revoked_at(self.instance).filter(|revoked| self.revision < *revoked)
     }
 
-    /// Returns where the ticket comes from.
     pub(crate) fn origin(&self) -> TicketOrigin {
         TicketOrigin { process_group: self.process_group, machine: self.machine }
     }
 
-    /// Returns the role and the name of the user.
+    /// Returns whether this is a login of the given user.
+    pub(crate) fn is_user(&self, role: Role, name: &UserName) -> bool {
+        self.role == role && self.user == *name
+    }
+
     pub(crate) fn role_and_name(&self) -> (Role, UserName) {
         (self.role, self.user.clone())
     }
@@ -92,57 +113,64 @@ impl Principal {
         self.instance
     }
 
-    /// Returns the user's epoch when the ticket was issued.
+    /// Returns the user's login epoch when the ticket was issued.
     pub(crate) fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// Returns the id of the login, which forked processes share.
+    /// Returns the ID of the login, which is the same in all processes of the process group.
     pub(crate) fn id(&self) -> LoginId {
         let user = format!("{} {}", self.role, self.user);
         let hash = digest(Hash::Sha256, &[&self.process_group.0, &self.epoch.to_le_bytes(), user.as_bytes()]);
         *hash.first_chunk().expect("SHA-256 is longer")
     }
 
-    /// Creates a ticket for the login.
+    /// Seals the login into a ticket.
     pub(crate) fn to_ticket(&self, masking: &MaskingKeys) -> Result<Ticket> {
         let mut body = postcard::to_vec(self).map_err(|_| ReturnCode::HOST_MEMORY)?;
         body.extend(self.machine.iter().flatten());
-        Ok(Ticket { expires: self.expires, sealed: Blob::from(masking.ring().tickets.seal(CONTEXT, &body)) })
+
+        let sealed = Blob::from(masking.ring().tickets.seal(TICKET_CONTEXT, &body));
+        Ok(Ticket { expires: self.expires, sealed })
     }
 
-    /// Reads a ticket.
+    /// Unseals a ticket that the client of `hello` has presented. The caller must still check the login with
+    /// [`Self::is_valid`].
     ///
     /// # Errors
     ///
-    /// `CKR_USER_NOT_LOGGED_IN` if it's another cluster's or another client's, or has expired.
+    /// `CKR_USER_NOT_LOGGED_IN` if the ticket belongs to another cluster or another client, was invalidated
+    /// by a new masking key, or has expired.
     pub(crate) fn from_ticket(
         ticket: &Ticket,
         masking: &MaskingKeys,
         hello: &Hello,
         now: u64,
     ) -> Result<Self> {
-        let refused =
-            |why| Error::new(ReturnCode::USER_NOT_LOGGED_IN, format!("the ticket {why}: log in again"));
         let ring = masking.ring();
-        let (body, is_former) =
-            ring.open_ticket(CONTEXT, &ticket.sealed).ok_or_else(|| refused("belongs to another cluster"))?;
-        let (principal, rest) = postcard::take_from_bytes(&body).map_err(|_| refused("can't be read"))?;
+        let Some((body, has_previous_key)) = ring.open_ticket(TICKET_CONTEXT, &ticket.sealed) else {
+            return Err(invalid_ticket("belongs to another cluster"));
+        };
+        let (principal, rest) =
+            postcard::take_from_bytes(&body).map_err(|_| invalid_ticket("can't be read"))?;
         let principal = Self { machine: rest.first_chunk().copied(), ..principal };
+
         if principal.process_group != hello.process_group {
-            return Err(refused("was issued to another client"));
+            return Err(invalid_ticket("was issued to another client"));
         }
-        if is_former && !ring.kept_logins.contains(&principal.id()) {
-            return Err(refused("is from before the masking key was replaced"));
+        if has_previous_key && !ring.kept_logins.contains(&principal.id()) {
+            return Err(invalid_ticket("is from before the masking key was replaced"));
         }
         if principal.has_expired(now) {
-            return Err(refused("has expired"));
+            return Err(invalid_ticket("has expired"));
         }
         Ok(principal)
     }
 }
 
-const CONTEXT: &[u8] = b"strongroom ticket";
+fn invalid_ticket(reason: &str) -> Error {
+    Error::new(ReturnCode::USER_NOT_LOGGED_IN, format!("the ticket {reason}: log in again"))
+}
 
 #[cfg(test)]
 mod tests {
@@ -156,13 +184,14 @@ mod tests {
         let (key, id) = (MaskingKeys::new(SealingKey::generate()), InstanceId([1; 16]));
         let read = |ticket: &Ticket| Principal::from_ticket(ticket, &key, &Hello::new(id), 0).unwrap();
         let earlier: Earlier = (Role::CryptoUser, "app".parse().unwrap(), 2, id, id, 3, 4);
-        let sealed = Blob::from(key.ring().tickets.seal(CONTEXT, &postcard::to_vec(&earlier).unwrap()));
+        let sealed =
+            Blob::from(key.ring().tickets.seal(TICKET_CONTEXT, &postcard::to_vec(&earlier).unwrap()));
         let principal = read(&Ticket { expires: 4, sealed });
         assert_eq!((principal.revision, principal.machine), (3, None));
 
         let ticket = Principal { machine: Some([5; 16]), ..principal }.to_ticket(&key).unwrap();
         assert_eq!(read(&ticket).machine, Some([5; 16]));
-        let body = key.ring().tickets.open(CONTEXT, &ticket.sealed).unwrap();
+        let body = key.ring().tickets.open(TICKET_CONTEXT, &ticket.sealed).unwrap();
         assert_eq!(postcard::from_bytes::<Earlier>(&body).unwrap(), earlier);
     }
 }

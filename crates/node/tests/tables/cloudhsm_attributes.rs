@@ -49,7 +49,7 @@ pub(crate) fn tables() -> String {
 
 fn table(column: usize, class: ObjectClass, key: KeyType) -> String {
     let rows: Vec<_> = letters()
-        .map(|row| (row.attribute, row.of.map(|letters| letters[column])))
+        .map(|row| (row.attribute, row.by_function.map(|letters| letters[column])))
         .filter(|(_, letters)| letters.iter().any(|letter| *letter != UNSUPPORTED))
         .collect();
     let supported: Vec<_> = (0..OPERATIONS.len())

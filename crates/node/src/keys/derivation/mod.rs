@@ -1,25 +1,29 @@
-//! Derives keys from other keys.
+//! Derives keys from other keys (`C_DeriveKey`).
+//!
+//! A derivation first plans and checks all objects that it will create. Only then does it consume the base
+//! keys' approvals, compute the values, and store the objects.
 
 mod plans;
 
 use std::sync::Arc;
 
-use strongroom_crypto::{self as crypto, Key, Wanted};
+use strongroom_crypto::{self as crypto, Derived, Key, Wanted};
 use strongroom_model::{
     Algorithm, AttributeType as A, Attributes, Blob, Error, Handle, KeyTerms, KeyType, Mechanism,
     ObjectClass, Params, Result, ReturnCode, Value, ck,
 };
 use strongroom_wire::Response;
 
-use self::plans::{Plan, check_missing_len, default_key_type, needs_len, plans};
+use self::plans::{Plan, initial_plans};
+use super::construction::{BaseKeys, apply_key_template, check_class, set_des_parity};
+use super::key_access::{AuthorizedKey, KeyRole};
 use crate::access::Caller;
-use crate::keys::generation::{apply_key_template, check_class};
-use crate::keys::key_access::{AuthorizedKey, KeyRole};
-use crate::objects::stored_object::{StoredObject, key_type_of};
+use crate::objects::stored_object::StoredObject;
 use crate::rules::{self, AttributeInheritance, Origin, softhsm};
 
-/// The attributes that a public key takes from those of its private key, unless the template has them.
-const FROM_PRIVATE: [(A, A); 10] = [
+/// The defaults of a derived public key. In each pair, the public key's attribute defaults to the value of
+/// the private key's attribute.
+const PUBLIC_KEY_DEFAULTS: [(A, A); 10] = [
     (A::ENCRYPT, A::DECRYPT),
     (A::VERIFY, A::SIGN),
     (A::VERIFY_RECOVER, A::SIGN_RECOVER),
@@ -32,196 +36,183 @@ const FROM_PRIVATE: [(A, A); 10] = [
     (A::ALLOWED_MECHANISMS, A::ALLOWED_MECHANISMS),
 ];
 
+/// The inputs of one derivation of secret keys or data objects.
+struct Derivation<'a> {
+    caller: &'a Caller<'a>,
+    mechanism: &'a Mechanism,
+    algorithm: Algorithm,
+    /// The base key, followed by the keys that the mechanism's parameters name.
+    bases: Vec<Arc<StoredObject>>,
+    is_softhsm: bool,
+}
+
 impl Caller<'_> {
-    /// Carries out `C_DeriveKey`. The caller must be able to use the keys in the parameters like the base key.
+    /// Handles `C_DeriveKey`. Keys in the mechanism's parameters need the same authorization as the base key.
     pub(crate) fn derive_key(
         &self,
         mechanism: &Mechanism,
         base: Handle,
-        mut template: Attributes,
+        template: Attributes,
     ) -> Result<Response> {
-        let usable = |handle| self.authorize(handle, A::DERIVE, mechanism, ck::CKF_DERIVE, KeyRole::Key);
-        let first = match self.data_as_key(base, mechanism)? {
-            Some(data) => data,
-            None => usable(base)?,
+        let base_key = match self.data_object_as_key(base, mechanism)? {
+            Some(key) => key,
+            None => self.authorize_derivation(base, mechanism)?,
         };
-        let algorithm = first.spec.algorithm;
+        let algorithm = base_key.spec.algorithm;
         if algorithm == Algorithm::PublicFromPrivate {
-            return self.derive_public(first, template);
+            return self.derive_public_key(base_key, template);
         }
-        let mut used = vec![first];
+
+        let mut input_keys = vec![base_key];
         for handle in mechanism.params.keys() {
-            used.push(usable(handle)?);
+            input_keys.push(self.authorize_derivation(handle, mechanism)?);
         }
-        let bases: Vec<_> = used.iter().map(AuthorizedKey::shared_object).collect();
+        let bases: Vec<_> = input_keys.iter().map(AuthorizedKey::shared_object).collect();
         for base in &bases {
             self.check_derivation_base(base, rules::copies_base_key_bytes(algorithm))?;
         }
-        let is_agreement =
-            algorithm == Algorithm::DhDerive || matches!(mechanism.params, Params::Ecdh { kdf: None, .. });
-        let is_softhsm = self.node.imitates_softhsm();
-        // That asks for the whole secret.
-        if is_softhsm && template.ulong(A::VALUE_LEN) == Some(0) {
-            template.remove(A::VALUE_LEN);
-        }
-        let plans = plans(algorithm, &mechanism.params, template)?;
-        let plans = plans
-            .into_iter()
-            .map(|plan| self.prepare(algorithm, &mechanism.params, &bases, plan))
-            .collect::<Result<Vec<_>>>()?;
-        let terms = self.derived_acl(&bases, &plans)?;
 
-        let keys = AuthorizedKey::into_keys(used, self)?;
-        let lens: Vec<_> = plans.iter().filter_map(|plan| plan.len).collect();
-        let further = match algorithm {
-            Algorithm::KbkdfCounter | Algorithm::KbkdfFeedback | Algorithm::KbkdfDoublePipeline => {
-                lens.get(1..).unwrap_or_default()
-            }
-            _ => &[],
-        };
-        let (key, others) = keys.split_first().ok_or(ReturnCode::GENERAL_ERROR)?;
-        let len = plans.first().and_then(|plan| plan.len).filter(|_| !(is_softhsm && is_agreement));
-        let readable: Vec<_> = bases.iter().map(|base| is_readable(base)).collect();
-        let derived =
-            crypto::derive_all(key, mechanism, &Wanted { len, others, further, readable: &readable })?;
-        if derived.keys.len() != plans.len() {
-            return Err(ReturnCode::GENERAL_ERROR.into());
+        let is_softhsm = self.node.imitates_softhsm();
+        let derivation = Derivation { caller: self, mechanism, algorithm, bases, is_softhsm };
+        let plans = derivation.plan(template)?;
+        let acl = derivation.inherited_acl(&plans)?;
+
+        let keys = AuthorizedKey::into_keys(input_keys, self)?;
+        let derived = derivation.compute(&keys, &plans)?;
+        let mut objects = Vec::with_capacity(plans.len());
+        for (plan, value) in plans.into_iter().zip(derived.keys) {
+            objects.push(derivation.build_object(plan, value)?.with_acl(acl.clone()));
         }
-        let inheritance = AttributeInheritance::for_algorithm(algorithm);
-        let made = plans.into_iter().zip(derived.keys);
-        let objects = made
-            .map(|(plan, value)| {
-                let object = if is_softhsm && (is_agreement || algorithm == Algorithm::EncryptData) {
-                    self.derived_as_softhsm(plan, value, is_agreement, &bases)
-                } else {
-                    self.derived_object(plan, value, inheritance, &bases)
-                };
-                Ok(object?.with_acl(terms.clone()))
-            })
-            .collect::<Result<Vec<_>>>()?;
-        let usual = objects.len() == 1 && derived.written.is_empty();
+
         let mut infos = self.store_all(objects)?;
-        match infos.pop() {
-            Some(info) if usual => Ok(Response::Object(info)),
-            last => {
-                infos.extend(last);
-                Ok(Response::Derived { keys: infos, written: derived.written })
-            }
+        if infos.len() == 1 && derived.written.is_empty() {
+            return Ok(Response::Object(infos.remove(0)));
         }
+        Ok(Response::Derived { keys: infos, written: derived.written })
     }
 
-    /// Returns a data object as the key of HKDF, which accepts those too (PKCS#11 3.2 section 6.62).
-    fn data_as_key(&self, handle: Handle, mechanism: &Mechanism) -> Result<Option<AuthorizedKey>> {
+    fn authorize_derivation(&self, handle: Handle, mechanism: &Mechanism) -> Result<AuthorizedKey> {
+        self.authorize(handle, A::DERIVE, mechanism, ck::CKF_DERIVE, KeyRole::Key)
+    }
+
+    /// Returns a data object as the base key of HKDF, which also accepts data objects (PKCS#11 3.2 section
+    /// 6.62). Returns `None` for other mechanisms and other objects.
+    fn data_object_as_key(&self, handle: Handle, mechanism: &Mechanism) -> Result<Option<AuthorizedKey>> {
         let Params::Hkdf(params) = &mechanism.params else { return Ok(None) };
         let Ok(located) = self.locate(handle) else { return Ok(None) };
         if located.object.class() != ObjectClass::Data {
             return Ok(None);
         }
+
         let allowed = rules::check_mechanism(self.profile_settings, mechanism, ck::CKF_DERIVE)?;
         let value = located.object.attributes.bytes(A::VALUE).unwrap_or_default();
-        if value.len() != params.hash.len() {
-            let (needed, len) = (params.hash.len(), value.len());
+        let hash_len = params.hash.len();
+        if value.len() != hash_len {
             return Err(Error::new(
                 ReturnCode::KEY_SIZE_RANGE,
-                format!("a data object for HKDF has the hash's length of {needed} bytes, not {len}"),
+                format!(
+                    "a data object for HKDF has the hash's length of {hash_len} bytes, not {}",
+                    value.len()
+                ),
             ));
         }
+
         let material = Attributes::new().with(A::VALUE, value);
         let key = Key::from_attributes(ObjectClass::SecretKey, KeyType::GenericSecret, &material)?;
         Ok(Some(AuthorizedKey::from_data_object(handle, located.object, key, allowed)))
     }
 
     /// Derives the public key of a private key (PKCS#11 3.2 section 6.43).
-    fn derive_public(&self, private: AuthorizedKey, template: Attributes) -> Result<Response> {
-        let class = ObjectClass::PublicKey;
-        let of = private.shared_object();
-        if of.class() != ObjectClass::PrivateKey {
+    fn derive_public_key(&self, base_key: AuthorizedKey, template: Attributes) -> Result<Response> {
+        let private_key = base_key.shared_object();
+        if private_key.class() != ObjectClass::PrivateKey {
             return Err(Error::new(
                 ReturnCode::KEY_TYPE_INCONSISTENT,
                 "a public key can only be derived from a private key",
             ));
         }
-        let given = apply_key_template(&of, A::DERIVE_TEMPLATE, template)?;
-        check_class(&given, class)?;
-        let info = private.into_key(self)?.public_key_info()?;
-        let (key_type, mut material) = crypto::from_public_key_info(&info)?;
-        rules::check_template(self.subject(class, Some(key_type)), Origin::Derive, &given)?;
-        let mut template = given;
-        for (public, private) in FROM_PRIVATE {
-            if let (None, Some(value)) = (template.get(public), of.attributes.get(private)) {
-                template.set(public, value.clone());
+
+        let class = ObjectClass::PublicKey;
+        let mut template = apply_key_template(&private_key, A::DERIVE_TEMPLATE, template)?;
+        check_class(&template, class)?;
+
+        let public_key_info = base_key.into_key(self)?.public_key_info()?;
+        let (key_type, mut values) = crypto::from_public_key_info(&public_key_info)?;
+        rules::check_template(self.subject(class, Some(key_type)), Origin::Derive, &template)?;
+
+        for (public_attribute, private_attribute) in PUBLIC_KEY_DEFAULTS {
+            if !template.contains(public_attribute)
+                && let Some(value) = private_key.attributes.get(private_attribute)
+            {
+                template.set(public_attribute, value.clone());
             }
         }
-        if let Some(subject) = of.attributes.get(A::SUBJECT) {
-            material.set(A::SUBJECT, subject.clone());
+        if let Some(subject) = private_key.attributes.get(A::SUBJECT) {
+            values.set(A::SUBJECT, subject.clone());
         }
+
         self.check_creation(class, &template)?;
-        let new = self.build_external_key(class, key_type, Origin::Derive, &template, material, None)?;
-        Ok(Response::Object(self.store(new)?))
+        let public_key = self.build_external_key(class, key_type, Origin::Derive, &template, values, None)?;
+        Ok(Response::Object(self.store(public_key)?))
+    }
+}
+
+impl Derivation<'_> {
+    /// Returns whether the mechanism is a Diffie-Hellman key agreement without a KDF.
+    fn is_key_agreement(&self) -> bool {
+        self.algorithm == Algorithm::DhDerive
+            || matches!(self.mechanism.params, Params::Ecdh { kdf: None, .. })
     }
 
-    /// Completes and checks the template of a key that will be derived.
-    fn prepare(
-        &self,
-        algorithm: Algorithm,
-        params: &Params,
-        bases: &[Arc<StoredObject>],
-        mut plan: Plan,
-    ) -> Result<Plan> {
-        for base in bases {
+    /// Returns a checked plan for each object that the derivation will create.
+    fn plan(&self, mut template: Attributes) -> Result<Vec<Plan>> {
+        // In SoftHSM, a length of 0 requests the whole secret.
+        if self.is_softhsm && template.ulong(A::VALUE_LEN) == Some(0) {
+            template.remove(A::VALUE_LEN);
+        }
+
+        let plans = initial_plans(self.algorithm, &self.mechanism.params, template);
+        plans.into_iter().map(|plan| self.complete_plan(plan)).collect()
+    }
+
+    /// Completes and checks the template of one object that will be derived.
+    fn complete_plan(&self, mut plan: Plan) -> Result<Plan> {
+        for base in &self.bases {
             plan.template = apply_key_template(base, A::DERIVE_TEMPLATE, plan.template)?;
         }
         check_class(&plan.template, plan.class)?;
-        rules::check_agreement(self.profile_settings, params, &plan.template)?;
-        let given = plan.template.clone();
-        let template = &mut plan.template;
-        template.set(A::CLASS, plan.class.to_ck());
-        let len = template.ulong(A::VALUE_LEN);
+        rules::check_agreement(self.caller.profile_settings, &self.mechanism.params, &plan.template)?;
+
+        // A data object has no `CKA_VALUE_LEN`, so there the attribute only selects the length of the output.
+        let requested_len = plan.template.ulong(A::VALUE_LEN);
         if plan.class == ObjectClass::Data {
-            template.remove(A::VALUE_LEN);
-        } else {
-            if !template.contains(A::KEY_TYPE) {
-                template.set(A::KEY_TYPE, default_key_type(algorithm, params)?.to_ck());
-            }
-            let key_type = key_type_of(template)?;
-            if !key_type.is_secret() {
-                return Err(Error::new(
-                    ReturnCode::TEMPLATE_INCONSISTENT,
-                    format!("keys of type {key_type:?} can't be derived"),
-                ));
-            }
-            plan.key_type = Some(key_type);
-            let only = key_type.only_len();
-            if len.is_none() && only.is_none() && needs_len(algorithm) && given.contains(A::KEY_TYPE) {
-                check_missing_len(key_type)?;
-            }
-            plan.len = plan.len.or(only);
+            plan.template.remove(A::VALUE_LEN);
         }
-        let stated = len.map(usize::try_from).transpose().map_err(|_| ReturnCode::KEY_SIZE_RANGE)?;
-        if let (Some(stated), Some(fixed)) = (stated, plan.len)
-            && stated != fixed
-        {
-            return Err(Error::new(
-                ReturnCode::KEY_SIZE_RANGE,
-                format!("CKA_VALUE_LEN must be {fixed} for this key, not {stated}"),
-            ));
+
+        // The attribute rules check the template as requested, without the defaults that are added here.
+        let requested_template = plan.template.clone();
+        plan.template.set(A::CLASS, plan.class.to_ck());
+        if plan.class != ObjectClass::Data {
+            plan.resolve_key_type(self.algorithm, &self.mechanism.params)?;
         }
-        plan.len = plan.len.or(stated);
-        let subject = self.subject(plan.class, plan.key_type);
+        plan.resolve_len(requested_len)?;
+
+        let subject = self.caller.subject(plan.class, plan.key_type);
         rules::check_supported(subject)?;
-        let given = if plan.class == ObjectClass::Data { without_len(given) } else { given };
-        rules::check_template(subject, Origin::Derive, &given)?;
-        let attributes: Vec<_> = bases.iter().map(|base| &base.attributes).collect();
+        rules::check_template(subject, Origin::Derive, &requested_template)?;
+
         if plan.class.is_key() {
-            AttributeInheritance::for_algorithm(algorithm).apply(&attributes, &mut plan.template)?;
+            AttributeInheritance::for_algorithm(self.algorithm)
+                .apply(&self.base_attributes(), &mut plan.template)?;
         }
-        self.check_creation(plan.class, &plan.template)?;
+        self.caller.check_creation(plan.class, &plan.template)?;
         Ok(plan)
     }
 
-    /// Returns the terms of the derived keys: those of the quorum-protected base key.
-    fn derived_acl(&self, bases: &[Arc<StoredObject>], plans: &[Plan]) -> Result<KeyTerms> {
-        let mut protected = bases.iter().filter(|base| base.is_quorum_protected());
+    /// Returns the ACL that the derived objects inherit from the quorum-protected base keys. All such base
+    /// keys must have the same owner and the same ACL.
+    fn inherited_acl(&self, plans: &[Plan]) -> Result<KeyTerms> {
+        let mut protected = self.bases.iter().filter(|base| base.is_quorum_protected());
         let Some(first) = protected.next() else { return Ok(KeyTerms::default()) };
         if protected.any(|other| other.terms != first.terms || other.owner != first.owner) {
             return Err(Error::new(
@@ -229,70 +220,97 @@ impl Caller<'_> {
                 "the base keys have different quorum values or users: use keys with the same ones",
             ));
         }
+
         let on_token = plans.iter().all(|plan| plan.template.bool(A::TOKEN) == Some(true));
-        self.inherited_acl(first, on_token)
+        self.caller.inherited_acl(first, on_token)
     }
 
-    /// Builds a derived key with SoftHSM's check value. After a key agreement, that covers the whole secret.
-    fn derived_as_softhsm(
-        &self,
-        plan: Plan,
-        secret: Blob,
-        is_agreement: bool,
-        bases: &[Arc<StoredObject>],
-    ) -> Result<StoredObject> {
+    /// Runs the mechanism, and returns one value for each plan. `keys` are in the order of `self.bases`.
+    fn compute(&self, keys: &[Arc<Key>], plans: &[Plan]) -> Result<Derived> {
+        let (base_key, other_keys) = keys.split_first().ok_or(ReturnCode::GENERAL_ERROR)?;
+
+        // SoftHSM takes a key from the end of an agreed secret, so the whole secret is needed.
+        let needs_whole_secret = self.is_softhsm && self.is_key_agreement();
+        let len = if needs_whole_secret { None } else { plans.first().and_then(|plan| plan.len) };
+
+        // Only the KDFs of NIST SP 800-108 take the lengths of additional keys.
+        let lens: Vec<_> = plans.iter().filter_map(|plan| plan.len).collect();
+        let additional_lens = match self.algorithm {
+            Algorithm::KbkdfCounter | Algorithm::KbkdfFeedback | Algorithm::KbkdfDoublePipeline => {
+                lens.get(1..).unwrap_or_default()
+            }
+            _ => &[],
+        };
+
+        let readable: Vec<_> = self.bases.iter().map(|base| is_value_readable(base)).collect();
+        let request = Wanted { len, others: other_keys, further: additional_lens, readable: &readable };
+        let derived = crypto::derive_all(base_key, self.mechanism, &request)?;
+        if derived.keys.len() != plans.len() {
+            return Err(ReturnCode::GENERAL_ERROR.into());
+        }
+        Ok(derived)
+    }
+
+    /// Builds the object of a plan from its derived value.
+    fn build_object(&self, plan: Plan, value: Blob) -> Result<StoredObject> {
+        if self.is_softhsm && (self.is_key_agreement() || self.algorithm == Algorithm::EncryptData) {
+            return self.build_softhsm_key(plan, &value);
+        }
+        self.build_with_inheritance(plan, value, AttributeInheritance::for_algorithm(self.algorithm))
+    }
+
+    /// Builds a derived key with SoftHSM's check value. After a key agreement, the check value covers the
+    /// whole secret, and not only the bytes of the key.
+    fn build_softhsm_key(&self, plan: Plan, secret: &[u8]) -> Result<StoredObject> {
         let has_check_value = plan.template.contains(A::CHECK_VALUE);
-        let value = softhsm::agreed_key(&secret, plan.key_type, plan.len)?;
-        let object = self.derived_object(plan, value, AttributeInheritance::Independent, bases)?;
+        let value = softhsm::agreed_key(secret, plan.key_type, plan.len)?;
+        let object = self.build_with_inheritance(plan, value, AttributeInheritance::Independent)?;
         if has_check_value {
             return Ok(object);
         }
 
-        let check_value = match &*object.key(&self.node.masking)? {
-            Key::Secret(key) if !is_agreement => softhsm::hashed_check_value(&key.value),
-            _ => softhsm::hashed_check_value(&secret),
+        let check_value = match &*object.key(&self.caller.node.masking)? {
+            Key::Secret(key) if !self.is_key_agreement() => softhsm::hashed_check_value(&key.value),
+            _ => softhsm::hashed_check_value(secret),
         };
         Ok(object.with_attributes(object.attributes.clone().with(A::CHECK_VALUE, &check_value[..])))
     }
 
-    /// Builds a derived object.
-    fn derived_object(
+    fn build_with_inheritance(
         &self,
         plan: Plan,
         mut value: Blob,
         inheritance: AttributeInheritance,
-        bases: &[Arc<StoredObject>],
     ) -> Result<StoredObject> {
-        let Some(key_type) = plan.key_type else {
-            let material =
-                Attributes::new().with(A::CLASS, plan.class.to_ck()).with(A::VALUE, Value::Bytes(value));
-            let subject = self.subject(plan.class, None);
-            let attributes = rules::build(subject, Origin::Derive, &plan.template, &material)?;
-            return self.new_object(attributes, None);
-        };
-        if matches!(key_type, KeyType::Des | KeyType::Des2 | KeyType::Des3) {
-            set_parity(&mut value);
-        }
-        let bases: Vec<_> = bases.iter().map(|base| &base.attributes).collect();
-        let stated = Attributes::new().with(A::VALUE, Value::Bytes(value));
-        let history = |sensitive, extractable| inheritance.history(&bases, sensitive, extractable);
-        self.build_external_key(plan.class, key_type, Origin::Derive, &plan.template, stated, Some(&history))
+        let Some(key_type) = plan.key_type else { return self.build_data_object(&plan, value) };
+        set_des_parity(key_type, &mut value);
+
+        let values = Attributes::new().with(A::VALUE, Value::Bytes(value));
+        let base_keys = BaseKeys { attributes: &self.base_attributes(), inheritance };
+        self.caller.build_external_key(
+            plan.class,
+            key_type,
+            Origin::Derive,
+            &plan.template,
+            values,
+            Some(base_keys),
+        )
+    }
+
+    fn build_data_object(&self, plan: &Plan, value: Blob) -> Result<StoredObject> {
+        let material =
+            Attributes::new().with(A::CLASS, plan.class.to_ck()).with(A::VALUE, Value::Bytes(value));
+        let subject = self.caller.subject(plan.class, None);
+        let attributes = rules::build(subject, Origin::Derive, &plan.template, &material)?;
+        self.caller.new_object(attributes, None)
+    }
+
+    fn base_attributes(&self) -> Vec<&Attributes> {
+        self.bases.iter().map(|base| &base.attributes).collect()
     }
 }
 
-/// Returns whether a key's user can read it.
-fn is_readable(key: &StoredObject) -> bool {
+/// Returns whether a key's attributes and quorum values allow reading its value.
+fn is_value_readable(key: &StoredObject) -> bool {
     !key.is(A::SENSITIVE) && key.is(A::EXTRACTABLE) && !key.is_quorum_protected()
-}
-
-fn without_len(mut template: Attributes) -> Attributes {
-    template.remove(A::VALUE_LEN);
-    template
-}
-
-/// Sets the low bit of each byte to odd parity, as DES keys have it.
-pub(crate) fn set_parity(key: &mut [u8]) {
-    for byte in key {
-        *byte = (*byte & 0xfe) | u8::from((*byte & 0xfe).count_ones().is_multiple_of(2));
-    }
 }

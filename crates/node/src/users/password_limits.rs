@@ -1,0 +1,53 @@
+//! The limits that each profile puts on the length of passwords and on failed logins.
+
+use strongroom_model::{Profile, ProfileSettings, Quirk, limits};
+
+/// A profile's rules for passwords.
+#[derive(Clone, Copy, Debug)]
+pub struct PasswordLimits {
+    /// The minimum length of a password, in bytes.
+    pub min: u32,
+    /// The maximum length of a password, in bytes.
+    pub max: u32,
+    /// The number of consecutive failed logins that locks a user.
+    pub failures: u32,
+}
+
+impl PasswordLimits {
+    /// Returns the rules of a profile.
+    pub fn of(settings: ProfileSettings) -> Self {
+        match settings.profile {
+            Profile::Standard | Profile::Strict => Self {
+                min: limits::MIN_PASSWORD as u32,
+                max: limits::MAX_PASSWORD as u32,
+                failures: limits::MAX_LOGIN_FAILURES,
+            },
+            // The lengths are from "AWS CloudHSM Quotas" in the AWS CloudHSM User Guide
+            // (https://github.com/awsdocs/aws-cloudhsm-user-guide). A user is locked after more than 5 failures
+            // ("login": https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm_cli-login.html).
+            Profile::CloudHsm => {
+                Self { min: if settings.has(Quirk::LongPasswords) { 8 } else { 7 }, max: 32, failures: 6 }
+            }
+        }
+    }
+
+    /// Checks the length of a new password. A leading byte-order mark and trailing line ends don't count.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the password is too short or too long. The error's text has no subject: the caller puts a
+    /// name such as "the password" before it.
+    pub fn check(settings: ProfileSettings, password: &[u8]) -> Result<(), String> {
+        let Self { min, max, .. } = Self::of(settings);
+        let length = strongroom_crypto::password::typed(password).len();
+        if (min as usize..=max as usize).contains(&length) {
+            return Ok(());
+        }
+
+        let rule = format!("must have {min} to {max} bytes");
+        if settings.has(Quirk::LongPasswords) && length + 1 == min as usize {
+            return Err(format!("{rule}; {}", Quirk::LongPasswords.remedy()));
+        }
+        Err(rule)
+    }
+}

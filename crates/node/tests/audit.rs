@@ -159,6 +159,30 @@ fn a_ticket_is_recorded_once_and_ends_with_the_program() {
     assert_eq!(log.recorded(), []);
 }
 
+/// Sends the requests that use or read keys without changing them, one of which fails.
+fn use_keys(app: &mut Client, aes: Handle, public: Handle, private: Handle) {
+    let signature = app.bytes(Request::Sign {
+        operation: operation(MechanismType::ECDSA, private, &[7; 32]),
+        digested: false,
+    });
+    app.ask(Request::Verify {
+        operation: operation(MechanismType::ECDSA, public, &[7; 32]),
+        digested: false,
+        signature,
+    })
+    .unwrap();
+    app.bytes(Request::Random { len: 16 });
+    app.find(Attributes::new());
+    app.attribute(aes, A::LABEL);
+    app.ask(Request::ObjectSize { handle: aes }).unwrap();
+    app.ask(Request::ListUsers).unwrap();
+    app.ask(Request::CloseSession).unwrap();
+    app.code(Request::Sign {
+        operation: operation(MechanismType::ECDSA, Handle(99), &[7; 32]),
+        digested: false,
+    });
+}
+
 #[test]
 fn changes_of_keys_are_recorded_with_handles_and_uses_are_not() {
     let world = world(Profile::Standard);
@@ -181,26 +205,7 @@ fn changes_of_keys_are_recorded_with_handles_and_uses_are_not() {
     );
     assert_eq!(events[1].actor, Some((Role::CryptoUser, "app".parse().unwrap())));
 
-    let signature = app.bytes(Request::Sign {
-        operation: operation(MechanismType::ECDSA, private, &[7; 32]),
-        digested: false,
-    });
-    app.ask(Request::Verify {
-        operation: operation(MechanismType::ECDSA, public, &[7; 32]),
-        digested: false,
-        signature,
-    })
-    .unwrap();
-    app.bytes(Request::Random { len: 16 });
-    app.find(Attributes::new());
-    app.attribute(aes, A::LABEL);
-    app.ask(Request::ObjectSize { handle: aes }).unwrap();
-    app.ask(Request::ListUsers).unwrap();
-    app.ask(Request::CloseSession).unwrap();
-    app.code(Request::Sign {
-        operation: operation(MechanismType::ECDSA, Handle(99), &[7; 32]),
-        digested: false,
-    });
+    use_keys(&mut app, aes, public, private);
     assert_eq!(log.recorded(), []);
 
     let wrapping = app.aes(Attributes::new().with(A::WRAP, true).with(A::UNWRAP, true));
@@ -276,20 +281,25 @@ fn users_are_recorded_by_name() {
     assert_eq!(events.last().unwrap().actor, None);
 }
 
-#[test]
-fn quorum_operations_and_sharing_are_recorded() {
-    let world = world_of_people(Profile::Standard);
-    let log = recorded(&world);
-    let mut ann = world.person("ann");
+/// Generates a key pair that is shared with ben and cyd and has quorum values of 2. Returns the private key.
+fn quorum_protected_key(owner: &mut Client) -> Handle {
     let pair = Request::GeneratePair {
         mechanism: Mechanism::plain(MechanismType::EC_KEY_PAIR_GEN),
         public: Attributes::new().with(A::TOKEN, true).with(A::EC_PARAMS, P256),
         private: Attributes::new().with(A::TOKEN, true).with(A::SIGN, true),
     };
-    let made = ann.ask_with(terms(&["ben", "cyd"], 2, 2), pair);
+    let made = owner.ask_with(terms(&["ben", "cyd"], 2, 2), pair);
     let Ok(Response::Pair { private, .. }) = made else { panic!("{made:?}") };
+    private.handle
+}
+
+#[test]
+fn quorum_operations_and_sharing_are_recorded() {
+    let world = world_of_people(Profile::Standard);
+    let log = recorded(&world);
+    let mut ann = world.person("ann");
+    let handle = quorum_protected_key(&mut ann);
     log.take();
-    let handle = private.handle;
     let sign =
         || Request::Sign { operation: operation(MechanismType::ECDSA, handle, &[7; 32]), digested: false };
     let share = || Request::Share { handle, user: "other".parse().unwrap(), shared: true };

@@ -102,6 +102,15 @@ fn availability_check_requires_two_nodes() {
     }
 }
 
+/// Checks that a disconnected node rejects a request, so that the client can send it to another node.
+fn refused(client: &mut Client, request: Request) {
+    let reply = client.reply(request.clone());
+    assert_eq!(reply.readiness, Readiness::Disconnected, "{request:?}");
+    let refusal = reply.result.unwrap_err();
+    assert_eq!(refusal.code, ReturnCode::DEVICE_ERROR);
+    assert!(refusal.message.contains("node 0 is disconnected from its cluster"), "{refusal}");
+}
+
 /// A disconnected node refuses requests for the cluster's state, in a way that lets the client ask another node
 /// (docs/reference/attacks.md, A34).
 #[test]
@@ -119,13 +128,6 @@ fn a_node_that_is_cut_off_answers_for_session_objects_alone() {
         };
         world.fake_cluster.disconnected.store(true, Ordering::Relaxed);
         let revision = world.node.revision();
-        let refused = |client: &mut Client, request: Request| {
-            let reply = client.reply(request.clone());
-            assert_eq!(reply.readiness, Readiness::Disconnected, "{request:?}");
-            let refusal = reply.result.unwrap_err();
-            assert_eq!(refusal.code, ReturnCode::DEVICE_ERROR);
-            assert!(refusal.message.contains("node 0 is disconnected from its cluster"), "{refusal}");
-        };
         let find = |template, after| Request::Find { template, after, limit: 9 };
         let update = Request::Update { stream, data: Blob::from([1; 16]) };
         for request in [

@@ -195,25 +195,14 @@ fn every_use_of_a_quorum_protected_key_needs_approval() {
     let generate = Request::GenerateKey { mechanism: generic, template: hmac };
     let mac_key = made(&mut ann, terms(&["ben", "cyd"], 2, 2), generate);
     let sign = |kind, key| Request::Sign { operation: operation(kind, key, &[1; 32]), digested: false };
+    let open = |kind, operation| Request::Open { kind, operation };
     let uses = [
         (private, sign(MechanismType::ECDSA, private)),
         (mac_key, sign(MechanismType::SHA256_HMAC, mac_key)),
         (secret, encrypt(secret)),
         (secret, Request::Decrypt(operation(MechanismType::AES_ECB, secret, &[1; 16]))),
-        (
-            secret,
-            Request::Open {
-                kind: StreamKind::Encrypt,
-                operation: operation(MechanismType::AES_ECB, secret, &[1; 16]),
-            },
-        ),
-        (
-            mac_key,
-            Request::Open {
-                kind: StreamKind::Sign,
-                operation: operation(MechanismType::SHA256_HMAC, mac_key, b"x"),
-            },
-        ),
+        (secret, open(StreamKind::Encrypt, operation(MechanismType::AES_ECB, secret, &[1; 16]))),
+        (mac_key, open(StreamKind::Sign, operation(MechanismType::SHA256_HMAC, mac_key, b"x"))),
     ];
     for (key, request) in uses {
         for client in [&mut ann, &mut ben] {
@@ -243,10 +232,7 @@ fn every_use_of_a_quorum_protected_key_needs_approval() {
     assert!(ann.ask_with(approved, verify).is_ok());
     // Later parts of a multi-part operation need no approval of their own.
     let approved = ann.approved_for(Service::KeyUsage, secret, &["ann", "cyd"]);
-    let open = Request::Open {
-        kind: StreamKind::Encrypt,
-        operation: operation(MechanismType::AES_ECB, secret, &[1; 16]),
-    };
+    let open = open(StreamKind::Encrypt, operation(MechanismType::AES_ECB, secret, &[1; 16]));
     let Ok(Response::Streaming { stream, .. }) = ann.ask_with(approved, open) else { panic!() };
     assert!(ann.ask(Request::Update { stream, data: Blob::from([2; 16]) }).is_ok());
     assert!(ann.ask(Request::Finish { stream, signature: Blob::new() }).is_ok());

@@ -24,7 +24,9 @@ fn a_constraint_counts_each_record_as_its_last_write_leaves_it() {
         let users = OFFICERS.len() + 2;
         let pending = |writes: Writes<'_>| {
             let mut pending = Pending::default();
-            writes.iter().for_each(|(key, record)| pending.note(key, *record));
+            for (key, record) in writes {
+                pending.note(key, *record);
+            }
             pending
         };
         let unlike = || CommitConstraint::Unlike(Handle(99), label.clone());

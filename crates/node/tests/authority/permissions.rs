@@ -14,6 +14,7 @@ use crate::world::{Cluster, cluster};
 
 /// Requests that change nothing when they're allowed, and the permissions without a login, of an officer, and of a crypto user.
 /// `Y` under every profile, `-` under none, `L` under `standard` and `strict`, `S` under `standard`.
+#[expect(clippy::too_many_lines, reason = "a flat table, with a row for each kind of request")]
 fn table() -> Vec<(&'static str, Request)> {
     let (key, absent) = (Handle(999_999), || name("ghost"));
     let kind = || Mechanism::plain(MechanismType::ECDSA);

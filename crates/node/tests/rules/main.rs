@@ -13,6 +13,7 @@ use strongroom_node::rules::{
 };
 use strongroom_wire::{AttributeResult, Request};
 
+use common::Client;
 use kit::{Kit, Way, ways};
 
 /// The profiles, and the variants of `cloudhsm`. The last variant supports all classes.
@@ -184,37 +185,55 @@ fn templates_hold_what_the_table_says() {
                         wrong.push(format!("{place}: {found}, not {wanted:?}"));
                     }
                     if let Ok(object) = made {
-                        let told = is_readable(profile_settings, attribute, way.class, way.key);
-                        let answer = kit.app.attribute(object, attribute);
-                        let empty = attribute == A::CHECK_VALUE || attribute.is_key_material();
-                        let right = match told {
-                            true => empty || answer == AttributeResult::Value(value.clone()),
-                            false => answer == AttributeResult::Invalid,
-                        };
-                        if !right {
+                        if let Some(answer) =
+                            wrong_answer(&mut kit, profile_settings, &way, object, attribute, &value)
+                        {
                             wrong.push(format!("{place}: it says {answer:?}"));
                         }
                         let _ = kit.app.ask(Request::Destroy { handle: object });
                     }
                 }
             }
-            for (attribute, _) in way.base.iter() {
-                let mut template = way.base.clone();
-                template.remove(attribute);
-                let must = cell(profile_settings, attribute, way.class, way.key, way.origin)
-                    .is_some_and(|cell| cell.supply == Supply::Must);
-                let code = kit.make(&way, template).err().unwrap_or(ReturnCode::OK);
-                let place =
-                    format!("{profile_settings:?} {:?} {:?} without {attribute}", way.origin, way.class);
-                // The mechanism implies the type of the derived key unless the table requires it in the template.
-                if must && code != ReturnCode::TEMPLATE_INCOMPLETE {
-                    wrong.push(format!("{place}: {code}"));
-                }
-            }
+            check_required(&mut kit, profile_settings, &way, &mut wrong);
         }
     }
     assert!(wrong.is_empty(), "{} of {cells} cells:\n{}", wrong.len(), wrong.join("\n"));
     assert!(cells > 5_000, "{cells}");
+}
+
+/// Reads an attribute that an object's template has set to `value`, and returns the result if it's wrong.
+fn wrong_answer(
+    kit: &mut Kit,
+    profile_settings: ProfileSettings,
+    way: &Way,
+    object: Handle,
+    attribute: A,
+    value: &Value,
+) -> Option<AttributeResult> {
+    let told = is_readable(profile_settings, attribute, way.class, way.key);
+    let answer = kit.app.attribute(object, attribute);
+    let empty = attribute == A::CHECK_VALUE || attribute.is_key_material();
+    let right = match told {
+        true => empty || answer == AttributeResult::Value(value.clone()),
+        false => answer == AttributeResult::Invalid,
+    };
+    if right { None } else { Some(answer) }
+}
+
+/// Removes each attribute from a valid template, and adds a line to `wrong` if a required one isn't reported.
+fn check_required(kit: &mut Kit, profile_settings: ProfileSettings, way: &Way, wrong: &mut Vec<String>) {
+    for (attribute, _) in way.base.iter() {
+        let mut template = way.base.clone();
+        template.remove(attribute);
+        let must = cell(profile_settings, attribute, way.class, way.key, way.origin)
+            .is_some_and(|cell| cell.supply == Supply::Must);
+        let code = kit.make(way, template).err().unwrap_or(ReturnCode::OK);
+        let place = format!("{profile_settings:?} {:?} {:?} without {attribute}", way.origin, way.class);
+        // The mechanism implies the type of the derived key unless the table requires it in the template.
+        if must && code != ReturnCode::TEMPLATE_INCOMPLETE {
+            wrong.push(format!("{place}: {code}"));
+        }
+    }
 }
 
 fn check_default(kit: &mut Kit, profile_settings: ProfileSettings, way: &Way, object: Handle, attribute: A) {
@@ -261,68 +280,54 @@ fn attributes_change_as_the_table_says() {
             }
             for &attribute in A::ALL {
                 for value in values(attribute) {
-                    let template = Attributes::new().with(attribute, value.clone());
-                    let place =
-                        format!("{profile_settings:?}\n{:?} {:?}: {attribute} {value:?}", way.class, way.key);
-                    let object = kit.make(way, way.base.clone()).expect("an object");
-                    let before = kit.app.attribute(object, attribute);
-                    let same = before == AttributeResult::Value(value.clone());
-                    // These attributes exist but aren't shown.
-                    let hidden = before == AttributeResult::Invalid
-                        && copy_mutability(profile_settings, attribute, way.class, way.key).is_some();
-                    let copied = kit.app.code(Request::Copy { handle: object, template: template.clone() });
-                    if way.class == ObjectClass::Certificate && profile_settings.has(Quirk::VendorTemplates) {
-                        assert_eq!(copied, ReturnCode::ACTION_PROHIBITED, "copy, {place}");
-                    } else {
-                        check_move(
-                            profile_settings,
-                            copy_mutability(profile_settings, attribute, way.class, way.key),
-                            attribute,
-                            &value,
-                            same,
-                            hidden,
-                            false,
-                            copied,
-                            &format!("copy, {place}"),
-                        );
-                    }
-                    if way.class != ObjectClass::Data {
-                        let token = way.base.clone().with(A::TOKEN, true);
-                        let shared = kit.make(way, token).expect("a token object");
-                        let same =
-                            kit.app.attribute(shared, attribute) == AttributeResult::Value(value.clone());
-                        let moved = officer
-                            .code(Request::SetAttributes { handle: shared, template: template.clone() });
-                        check_move(
-                            profile_settings,
-                            mutability(profile_settings, attribute, way.class, way.key),
-                            attribute,
-                            &value,
-                            same,
-                            hidden,
-                            true,
-                            moved,
-                            &format!("officer, {place}"),
-                        );
-                        kit.app.ask(Request::Destroy { handle: shared }).ok();
-                    }
-                    let moved = kit.app.code(Request::SetAttributes { handle: object, template });
-                    check_move(
-                        profile_settings,
-                        mutability(profile_settings, attribute, way.class, way.key),
-                        attribute,
-                        &value,
-                        same,
-                        hidden,
-                        false,
-                        moved,
-                        &place,
-                    );
-                    kit.app.ask(Request::Destroy { handle: object }).ok();
+                    check_change(&mut kit, &mut officer, profile_settings, way, attribute, &value);
                 }
             }
         }
     }
+}
+
+/// Sets one attribute of a new object in a copy, as an officer, and as the object's owner.
+fn check_change(
+    kit: &mut Kit,
+    officer: &mut Client,
+    profile_settings: ProfileSettings,
+    way: &Way,
+    attribute: A,
+    value: &Value,
+) {
+    let template = Attributes::new().with(attribute, value.clone());
+    let place = format!("{profile_settings:?}\n{:?} {:?}: {attribute} {value:?}", way.class, way.key);
+    let on_copy = copy_mutability(profile_settings, attribute, way.class, way.key);
+    let on_set = mutability(profile_settings, attribute, way.class, way.key);
+
+    let object = kit.make(way, way.base.clone()).expect("an object");
+    let before = kit.app.attribute(object, attribute);
+    let same = before == AttributeResult::Value(value.clone());
+    // These attributes exist but aren't shown.
+    let hidden = before == AttributeResult::Invalid && on_copy.is_some();
+
+    let copied = kit.app.code(Request::Copy { handle: object, template: template.clone() });
+    if way.class == ObjectClass::Certificate && profile_settings.has(Quirk::VendorTemplates) {
+        assert_eq!(copied, ReturnCode::ACTION_PROHIBITED, "copy, {place}");
+    } else {
+        let place = format!("copy, {place}");
+        check_move(profile_settings, on_copy, attribute, value, same, hidden, false, copied, &place);
+    }
+
+    if way.class != ObjectClass::Data {
+        let token = way.base.clone().with(A::TOKEN, true);
+        let shared = kit.make(way, token).expect("a token object");
+        let same = kit.app.attribute(shared, attribute) == AttributeResult::Value(value.clone());
+        let moved = officer.code(Request::SetAttributes { handle: shared, template: template.clone() });
+        let place = format!("officer, {place}");
+        check_move(profile_settings, on_set, attribute, value, same, hidden, true, moved, &place);
+        kit.app.ask(Request::Destroy { handle: shared }).ok();
+    }
+
+    let moved = kit.app.code(Request::SetAttributes { handle: object, template });
+    check_move(profile_settings, on_set, attribute, value, same, hidden, false, moved, &place);
+    kit.app.ask(Request::Destroy { handle: object }).ok();
 }
 
 #[allow(clippy::too_many_arguments, reason = "all that a change depends on")]

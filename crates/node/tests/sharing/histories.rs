@@ -2,25 +2,32 @@
 
 use super::*;
 
+const PEOPLE: [&str; 4] = common::people::NAMES;
+
+/// The model's record of a key. Users are indexes into [`PEOPLE`].
+struct Known {
+    handle: Handle,
+    owner: usize,
+    sharees: Vec<usize>,
+}
+
+/// Returns a generator of pseudorandom numbers below its argument.
+fn generator(mut state: u64) -> impl FnMut(usize) -> usize {
+    move |below| {
+        // Numerical Recipes' generator; its high bits are good enough here.
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (state >> 33) as usize % below
+    }
+}
+
 /// Compares random requests of many users for many keys with a short model of the rules.
 #[test]
 fn access_rules_hold_for_random_histories() {
-    struct Known {
-        handle: Handle,
-        owner: usize,
-        sharees: Vec<usize>,
-    }
-    const PEOPLE: [&str; 4] = common::people::NAMES;
     for (round, profile) in PROFILES.into_iter().enumerate() {
         let world = world_of_people(profile);
         let mut clients = PEOPLE.map(|name| world.person(name));
         let mut keys: Vec<Known> = Vec::new();
-        let mut state = 0x5eed + round as u64;
-        let mut draw = |below: usize| {
-            // Numerical Recipes' generator; its high bits are good enough here.
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (state >> 33) as usize % below
-        };
+        let mut draw = generator(0x5eed + round as u64);
         for step in 0..3000 {
             let who = draw(PEOPLE.len());
             if keys.len() < 3 || draw(20) == 0 && keys.len() < 12 {

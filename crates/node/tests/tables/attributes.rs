@@ -20,9 +20,8 @@ const SECTIONS: [&str; 8] = [
     "Other objects",
 ];
 
-pub(crate) fn page() -> String {
-    let mut page = String::from(
-        "# Attributes\n\n\
+/// The start of the page, up to the tables for `standard`.
+const INTRODUCTION: &str = "# Attributes\n\n\
          This page lists the attributes of objects: which templates can have them, their defaults, and how they can change. It's\n\
          generated from the tables in `crates/node/src/rules/`, which the nodes use. Don't edit it: `CONTRIBUTING.md`\n\
          says how to regenerate it.\n\n\
@@ -42,8 +41,10 @@ pub(crate) fn page() -> String {
          `CKR_ATTRIBUTE_TYPE_INVALID` when it's read. The value of a key that is sensitive or not extractable gives\n\
          `CKR_ATTRIBUTE_SENSITIVE`. An object with `CKA_MODIFIABLE`, `CKA_COPYABLE` or `CKA_DESTROYABLE` false can't be changed,\n\
          copied or destroyed: `CKR_ACTION_PROHIBITED`.\n\n\
-         ## Under `standard`\n",
-    );
+         ## Under `standard`\n";
+
+pub(crate) fn page() -> String {
+    let mut page = String::from(INTRODUCTION);
     for heading in SECTIONS {
         let _ = writeln!(
             page,
@@ -67,6 +68,14 @@ pub(crate) fn page() -> String {
              the object has none. Without a restriction, `CKA_ALLOWED_MECHANISMS` and the attributes that hold a template are empty.\n\
              `CKA_NAME_HASH_ALGORITHM` is `CKM_SHA_1` unless the template has it.\n\n\
              ## Under `strict`\n\nThe rules of `standard` apply, and also these:\n\n";
+    page += &strict_rules();
+    page += CLOUDHSM_RULES;
+    page + &cloudhsm_attributes::tables()
+}
+
+/// Returns the rules that `strict` adds.
+fn strict_rules() -> String {
+    let mut page = String::new();
     let unlike: Vec<String> =
         INCOMPATIBLE_WITH_WRAP.iter().map(|attribute| format!("`{attribute}`")).collect();
     let _ = writeln!(
@@ -90,11 +99,15 @@ pub(crate) fn page() -> String {
              key with `--attributes wrap=true sign=false verify=false extractable=false`.\n\n\
              A wrapped key contains its value and no attributes, because other HSMs must be able to unwrap it. The template for\n\
              unwrapping determines the type and the usages of a secret key. To constrain them, give the unwrapping key a\n\
-             `CKA_UNWRAP_TEMPLATE` with `CKA_KEY_TYPE` and the usages. Nobody can change it later.\n\n\
-             ## Under `cloudhsm`\n\n\
+             `CKA_UNWRAP_TEMPLATE` with `CKA_KEY_TYPE` and the usages. Nobody can change it later.\n\n";
+    page
+}
+
+/// The rules of `cloudhsm` that precede its tables.
+const CLOUDHSM_RULES: &str = "## Under `cloudhsm`\n\n\
              Depending on its [type and mode](../guides/profiles.md#hsm-type-and-mode), a cluster has keys of the kinds below, certificates\n\
-             with the option `certificate_storage`, and no other objects.\n";
-    page += "\n`CKA_PRIVATE`, `CKA_SENSITIVE` and `CKA_EXTRACTABLE` are true by default. So are `CKA_SIGN` and `CKA_VERIFY` of generated secret keys.\n\
+             with the option `certificate_storage`, and no other objects.\n\
+             \n`CKA_PRIVATE`, `CKA_SENSITIVE` and `CKA_EXTRACTABLE` are true by default. So are `CKA_SIGN` and `CKA_VERIFY` of generated secret keys.\n\
              Observations [override some cells](../reference/fidelity.md#cells-of-awss-attribute-tables) below: secret keys are always sensitive, public keys\n\
              never have `CKA_DERIVE` but accept `CKA_EXTRACTABLE`, and private EC keys have `CKA_EC_POINT`.\n\
              Like AWS's library, the module can't change keys: `C_SetAttributeValue` only\n\
@@ -103,8 +116,6 @@ pub(crate) fn page() -> String {
              Neither they nor ML-DSA keys can be imported or unwrapped. The standard's `CKA_PARAMETER_SET` and its values stand in for\n\
              `CKA_CLOUDHSM_PARAMETER_SET`, whose number isn't public.\n\n\
              [Quirks](../reference/quirks.md) turn individual behaviors of CloudHSM on or off, including these rules.\n";
-    page + &cloudhsm_attributes::tables()
-}
 
 /// Returns the heading of the table that lists a rule for these objects.
 fn section(classes: &[ObjectClass], kinds: &[Kind]) -> &'static str {

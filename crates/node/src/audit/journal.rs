@@ -99,7 +99,8 @@ impl Journal {
         self.write(events)
     }
 
-    /// Writes events whose failure no client can be told about. The sink retries them in its next write.
+    /// Writes events when there is no client to report a failure to. After a failure, the sink retries the
+    /// events in its next write.
     pub(crate) fn write_best_effort(&self, events: &[Event]) {
         if let Err(error) = self.write(events) {
             tracing::error!("the audit log lags behind: {error}");

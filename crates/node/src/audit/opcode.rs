@@ -1,11 +1,11 @@
 //! The opcodes of the audit log.
 //!
-//! Names that begin with `CN_` are AWS CloudHSM's (AWS CloudHSM User Guide, "HSM audit log reference":
+//! Names that start with `CN_` are AWS CloudHSM's (AWS CloudHSM User Guide, "HSM audit log reference":
 //! <https://docs.aws.amazon.com/cloudhsm/latest/userguide/cloudhsm-audit-log-reference.html>). The numbers below
 //! 0x5000, and the number of `CN_END_MARKER_OPCODE`, are AWS's as well. AWS doesn't publish the other
 //! numbers, so Strongroom assigns them from 0x5000.
 //!
-//! Commands that only Strongroom has begin with `SR_`, and are numbered from 0x5100.
+//! The names of commands that only Strongroom has start with `SR_`. Their numbers start at 0x5100.
 
 use strongroom_model::Role;
 

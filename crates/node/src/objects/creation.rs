@@ -236,7 +236,8 @@ impl Caller<'_> {
         }
 
         let message = format!(
-            "the cluster has reached its limit of token objects without an owner, with {}: log in, or destroy some",
+            "the cluster has reached its limit of token objects without an owner, with {}: log in, or \
+             destroy some",
             usage.count
         );
         Err(Error::new(ReturnCode::DEVICE_MEMORY, message))

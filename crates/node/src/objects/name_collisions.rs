@@ -51,7 +51,7 @@ impl Replica {
 }
 
 /// Returns the collisions that some user can see among objects with the same name. Every user sees the public
-/// objects, but private objects of different owners meet only for a user with whom one of them is shared.
+/// objects, but a user sees private objects of different owners only if the objects are shared.
 fn visible_collisions(objects: Vec<&StoredObject>) -> Vec<(ObjectClass, Vec<UserName>)> {
     let (private, public): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| object.is(A::PRIVATE));
     let mut collisions = colliding_classes(public.into_iter());

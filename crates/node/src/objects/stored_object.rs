@@ -278,9 +278,9 @@ impl StoredObject {
             A::UNIQUE_ID => None,
             A::PUBLIC_HALF => self.key(masking).and_then(|key| key.public_key_info()).ok().map(Value::from),
             A::DIGESTED_VALUE if may_read_secrets => self.unseal(masking).ok()?.remove(A::VALUE),
-            // A public key has a check value only if it was created by the rules of `standard`. Those rules
-            // store a point on a curve of RFC 8410 without the OCTET STRING that SoftHSM has around it. The
-            // point has at most 57 bytes, so its length fits into one byte.
+            // A public key has a check value only if it was created by the rules of the `standard` profile.
+            // Those rules store a point on a curve of RFC 8410 without the OCTET STRING that SoftHSM has
+            // around it. The point has at most 57 bytes, so its length fits into one byte.
             A::EC_POINT
                 if self.attributes.contains(A::CHECK_VALUE) && self.key_type() != Some(KeyType::Ec) =>
             {

@@ -1,4 +1,4 @@
-//! Builds the list of mechanisms, from which the module answers `C_GetMechanismList` and
+//! Builds the list of mechanisms, which the PKCS#11 module uses to implement `C_GetMechanismList` and
 //! `C_GetMechanismInfo`.
 
 use strongroom_model::{MechanismType, ProfileSettings, Quirk, ck};

@@ -1,5 +1,5 @@
-//! Applies a profile to the attribute table. The table has the rules of `standard`, which the other profiles
-//! tighten or replace.
+//! Applies a profile to the attribute table. The table has the rules of the `standard` profile, which the
+//! other profiles tighten or replace.
 
 use strongroom_model::{
     AttributeType, HsmType, KeyType, Library, ObjectClass, Profile, ProfileSettings, Quirk, Value,
@@ -132,8 +132,9 @@ pub fn exists(profile_settings: ProfileSettings, class: ObjectClass, key: Option
 
 /// Returns whether unwrapped and decapsulated keys are extractable by default (PKCS#11 3.2 section 5.18).
 ///
-/// That default reveals nothing, because the client could also have such a key elsewhere. Still, only the
-/// `standard` profile has this rule, so these keys aren't extractable by default with `strict`.
+/// Extracting such a key reveals nothing new, because the client could also have the key elsewhere. Still,
+/// only the `standard` profile has this rule. With the `strict` profile, such keys aren't extractable by
+/// default.
 pub(crate) fn is_extractable_by_default(profile_settings: ProfileSettings) -> bool {
     profile_settings.profile == Profile::Standard
 }
@@ -212,8 +213,8 @@ fn apply_profile(
 
 /// Returns an attribute's default under a profile, before AWS's tables are applied.
 ///
-/// With `standard`, a key has the usages that its type supports. With the other profiles, a key has no usages
-/// by default, and secret keys are sensitive, as on CloudHSM.
+/// With the `standard` profile, a key has the usages that its type supports. With the other profiles, a key
+/// has no usages by default, and secret keys are sensitive, as on CloudHSM.
 fn profile_default(
     profile_settings: ProfileSettings,
     rule: &Rule,

@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn a_key_that_reveals_its_base_keys_is_protected_like_them() {
         let (protected, open) = (key(true, false), key(false, true));
-        // The attributes for which a template that asks for less is refused.
+        // `refused` lists the attributes for which a template with weaker protection is rejected.
         for (algorithm, refused) in [
             (Algorithm::ConcatenateKey, &[][..]),
             (Algorithm::XorData, &[]),

@@ -76,8 +76,9 @@ static STRICT_WRAP_MECHANISMS: &[u64] = {
 impl Allowed {
     /// Returns the minimum and maximum key size in the unit of `C_GetMechanismInfo`.
     ///
-    /// That unit is the same as in the mechanism table, except for four mechanisms whose sizes PKCS#11 3.2
-    /// defines in bits (sections 6.8, 6.39 and 6.58). The `cloudhsm` profile doesn't make that exception.
+    /// `C_GetMechanismInfo` has the same units as the mechanism table, except for four mechanisms whose sizes
+    /// PKCS#11 3.2 defines in bits (sections 6.8, 6.39 and 6.58). The `cloudhsm` profile doesn't make that
+    /// exception.
     pub fn stated_sizes(&self, profile: Profile) -> (u64, u64) {
         let is_in_bits = matches!(
             self.spec.kind,

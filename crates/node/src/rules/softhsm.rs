@@ -14,8 +14,8 @@ use super::table::Mutability;
 /// SoftHSM's vendor-defined certificate type for OpenPGP.
 const CKC_OPENPGP: u64 = 0x8050_4750;
 
-/// Returns SoftHSM's default for a boolean attribute, or `None` if the default is the same as with
-/// `standard`.
+/// Returns SoftHSM's default for a boolean attribute, or `None` if the default is the same as with the
+/// `standard` profile.
 pub(super) const fn default_flag(attribute: A) -> Option<bool> {
     match attribute {
         A::ENCRYPT | A::DECRYPT | A::WRAP | A::UNWRAP => Some(true),

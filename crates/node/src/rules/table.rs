@@ -371,8 +371,8 @@ pub(crate) fn supports_usage(attribute: AttributeType, key: KeyType) -> bool {
     match key {
         KeyType::Rsa => !matches!(attribute, A::ENCAPSULATE | A::DECAPSULATE),
         KeyType::Aes | KeyType::Des | KeyType::Des2 | KeyType::Des3 => true,
-        // These keys can only derive, and `CKA_DERIVE` is false by default for every key (PKCS#11 3.2 section
-        // 4.8).
+        // Keys of these types can only derive, and `CKA_DERIVE` is false by default for every key (PKCS#11
+        // 3.2 section 4.8).
         KeyType::EcMontgomery | KeyType::Dh | KeyType::X942Dh | KeyType::Hkdf => false,
         KeyType::MlKem => matches!(attribute, A::ENCAPSULATE | A::DECAPSULATE),
         KeyType::Ec

@@ -27,8 +27,8 @@ pub(crate) use connected_users::{ConnectedUsers, ConnectionId};
 pub(crate) use login_throttle::LoginThrottle;
 pub use password_limits::PasswordLimits;
 
-/// The name of the appliance user, as whom CloudHSM's nodes copy state. In Strongroom this user only appears
-/// in the list of users and in the audit log.
+/// The name of the appliance user, which CloudHSM's nodes use to copy state between each other. In Strongroom
+/// this user only appears in the list of users and in the audit log.
 const APPLIANCE_USER: &str = "app_user";
 
 /// A node's authentication state that isn't part of the cluster's state, and is lost when the node stops.

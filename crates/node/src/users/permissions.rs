@@ -75,16 +75,18 @@ pub(crate) enum Permission {
     TransferOthersKeys,
 }
 
-/// The profiles under which a role has a permission.
+/// The profiles in which a role has a permission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Granted {
-    /// Granted under all profiles.
+    /// Granted in all profiles.
     Always,
-    /// Granted under no profile.
+    /// Granted in no profile.
     Never,
-    /// Granted under `standard` and `strict`, because PKCS#11 has public objects, which need no login.
+    /// Granted in the `standard` and `strict` profiles, because PKCS#11 has public objects, which need no
+    /// login.
     ExceptCloudHsm,
-    /// Granted only under `standard`, because PKCS#11 lets the security officer create public objects.
+    /// Granted only in the `standard` profile, because PKCS#11 lets the security officer create public
+    /// objects.
     OnlyStandard,
 }
 

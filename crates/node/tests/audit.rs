@@ -8,8 +8,9 @@ use common::people::{terms, world_of_people};
 use common::*;
 use parking_lot::Mutex;
 use strongroom_model::{
-    AttributeType as A, Attributes, Blob, Error, Handle, Mechanism, MechanismType, MtlsEnforcement,
-    ObjectClass, Profile, Result, ReturnCode, Role, Service, UserName,
+    AttributeType as A, Attributes, Blob, Error, Handle, Kbkdf, KbkdfField, Mechanism, MechanismType,
+    MtlsEnforcement, NumberFormat, ObjectClass, Params, Prf, Profile, Result, ReturnCode, Role, Service,
+    UserName,
 };
 use strongroom_node::audit::{AuditSink, Beginning, Event};
 use strongroom_node::state::{Committed, Record, RecordKey, Revocation, User};
@@ -239,6 +240,38 @@ fn changes_of_keys_are_recorded_with_handles_and_uses_are_not() {
             ("CN_DESTROY_OBJECT", 0, public.0),
             ("CN_DESTROY_OBJECT", 0, private.0),
             ("CN_DESTROY_OBJECT", 168, private.0)
+        ]
+    );
+}
+
+/// A derivation of several keys returns `Response::Derived` instead of `Response::Object`.
+#[test]
+fn derivation_of_several_keys_is_recorded_with_their_handles() {
+    let world = world(Profile::Standard);
+    let log = recorded(&world);
+    let mut app = world.app(1);
+    let base = app.aes(Attributes::new().with(A::DERIVE, true));
+    log.take();
+
+    let template = Attributes::new().with(A::TOKEN, true).with(A::VALUE_LEN, 16);
+    let params = Kbkdf {
+        prf: Prf::Cmac,
+        fields: vec![KbkdfField::Counter(NumberFormat { little_endian: false, bits: 32 })],
+        iv: Blob::new(),
+        further: vec![template.clone()],
+    };
+    let mechanism = Mechanism { kind: MechanismType::SP800_108_COUNTER_KDF, params: Params::Kbkdf(params) };
+    let derived = app.ask(Request::Derive { mechanism, base, template });
+    let Ok(Response::Derived { keys, .. }) = derived else { panic!("{derived:?}") };
+
+    let events: Vec<_> = log.take().iter().map(|event| (event.opcode.name, event.keys)).collect();
+    let [first, second] = [0, 1].map(|index| Some((keys[index].handle.0, 0)));
+    assert_eq!(
+        events,
+        [
+            ("CN_DERIVE_KEY", first),
+            ("CN_EXTRACT_MASKED_OBJECT_USER", first),
+            ("CN_EXTRACT_MASKED_OBJECT_USER", second)
         ]
     );
 }

@@ -200,9 +200,5 @@ fn default_user(role: Role, replica: &Replica) -> Option<UserName> {
 
 /// Returns the objects in the response of a successful request.
 fn created_objects(result: &Result<Response>) -> Vec<&ObjectInfo> {
-    match result {
-        Ok(Response::Object(info) | Response::Encapsulated { object: info, .. }) => vec![info],
-        Ok(Response::Pair { public, private }) => vec![public, private],
-        _ => Vec::new(),
-    }
+    result.iter().flat_map(Response::objects).collect()
 }

@@ -10,13 +10,13 @@ use strongroom_node::Clock;
 use strongroom_node::state::{Record, RecordKey, Replica, Revision};
 use strongroom_store::Store;
 
-use crate::commit_coordinator::{CommitCoordinator, CoordinatorParts};
+use crate::commit::coordinator::{CommitCoordinator, CoordinatorParts};
+use crate::commit::slow_commits::SlowCommit;
 use crate::create::create;
-use crate::follower::Follower;
-use crate::load::{Loaded, load};
+use crate::machines::follower::Follower;
 use crate::nodes::Nodes;
-use crate::slow_commits::SlowCommit;
-use crate::transport::{Direct, Transport};
+use crate::records::load::{Loaded, load};
+use crate::replication::transport::{Direct, Transport};
 use crate::{ClusterError, CreateOptions};
 
 /// An open cluster with its nodes.

@@ -18,15 +18,15 @@ use strongroom_store::{Store, Write};
 use strongroom_wire::QuorumSettings;
 
 use crate::ClusterError;
-use crate::batch::{Batch, BatchBase};
 use crate::certificates::Issue;
-use crate::draft::Draft;
-use crate::keys::{BOOTS, HANDLES, MEMBERS, META, encode_machine};
-use crate::members::{Members, check_numbers};
-use crate::meta::Meta;
-use crate::record_sealer::{Fingerprint, RecordSealer};
-use crate::registers::Machine;
-use crate::stale_records::StaleRecords;
+use crate::commit::batch::{Batch, BatchBase};
+use crate::commit::draft::Draft;
+use crate::records::keys::{BOOTS, HANDLES, MEMBERS, META, encode_machine};
+use crate::records::members::{Members, check_numbers};
+use crate::records::meta::Meta;
+use crate::records::registers::Machine;
+use crate::records::sealer::{Fingerprint, RecordSealer};
+use crate::records::stale::StaleRecords;
 
 /// The longest name of a cluster, in bytes. It's also the token's label, which has 32 (PKCS#11 3.2, `CK_TOKEN_INFO`).
 pub const MAX_NAME: usize = 32;

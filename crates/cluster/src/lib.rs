@@ -6,48 +6,23 @@
 
 #![forbid(unsafe_code)]
 
+mod admin;
 mod backup;
-mod batch;
 mod certificates;
-mod cloudhsm_options;
 mod cluster;
-mod cluster_handle;
-mod commit_coordinator;
+mod commit;
 mod create;
-mod draft;
 mod error;
-mod external_state;
-mod follower;
-mod handle_allocator;
-mod history;
-mod key_cipher;
-mod key_rotation;
-mod keys;
-mod load;
-mod logouts;
-mod masking_key;
-mod members;
-mod meta;
-mod moving;
+mod machines;
 mod nodes;
-mod other_machines;
-mod passwords;
-mod queue;
-mod record_sealer;
-mod registers;
+mod records;
 mod replication;
-mod replication_link;
-mod sealed_store;
+mod rotation;
 #[cfg(any(test, feature = "simulator"))]
 pub mod simulator;
-mod slow_commits;
-mod stale_records;
-mod stored;
 mod system_clock;
 #[cfg(test)]
 mod tests;
-mod transport;
-mod visibility;
 
 pub use backup::{
     Backup, BackupRoots, Header as BackupHeader, Image, ImageCluster, ImageWriter, Lineage, MAX_IMAGE,
@@ -58,11 +33,11 @@ pub use certificates::{
     TlsIdentity, TrustedClients,
 };
 pub use cluster::{Cluster, Info};
+pub use commit::slow_commits::SlowCommit;
 pub use create::{CreateOptions, MAX_NAME, Officers, check_label};
 pub use error::ClusterError;
-pub use key_cipher::RecordKeyCipher;
-pub use keys::is_bookkeeping;
+pub use machines::key_cipher::RecordKeyCipher;
+pub use machines::sealed_store::SealedStore;
 pub use nodes::{NodeStatus, OtherNode};
-pub use sealed_store::SealedStore;
-pub use slow_commits::SlowCommit;
+pub use records::keys::is_bookkeeping;
 pub use system_clock::SystemClock;

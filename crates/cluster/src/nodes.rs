@@ -11,14 +11,15 @@ use strongroom_node::{Clock, Node, NodeParts};
 use strongroom_store::etcd::DaemonId;
 use strongroom_wire::Member;
 
-use crate::cluster_handle::NodeClusterHandle;
-use crate::commit_coordinator::CommitCoordinator;
-use crate::draft::Draft;
-use crate::handle_allocator::{HandleAllocator, next_end};
-use crate::members::Members;
-use crate::registers::Machine;
-use crate::replication::no_such_node;
-use crate::{Cluster, ClusterError, keys};
+use crate::commit::coordinator::CommitCoordinator;
+use crate::commit::draft::Draft;
+use crate::commit::handle_allocator::{HandleAllocator, next_end};
+use crate::records::keys;
+use crate::records::members::Members;
+use crate::records::registers::Machine;
+use crate::replication::cluster_handle::NodeClusterHandle;
+use crate::replication::updates::no_such_node;
+use crate::{Cluster, ClusterError};
 
 /// The status of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

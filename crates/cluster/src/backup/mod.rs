@@ -6,17 +6,17 @@
 //! encrypted ("AWS CloudHSM cluster backups": <https://docs.aws.amazon.com/cloudhsm/latest/userguide/backups.html>).
 //! The key for that is derived from two root keys.
 
+mod archive;
 mod chunks;
 mod consistency;
 mod envelope;
-mod image;
 mod legacy;
 mod restore;
 mod snapshot;
 mod writer;
 
+pub use archive::{Image, ImageCluster};
 pub use envelope::{BackupRoots, Header, MAX_IMAGE, SealedImage};
-pub use image::{Image, ImageCluster};
 pub use restore::RestoreOptions;
 pub use snapshot::{Backup, Lineage, Summary};
 pub use writer::ImageWriter;

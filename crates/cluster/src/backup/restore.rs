@@ -14,14 +14,14 @@ use strongroom_store::{Store, Write};
 
 use super::Image;
 use super::envelope::changed;
+use crate::commit::draft::Draft;
 use crate::create::{check_label, check_shape, new_serial};
-use crate::draft::Draft;
-use crate::keys::{self, BOOTS, HANDLES, MEMBERS, META, RESTORING, STATE};
-use crate::members::{Members, check_numbers};
-use crate::meta::Meta;
-use crate::record_sealer::{Fingerprint, OVERHEAD, RecordSealer};
-use crate::registers::Machine;
-use crate::stored::Persistent;
+use crate::records::codec::Persistent;
+use crate::records::keys::{self, BOOTS, HANDLES, MEMBERS, META, RESTORING, STATE};
+use crate::records::members::{Members, check_numbers};
+use crate::records::meta::Meta;
+use crate::records::registers::Machine;
+use crate::records::sealer::{Fingerprint, OVERHEAD, RecordSealer};
 use crate::{Cluster, ClusterError};
 
 /// More handles than any cluster uses. So the clock yields a handle above all earlier ones, without a record of

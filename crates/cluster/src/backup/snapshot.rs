@@ -7,7 +7,8 @@ use strongroom_formats::v2;
 use strongroom_model::{Hash, Role, UserName};
 use strongroom_node::state::{Record, RecordKey};
 
-use crate::{Cluster, keys};
+use crate::Cluster;
+use crate::records::keys;
 
 /// A cluster's state. It shares its records with the cluster, so it needs little memory.
 pub struct Backup {

@@ -12,7 +12,7 @@ use super::effects::{Effect, Outcome, explain};
 use super::records::{Content, Named};
 use super::world::World;
 use crate::Cluster;
-use crate::stale_records::may_be_stale;
+use crate::records::stale::may_be_stale;
 
 /// The state before a step.
 #[derive(Default)]

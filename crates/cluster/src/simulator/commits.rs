@@ -13,8 +13,8 @@ use super::expected_access::ExpectedOperation;
 use super::users::{PASSWORDS, named};
 use super::view::View;
 use super::world::World;
-use crate::cluster_handle::NodeClusterHandle;
-use crate::draft::Draft;
+use crate::commit::draft::Draft;
+use crate::replication::cluster_handle::NodeClusterHandle;
 
 impl World {
     /// Commits several changes at the same time, some of which conflict.

@@ -13,7 +13,7 @@ use strongroom_store::{Revision, Store, StoreError};
 use super::seeded_rng::SeededRng;
 use super::sim_etcd::{PREFIX, SimEtcd, commits};
 use super::sim_store::{SimStore, State};
-use crate::commit_coordinator::CommitCoordinator;
+use crate::commit::coordinator::CommitCoordinator;
 
 /// How long a client waits for an answer.
 const TIMEOUT: Duration = Duration::from_secs(2);

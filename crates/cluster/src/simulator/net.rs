@@ -7,8 +7,8 @@ use strongroom_node::state::{RecordKey, Revision, Update};
 
 use super::Planted;
 use super::seeded_rng::SeededRng;
-use crate::replication_link::ReplicationLink;
-use crate::transport::Transport;
+use crate::replication::link::ReplicationLink;
+use crate::replication::transport::Transport;
 
 /// The greatest number of messages on the way. Others are lost.
 const MOST: usize = 64;

@@ -8,7 +8,7 @@ use strongroom_wire::InstanceId;
 use super::action::Action;
 use super::planted::Planted;
 use super::world::World;
-use crate::draft::Draft;
+use crate::commit::draft::Draft;
 
 impl World {
     /// Causes the planted fault once, as soon as possible.

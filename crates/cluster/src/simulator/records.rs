@@ -9,10 +9,10 @@ use strongroom_node::Node;
 use strongroom_node::state::{Record, RecordKey, Revision};
 
 use super::sim_store::State;
-use crate::keys;
-use crate::record_sealer::{self, RecordSealer};
-use crate::stale_records::StaleRecord;
-use crate::stored::Persistent;
+use crate::records::codec::Persistent;
+use crate::records::keys;
+use crate::records::sealer::{self, RecordSealer};
+use crate::records::stale::StaleRecord;
 
 /// A record, its version and its encoding.
 #[derive(Clone, Debug)]
@@ -100,7 +100,7 @@ impl Library {
         let page = if key.starts_with(b"m/") {
             Page::Note
         } else {
-            let record_sealer::Opened { version, plain, .. } =
+            let sealer::Opened { version, plain, .. } =
                 self.sealer.open(key, value).map_err(|_| format!("{kind} doesn't open in the store"))?;
             let unreadable = |_| format!("{kind} can't be read in the store");
             match (keys::decode(key), keys::decode_stale(key)) {

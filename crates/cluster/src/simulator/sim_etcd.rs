@@ -13,7 +13,7 @@ use super::clock::SimClock;
 use super::etcd_link::EtcdLink;
 use super::seeded_rng::SeededRng;
 use super::sim_store::State;
-use crate::commit_coordinator::CommitCoordinator;
+use crate::commit::coordinator::CommitCoordinator;
 
 /// The beginning of all keys, and the keys of the store that a simulation has to know.
 pub(super) const PREFIX: &[u8] = b"/sim/";

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use strongroom_store::{Revision, Store, StoreError};
 
 use super::seeded_rng::SeededRng;
-use crate::commit_coordinator::CommitCoordinator;
+use crate::commit::coordinator::CommitCoordinator;
 
 /// The encrypted records of a store.
 pub(super) type State = BTreeMap<Vec<u8>, Arc<[u8]>>;

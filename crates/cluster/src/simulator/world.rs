@@ -27,8 +27,8 @@ use super::seeded_rng::SeededRng;
 use super::sessions::SessionKey;
 use super::sim_store::SimStore;
 use super::{Planted, Tally};
-use crate::load::load;
-use crate::transport::Transport;
+use crate::records::load::load;
+use crate::replication::transport::Transport;
 use crate::{Cluster, CreateOptions, Issue};
 
 /// The state of a simulation.

@@ -6,8 +6,8 @@ use strongroom_wire::Request;
 
 use super::client::Client;
 use super::*;
-use crate::keys::META;
-use crate::meta::Meta;
+use crate::records::keys::META;
+use crate::records::meta::Meta;
 use crate::{Authority, AuthorityKind};
 
 fn meta(fixture: &Fixture) -> Meta {

@@ -26,7 +26,7 @@ use strongroom_node::Clock;
 use strongroom_node::state::{Change, CommitError, Expect, Record, RecordKey, Replica, Revision, User};
 use strongroom_store::{MemoryStore, Snapshot, Store, StoreError, Write};
 
-use crate::cluster_handle::NodeClusterHandle;
+use crate::replication::cluster_handle::NodeClusterHandle;
 use crate::{Cluster, ClusterError, CreateOptions, Issue};
 
 /// A store in memory that counts, dawdles, panics, and lies about what it holds.

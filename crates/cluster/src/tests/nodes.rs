@@ -139,7 +139,7 @@ fn node_is_not_added_if_commit_fails() {
 fn a_cluster_without_a_list_of_nodes_has_those_it_was_made_with() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
-    let unlisted = crate::members::Members::as_made(&crate::meta::Meta {
+    let unlisted = crate::records::members::Members::as_made(&crate::records::meta::Meta {
         token_serial: None,
         name: String::new(),
         serial: String::new(),

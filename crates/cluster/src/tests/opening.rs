@@ -6,7 +6,7 @@ use strongroom_node::state::{Expect, RecordKey};
 use strongroom_store::{Fault, Snapshot};
 
 use super::{Fixture, content, empty, options, set_user};
-use crate::draft::Draft;
+use crate::commit::draft::Draft;
 use crate::{ClusterError, CreateOptions};
 
 fn refusal(fixture: &Fixture) -> ClusterError {
@@ -182,7 +182,10 @@ fn data_of_a_later_version_is_left_alone() {
 fn a_cluster_starts_only_as_often_as_handles_last() {
     let fixture = Fixture::new();
     let cluster = fixture.create(&empty()).unwrap();
-    cluster.coordinator.write(Draft::note(crate::keys::BOOTS, &(Handle::MAX_BOOTS - 1)).unwrap()).unwrap();
+    cluster
+        .coordinator
+        .write(Draft::note(crate::records::keys::BOOTS, &(Handle::MAX_BOOTS - 1)).unwrap())
+        .unwrap();
     drop(cluster);
     fixture.open().unwrap();
     assert!(matches!(refusal(&fixture), ClusterError::WornOut { .. }));

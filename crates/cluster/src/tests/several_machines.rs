@@ -14,7 +14,7 @@ use strongroom_testkit::wait_until;
 use strongroom_wire::Member;
 
 use super::{HandClock, ONE, ZERO, cluster_handle, content, empty, epoch, set_user, user, user_key, write};
-use crate::transport::Direct;
+use crate::replication::transport::Direct;
 use crate::{Cluster, ClusterError, CreateOptions, RecordKeyCipher};
 
 const TIMEOUT: Duration = Duration::from_secs(10);

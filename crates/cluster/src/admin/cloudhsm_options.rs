@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strongroom_model::CloudHsmOptions;
 use strongroom_node::state::{Change, Expect, Policy, Record, RecordKey};
 
-use crate::draft::Draft;
+use crate::commit::draft::Draft;
 use crate::{Cluster, ClusterError};
 
 impl Cluster {

@@ -8,11 +8,11 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_node::state::Replica;
 use strongroom_store::{Snapshot, Store, Write};
 
-use crate::draft::Draft;
-use crate::follower::Follower;
-use crate::keys::{self, BACKUP, BOOTS, HANDLES, META, RESTORING};
-use crate::meta::OpenMeta;
-use crate::registers::Machine;
+use crate::commit::draft::Draft;
+use crate::machines::follower::Follower;
+use crate::records::keys::{self, BACKUP, BOOTS, HANDLES, META, RESTORING};
+use crate::records::meta::OpenMeta;
+use crate::records::registers::Machine;
 use crate::{Cluster, ClusterError};
 
 /// The numbers that are skipped after a loss: more than anybody assigns between two snapshots of etcd.

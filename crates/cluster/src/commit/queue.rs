@@ -12,7 +12,7 @@ use strongroom_model::{Error, ReturnCode};
 use strongroom_node::state::{CommitError, Revision};
 use strongroom_store::BatchLimit;
 
-use crate::draft::Draft;
+use crate::commit::draft::Draft;
 
 /// The result of a commit.
 pub(crate) type CommitResult = Result<Revision, CommitError>;

@@ -1,7 +1,7 @@
 //! The values of the records that only the cluster uses, not its nodes.
 //!
 //! Several daemons can change them, so a change is decided on their present values, and again if another one comes between:
-//! [`CommitCoordinator::change_registers`](crate::commit_coordinator::CommitCoordinator::change_registers).
+//! [`CommitCoordinator::change_registers`](crate::commit::coordinator::CommitCoordinator::change_registers).
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,9 +11,9 @@ use strongroom_node::state::Revision;
 use strongroom_store::SharedStore;
 use strongroom_store::etcd::DaemonId;
 
-use crate::keys::{self, BACKUP, BOOTS, HANDLES, MEMBERS};
-use crate::members::Members;
-use crate::stored::Persistent;
+use crate::records::codec::Persistent;
+use crate::records::keys::{self, BACKUP, BOOTS, HANDLES, MEMBERS};
+use crate::records::members::Members;
 
 /// The present values.
 #[derive(Clone, Debug)]

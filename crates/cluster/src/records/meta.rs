@@ -8,9 +8,9 @@ use strongroom_model::{Blob, Error, NodeId, Profile};
 use strongroom_node::state::Revision;
 
 use crate::ClusterError;
-use crate::keys::META;
-use crate::record_sealer::{RecordSealer, bound, header, split};
-use crate::stored::Persistent;
+use crate::records::codec::Persistent;
+use crate::records::keys::META;
+use crate::records::sealer::{RecordSealer, bound, header, split};
 
 const ROOT_ID: usize = 16;
 
@@ -24,7 +24,7 @@ pub(crate) struct Meta {
     pub(crate) token_serial: Option<String>,
     /// The profile at the creation; the policy has the present one.
     pub(crate) profile: Profile,
-    /// The nodes at the creation; [`Members`](crate::members::Members) has the present ones.
+    /// The nodes at the creation; [`Members`](crate::records::members::Members) has the present ones.
     pub(crate) nodes: Vec<NodeId>,
     /// The epoch of the list of nodes at the creation.
     pub(crate) epoch: u64,

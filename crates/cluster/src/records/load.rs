@@ -9,13 +9,13 @@ use strongroom_node::state::{MaskingKeys, Record, RecordKey, Revision};
 use strongroom_store::Snapshot;
 
 use crate::ClusterError;
-use crate::keys::{self, BACKUP, BOOTS, HANDLES, MEMBERS, META, RESTORING, STATE};
-use crate::members::Members;
-use crate::meta::OpenMeta;
-use crate::record_sealer::{Fingerprint, Opened, RecordSealer, split};
-use crate::registers::Registers;
-use crate::stale_records::{StaleRecord, StaleRecords};
-use crate::stored::Persistent;
+use crate::records::codec::Persistent;
+use crate::records::keys::{self, BACKUP, BOOTS, HANDLES, MEMBERS, META, RESTORING, STATE};
+use crate::records::members::Members;
+use crate::records::meta::OpenMeta;
+use crate::records::registers::Registers;
+use crate::records::sealer::{Fingerprint, Opened, RecordSealer, split};
+use crate::records::stale::{StaleRecord, StaleRecords};
 
 /// A cluster's state, and the other values that it starts with.
 pub(crate) struct Loaded {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use strongroom_node::state::Update;
 
-use crate::replication_link::ReplicationLink;
+use crate::replication::link::ReplicationLink;
 
 /// Delivers messages to nodes, and returns their answers.
 ///

@@ -9,8 +9,8 @@ use strongroom_model::{NodeId, Role, UserName};
 use strongroom_store::SharedStore;
 use strongroom_store::etcd::{DaemonId, OtherDaemon};
 
-use crate::commit_coordinator::CommitCoordinator;
-use crate::registers::Machine;
+use crate::commit::coordinator::CommitCoordinator;
+use crate::records::registers::Machine;
 
 /// The place of the state of a machine's nodes, for its encryption.
 const PLACE: &[u8] = b"nodes of a machine";

@@ -4,11 +4,11 @@ use strongroom_formats::{Unreadable, read, v2, write};
 use strongroom_model::{Blob, NodeId};
 use strongroom_node::state::Record;
 
-use crate::members::Members;
-use crate::meta::Meta;
-use crate::record_sealer::Fingerprint;
-use crate::registers::Machine;
-use crate::stale_records::StaleRecord;
+use crate::records::members::Members;
+use crate::records::meta::Meta;
+use crate::records::registers::Machine;
+use crate::records::sealer::Fingerprint;
+use crate::records::stale::StaleRecord;
 
 /// A value that can be stored.
 pub(crate) trait Persistent: Sized {

@@ -7,11 +7,11 @@ use strongroom_model::{Blob, NodeId};
 use strongroom_node::state::{Expect, Pending, RecordKey, Replica, Revision, Write as NodeWrite, Written};
 use strongroom_store::Write;
 
-use crate::draft::{Draft, DraftWrite};
-use crate::keys;
-use crate::record_sealer::{Fingerprint, RecordSealer};
-use crate::stale_records::{StaleRecord, StaleRecords, may_be_stale};
-use crate::stored::Persistent;
+use crate::commit::draft::{Draft, DraftWrite};
+use crate::records::codec::Persistent;
+use crate::records::keys;
+use crate::records::sealer::{Fingerprint, RecordSealer};
+use crate::records::stale::{StaleRecord, StaleRecords, may_be_stale};
 
 /// The state that a batch starts from.
 #[derive(Clone, Copy)]

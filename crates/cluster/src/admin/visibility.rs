@@ -1,8 +1,8 @@
 //! Whether applications can find a cluster. All machines share that record.
 
-use crate::draft::Draft;
-use crate::keys::MEMBERS;
-use crate::members::Members;
+use crate::commit::draft::Draft;
+use crate::records::keys::MEMBERS;
+use crate::records::members::Members;
 use crate::{Cluster, ClusterError};
 
 impl Cluster {

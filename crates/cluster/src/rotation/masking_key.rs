@@ -15,8 +15,8 @@ use strongroom_formats::v2::FormerKey;
 use strongroom_model::limits::TICKET_SECONDS;
 use strongroom_node::state::{LoginId, MaskingKeySet, Revision};
 
-use crate::key_rotation::Resealed;
-use crate::meta::{Meta, OpenMeta};
+use crate::records::meta::{Meta, OpenMeta};
+use crate::rotation::reseal::Resealed;
 use crate::{Cluster, ClusterError};
 
 /// The most logins that survive a replacement. Their ids must fit into the first record.

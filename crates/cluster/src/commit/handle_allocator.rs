@@ -2,9 +2,9 @@
 
 use strongroom_model::{Error, Handle, ReturnCode};
 
-use crate::commit_coordinator::CommitCoordinator;
-use crate::draft::Draft;
-use crate::keys;
+use crate::commit::coordinator::CommitCoordinator;
+use crate::commit::draft::Draft;
+use crate::records::keys;
 
 /// The number of handles that are reserved at a time. Those that are left when the daemon ends are never used.
 pub(crate) const HANDLE_BLOCK: u64 = 1024;

@@ -13,13 +13,13 @@ use strongroom_node::state::{Replica, Revision, Written};
 use strongroom_store::{Commit, News, SharedStore};
 
 use crate::ClusterError;
-use crate::batch::{Note, Sealed};
-use crate::commit_coordinator::{CommitCoordinator, LeaderState};
-use crate::history::History;
-use crate::keys::{self, META, STATE};
-use crate::load::{Content, Reader};
-use crate::record_sealer::{Fingerprint, split};
-use crate::stale_records::StaleRecords;
+use crate::commit::batch::{Note, Sealed};
+use crate::commit::coordinator::{CommitCoordinator, LeaderState};
+use crate::records::keys::{self, META, STATE};
+use crate::records::load::{Content, Reader};
+use crate::records::sealer::{Fingerprint, split};
+use crate::records::stale::StaleRecords;
+use crate::replication::history::History;
 
 /// How long a thread waits for news before it looks at its own nodes.
 const NEWS_TIMEOUT: Duration = Duration::from_millis(250);

@@ -12,8 +12,8 @@ use strongroom_crypto::seal::SealingKey;
 use strongroom_store::etcd::{DaemonId, Guest, OtherDaemon, ProgramId};
 use strongroom_store::{BatchLimit, Commit, News, Revision, SharedStore, Snapshot, Store, StoreError, Write};
 
-use crate::record_sealer::{Fingerprint, RecordSealer};
-use crate::stored::Persistent;
+use crate::records::codec::Persistent;
+use crate::records::sealer::{Fingerprint, RecordSealer};
 
 /// The key of the fingerprint. No component uses it.
 const STATE: &[u8] = &[0];

@@ -9,9 +9,9 @@ use strongroom_node::state::{
 };
 use strongroom_wire::Member;
 
-use crate::commit_coordinator::CommitCoordinator;
-use crate::replication_link::ReplicationLink;
-use crate::stale_records::may_be_stale;
+use crate::commit::coordinator::CommitCoordinator;
+use crate::records::stale::may_be_stale;
+use crate::replication::link::ReplicationLink;
 
 /// Implements [`ClusterHandle`] for one node. Its link shows whether the node is connected.
 pub(crate) struct NodeClusterHandle {

@@ -10,10 +10,10 @@ use strongroom_model::{Error, NodeId, ReturnCode, Role, UserName};
 use strongroom_node::state::{Record, RecordKey, Replica, Revision, Update, Written};
 
 use crate::ClusterError;
-use crate::commit_coordinator::{CommitCoordinator, LeaderState};
-use crate::draft::Draft;
-use crate::replication_link::ReplicationLink;
-use crate::stale_records::StaleRecords;
+use crate::commit::coordinator::{CommitCoordinator, LeaderState};
+use crate::commit::draft::Draft;
+use crate::records::stale::StaleRecords;
+use crate::replication::link::ReplicationLink;
 
 impl CommitCoordinator {
     /// Returns how many nodes are connected. If the cluster has several machines, it counts those instead, because

@@ -9,10 +9,10 @@ use strongroom_node::state::{Admission, RecordKey, Replica, Revision, TicketOrig
 use strongroom_store::SharedStore;
 use strongroom_store::etcd::{DaemonId, Guest, ProgramId};
 
-use crate::batch::Sealed;
-use crate::commit_coordinator::CommitCoordinator;
-use crate::draft::Draft;
-use crate::replication_link::ReplicationLink;
+use crate::commit::batch::Sealed;
+use crate::commit::coordinator::CommitCoordinator;
+use crate::commit::draft::Draft;
+use crate::replication::link::ReplicationLink;
 
 impl CommitCoordinator {
     /// Makes sure that a node has the earlier logouts of a ticket, and that later ones wait for it. Returns false if etcd doesn't

@@ -8,9 +8,9 @@ use strongroom_node::state::{
 };
 use strongroom_store::{MAX_COMMIT, MAX_VALUE, StoreError};
 
-use crate::keys;
-use crate::record_sealer::OVERHEAD;
-use crate::stored::Persistent;
+use crate::records::codec::Persistent;
+use crate::records::keys;
+use crate::records::sealer::OVERHEAD;
 
 /// The greatest size of a change, in bytes: that of a commit, without the records that each commit adds.
 const MAX_CHANGE: usize = MAX_COMMIT - 1024 * 1024;

@@ -3,7 +3,7 @@
 use strongroom_model::{Handle, NodeId, limits};
 
 use crate::ClusterError;
-use crate::meta::Meta;
+use crate::records::meta::Meta;
 
 /// The highest number of a node. Handles of session objects have no room for a higher one.
 const MAX_NUMBER: u16 = Handle::MAX_NODE_ID;

@@ -6,12 +6,12 @@ use strongroom_model::Blob;
 use strongroom_node::state::{Replica, Revision};
 use strongroom_store::{StoreError, Write};
 
-use crate::batch::{Note, Sealed};
-use crate::commit_coordinator::{COMMIT_ATTEMPTS, CommitCoordinator, LeaderState, busy};
-use crate::keys::{self, META, STATE};
-use crate::meta::OpenMeta;
-use crate::record_sealer::{Fingerprint, RecordSealer};
-use crate::stored::Persistent;
+use crate::commit::batch::{Note, Sealed};
+use crate::commit::coordinator::{COMMIT_ATTEMPTS, CommitCoordinator, LeaderState, busy};
+use crate::records::codec::Persistent;
+use crate::records::keys::{self, META, STATE};
+use crate::records::meta::OpenMeta;
+use crate::records::sealer::{Fingerprint, RecordSealer};
 use crate::{Cluster, ClusterError};
 
 /// The size at which a commit takes no more records, in bytes. Other changes wait for one commit at a time.

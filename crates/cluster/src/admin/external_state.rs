@@ -7,9 +7,9 @@ use strongroom_model::Error;
 use strongroom_node::state::{Change, Expect, MaskingKeys, Record, RecordKey, Written};
 
 use crate::Cluster;
-use crate::draft::Draft;
-use crate::handle_allocator::HandleAllocator;
-use crate::keys::HANDLES;
+use crate::commit::draft::Draft;
+use crate::commit::handle_allocator::HandleAllocator;
+use crate::records::keys::HANDLES;
 
 /// Stores the writes of a commit before they take effect. Its error fails the commit.
 pub(crate) type CommitHook = Box<dyn Fn(&[Written]) -> Result<(), Error> + Send + Sync>;

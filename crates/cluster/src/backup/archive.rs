@@ -13,7 +13,8 @@ use super::chunks::{ChunkReader, Position, Source, begins_part};
 use super::consistency::{contradiction, contradictory};
 use super::envelope::changed;
 use super::{Header, ImageWriter, Lineage, Summary};
-use crate::{ClusterError, keys};
+use crate::ClusterError;
+use crate::records::keys;
 
 /// The content of an image.
 pub struct Image {

@@ -14,21 +14,21 @@ use strongroom_node::state::{Change, CommitError, MaskingKeys, RecordKey, Replic
 use strongroom_store::{Store, StoreError};
 use strongroom_wire::Member;
 
-use crate::batch::{Batch, BatchBase, Note, Sealed};
-use crate::draft::Draft;
-use crate::external_state::CommitHook;
-use crate::handle_allocator::HandleAllocator;
-use crate::history::History;
-use crate::load::Content;
-use crate::meta::{Meta, OpenMeta};
-use crate::other_machines::OtherMachines;
-use crate::queue::{CommitResult, Queue};
-use crate::record_sealer::{Fingerprint, RecordSealer};
-use crate::registers::Registers;
-use crate::replication_link::ReplicationLink;
-use crate::slow_commits::SlowCommits;
-use crate::stale_records::StaleRecords;
-use crate::transport::Transport;
+use crate::admin::external_state::CommitHook;
+use crate::commit::batch::{Batch, BatchBase, Note, Sealed};
+use crate::commit::draft::Draft;
+use crate::commit::handle_allocator::HandleAllocator;
+use crate::commit::queue::{CommitResult, Queue};
+use crate::commit::slow_commits::SlowCommits;
+use crate::machines::remote_nodes::OtherMachines;
+use crate::records::load::Content;
+use crate::records::meta::{Meta, OpenMeta};
+use crate::records::registers::Registers;
+use crate::records::sealer::{Fingerprint, RecordSealer};
+use crate::records::stale::StaleRecords;
+use crate::replication::history::History;
+use crate::replication::link::ReplicationLink;
+use crate::replication::transport::Transport;
 
 /// The interval at which expired logouts are deleted, in seconds, and how many are deleted at a time.
 const SWEEP_EVERY: u64 = 60;
@@ -39,7 +39,7 @@ const COMPLAIN_EVERY: Duration = Duration::from_secs(10);
 pub(crate) const COMMIT_ATTEMPTS: usize = 200;
 
 /// Commits the changes of one cluster. Nodes use it through their
-/// [`NodeClusterHandle`](crate::cluster_handle::NodeClusterHandle).
+/// [`NodeClusterHandle`](crate::replication::cluster_handle::NodeClusterHandle).
 pub(crate) struct CommitCoordinator {
     cluster: String,
     store: RwLock<Arc<dyn Store>>,

@@ -2,21 +2,21 @@
 //!
 //! Numbers are never changed or used again. A new member is an `Option`, or has a `#[cbor(default)]`.
 
+mod archive;
 mod backup;
 mod cluster;
 mod convert;
-mod image;
 mod policy;
 mod shared;
 
 use minicbor::{Decode, Encode};
 use strongroom_model::Attributes;
 
-pub use backup::{Backup, BackupHeader, BackupRecord, CountedFailures};
-pub use cluster::{Cluster, Count, FormerKey, FormerKeys, Members, Missed, Slot, State, Version};
-pub use image::{
+pub use archive::{
     ApiRecords, ClusterLayout, Image, ImageItem, Installation, NamedBytes, NestedBackup, RawRecord,
 };
+pub use backup::{Backup, BackupHeader, BackupRecord, CountedFailures};
+pub use cluster::{Cluster, Count, FormerKey, FormerKeys, Members, Missed, Slot, State, Version};
 pub use policy::{HsmType, Mode, Policy, Profile, Quirks, QuorumSettings};
 pub use shared::{
     Acceptance, Fence, Head, ImagePart, ImageRequest, Invitation, JoiningFile, JoiningFiles, LargeCommit,

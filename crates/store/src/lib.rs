@@ -16,10 +16,10 @@ mod fingerprint;
 mod follower;
 mod layout;
 mod memory;
-mod plan;
 mod records;
 mod sled_store;
 mod trial;
+mod write_set;
 
 pub use error::{StoreError, StoreErrorKind};
 pub use etcd::{Commit, News, SharedStore};

@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::plan::plan;
+use crate::write_set::plan;
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
 /// The failure of a commit.

@@ -19,8 +19,8 @@ use crate::database::Database;
 use crate::disk;
 use crate::fingerprint::{Hash, State, hash_record};
 use crate::layout::{STATE_KEY, entry_key, part_count, parts};
-use crate::plan::{Plan, plan};
 use crate::trial::Trial;
+use crate::write_set::{Plan, plan};
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
 mod startup;

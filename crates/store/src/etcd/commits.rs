@@ -10,10 +10,10 @@ use strongroom_formats::v2::{Fence, Head};
 
 use super::EtcdStore;
 use super::client::*;
+use super::heartbeat::WENT_BACK;
 use super::keys::{decode, encode};
-use super::others::WENT_BACK;
 use super::state::{EncryptedWrite, Inner, Position};
-use crate::plan::plan;
+use crate::write_set::plan;
 use crate::{BatchLimit, Revision, StoreError, Write};
 
 /// The size of commits that fit into one transaction. By default, etcd accepts 128 operations and 1.5 MiB; a commit has up to

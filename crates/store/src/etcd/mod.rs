@@ -13,16 +13,16 @@
 mod acknowledged;
 mod client;
 mod commits;
-mod discarding;
-mod guests;
+mod discard;
+mod heartbeat;
 mod history;
 mod keys;
 mod large_commits;
-mod loading;
+mod load;
 mod memory_etcd;
-mod others;
-mod settling;
+mod remote_logins;
 mod state;
+mod sync;
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -36,12 +36,12 @@ pub use self::client::{
     EtcdClient, EtcdError, EtcdEvent, EtcdRecord, EtcdRevision, Operation, Signal, Transaction, TxnResponse,
     Watch, Watcher,
 };
-use self::guests::GuestList;
-pub use self::guests::{Guest, ProgramId};
 pub use self::history::KEPT_CHECKPOINTS;
 pub use self::keys::KeyCipher;
 use self::keys::Keys;
 pub use self::memory_etcd::{EtcdContent, MemoryEtcd, MemoryMemo, PlainKeys};
+use self::remote_logins::GuestList;
+pub use self::remote_logins::{Guest, ProgramId};
 use self::state::State;
 use crate::{BatchLimit, Revision, Snapshot, Store, StoreError, Write};
 

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use strongroom_os::files::{self, IfExists};
 
 use self::entry::{Checksum, Content, End, MAGIC};
-use crate::plan::{Plan, plan};
+use crate::write_set::{Plan, plan};
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
 /// The largest file, in MiB.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use strongroom_formats::v2::Presence;
 
 use super::client::*;
+use super::heartbeat::SILENT_AFTER;
 use super::keys::encode;
-use super::others::SILENT_AFTER;
 use super::state::{Inner, Seen};
 use super::{DaemonId, EtcdStore, ProgramId};
 use crate::Revision;

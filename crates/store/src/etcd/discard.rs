@@ -8,7 +8,7 @@ use strongroom_formats::v2::Presence;
 use super::EtcdStore;
 use super::client::*;
 use super::keys::{Kind, decode};
-use super::loading::{SIGN_OF_LIFE, SIGN_OF_LIFE_POLL};
+use super::load::{SIGN_OF_LIFE, SIGN_OF_LIFE_POLL};
 use crate::StoreError;
 
 impl EtcdStore {

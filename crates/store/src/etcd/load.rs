@@ -8,8 +8,8 @@ use strongroom_formats::v2::{Fence, Head, LargeCommit, Part, Presence};
 
 use super::EtcdStore;
 use super::client::*;
+use super::heartbeat::{SILENT_AFTER, WRITE_EVERY};
 use super::keys::{Kind, decode, encode};
-use super::others::{SILENT_AFTER, WRITE_EVERY};
 use super::state::{Position, Reporter};
 use crate::{Revision, Snapshot, StoreError};
 

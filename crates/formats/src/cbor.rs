@@ -1,4 +1,5 @@
-//! CBOR of secrets and attributes.
+//! CBOR encoding that leaves no copies of secrets in memory, and codecs for the model's `Blob` and
+//! `Attributes`.
 
 use std::convert::Infallible;
 
@@ -6,10 +7,11 @@ use minicbor::encode::Write;
 use minicbor::{Decode, Decoder, Encode, Encoder};
 use strongroom_model::Blob;
 
-/// Most records fit into this many bytes, so that the buffer needn't grow.
-const USUAL: usize = 2048;
+/// The initial capacity of the encoding buffer, in bytes. Most records fit, so the buffer rarely has to grow.
+const INITIAL_CAPACITY: usize = 2048;
 
-/// A buffer that wipes its old bytes when it grows and when it's dropped.
+/// A buffer that wipes its old allocation when it grows, and its final allocation when it is dropped. The
+/// wiping is done by converting the allocation into a [`Blob`] and dropping that.
 struct Buffer(Vec<u8>);
 
 impl Buffer {
@@ -40,26 +42,35 @@ impl Write for Buffer {
     }
 }
 
+/// Encodes `content` into a buffer that is wiped on drop.
 pub(crate) fn encode(content: &impl Encode<()>) -> Blob {
-    let mut encoder = Encoder::new(Buffer(Vec::with_capacity(USUAL)));
+    let mut encoder = Encoder::new(Buffer(Vec::with_capacity(INITIAL_CAPACITY)));
     encoder.encode(content).expect("a buffer in memory takes everything");
     Blob::from(std::mem::take(&mut encoder.writer_mut().0))
 }
 
-/// Decodes bytes; `None` if they are no such struct, or something follows it.
+/// Decodes exactly one value. Returns `None` if the bytes are invalid, or if bytes remain after the value.
 pub(crate) fn decode<T: for<'b> Decode<'b, ()>>(bytes: &[u8]) -> Option<T> {
     let mut decoder = Decoder::new(bytes);
     let content = decoder.decode().ok()?;
-    (decoder.position() == bytes.len()).then_some(content)
+
+    if decoder.position() != bytes.len() {
+        return None;
+    }
+    Some(content)
 }
 
-/// Decodes structs that follow each other (RFC 8742).
+/// Decodes a CBOR sequence (RFC 8742). Returns `None` if any of its items is invalid.
 pub(crate) fn decode_sequence<T: for<'b> Decode<'b, ()>>(bytes: &[u8]) -> Option<Vec<T>> {
     let mut decoder = Decoder::new(bytes);
-    std::iter::from_fn(|| (decoder.position() < bytes.len()).then(|| decoder.decode().ok())).collect()
+    let mut items = Vec::new();
+    while decoder.position() < bytes.len() {
+        items.push(decoder.decode().ok()?);
+    }
+    Some(items)
 }
 
-/// Secret bytes, for `#[cbor(with)]`.
+/// Encodes a [`Blob`] as a CBOR byte string. Use it with `#[cbor(with = "blob")]`.
 pub(crate) mod blob {
     use minicbor::decode::Error as DecodeError;
     use minicbor::encode::{Error as EncodeError, Write};
@@ -79,7 +90,8 @@ pub(crate) mod blob {
     }
 }
 
-/// Attributes, for `#[cbor(with)]`: a map from each type's number to its value. The CBOR type of a value says which kind it is.
+/// Encodes PKCS#11 attributes as a CBOR map from the attribute type's number to the value. The CBOR type of
+/// each value determines its `Value` variant. Use it with `#[cbor(with = "attributes")]`.
 pub(crate) mod attributes {
     use minicbor::data::Type;
     use minicbor::decode::Error as DecodeError;
@@ -118,10 +130,14 @@ pub(crate) mod attributes {
     }
 
     fn decode_nested(decoder: &mut Decoder<'_>, depth: usize) -> Result<Attributes, DecodeError> {
-        let count = decoder.map()?.filter(|_| depth <= limits::MAX_TEMPLATE_DEPTH);
-        let count = count.ok_or_else(|| DecodeError::message("attributes of unknown number or depth"))?;
-        let mut attributes =
-            Vec::with_capacity(usize::try_from(count).unwrap_or(0).min(limits::MAX_TEMPLATE));
+        let count = match decoder.map()? {
+            Some(count) if depth <= limits::MAX_TEMPLATE_DEPTH => count,
+            _ => return Err(DecodeError::message("attributes of unknown number or depth")),
+        };
+
+        // Limit the allocation, because a corrupt record can claim any count.
+        let capacity = usize::try_from(count).unwrap_or(0).min(limits::MAX_TEMPLATE);
+        let mut attributes = Vec::with_capacity(capacity);
         for _ in 0..count {
             let attribute = AttributeType(decoder.u64()?);
             let value = match decoder.datatype()? {

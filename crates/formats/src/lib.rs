@@ -1,7 +1,9 @@
-//! The formats of stored records: structs that serve only the disk, with explicit numbers.
+//! The on-disk formats of Strongroom's records and backups.
 //!
-//! Format 2 ([`v2`]) is written; it's CBOR, and every member has a number. Format 1 (`v1`) is only read. Each record has
-//! its format in front, so records of both can be in one store. `docs/internals/storage.md` explains how to add a member.
+//! The structs in this crate are used only for storage, so the types of other crates can change without
+//! affecting stored bytes. New records are written in format 2 ([`v2`]), which is CBOR with a number for
+//! every field. Format 1 (`v1`) is only read. Each record starts with its format number, so one store can mix
+//! both formats. `docs/internals/storage.md` explains how to add a field.
 
 #![forbid(unsafe_code)]
 
@@ -12,27 +14,30 @@ pub mod v2;
 use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
 
-/// The format of records that is written.
+/// The record format that this version writes.
 pub const NEWEST: u8 = 2;
 
-/// The format of a home directory as a whole, and of backups. Every change of a stored struct raises it.
+/// The format of a home directory as a whole, and of backups. Every change to a stored struct must increment
+/// it.
 pub const HOME: u32 = 6;
 
-/// The oldest version of Strongroom that can read it.
+/// The oldest version of Strongroom that can read the format [`HOME`].
 pub const READABLE_SINCE: &str = "0.6.0";
 
-/// The format of the records in a backup, by the backup's own.
+/// Returns the format of the records in a backup that has the format `backup`.
 pub const fn records_in(backup: u32) -> u8 {
     if backup == 1 { 1 } else { NEWEST }
 }
 
-/// A stored struct of the newest format.
+/// A struct of the newest record format, which [`read`] can also decode from format 1.
 pub trait Stored: Encode<()> + for<'b> Decode<'b, ()> {
-    /// Decodes what format 1 has in its place; `None` for anything else.
+    /// Decodes the struct's counterpart in format 1. Returns `None` if the bytes are invalid, or if format 1
+    /// has no such struct.
     fn from_v1(bytes: &[u8]) -> Option<Self>;
 }
 
-macro_rules! stored {
+/// Implements [`Stored`] for structs that have a counterpart of the same name in format 1.
+macro_rules! stored_since_v1 {
     ($($name:ident)*) => {$(
         impl Stored for v2::$name {
             fn from_v1(bytes: &[u8]) -> Option<Self> {
@@ -42,9 +47,10 @@ macro_rules! stored {
     )*};
 }
 
-stored!(Record KeyMaterial Cluster Members Count State Missed BackupHeader Backup);
+stored_since_v1!(Record KeyMaterial Cluster Members Count State Missed BackupHeader Backup);
 
-macro_rules! later {
+/// Implements [`Stored`] for structs that didn't exist in format 1.
+macro_rules! stored_since_v2 {
     ($($name:ident)*) => {$(
         impl Stored for v2::$name {
             fn from_v1(_: &[u8]) -> Option<Self> {
@@ -54,42 +60,43 @@ macro_rules! later {
     )*};
 }
 
-// Format 1 had none of them.
-later!(Head Fence Presence LargeCommit Part Machine NodeStates Invitation Acceptance JoiningFiles ImageRequest ImagePart Image);
-later!(Layout);
+stored_since_v2! {
+    Head Fence Presence LargeCommit Part Machine NodeStates Layout
+    Invitation Acceptance JoiningFiles ImageRequest ImagePart Image
+}
 
 /// The reason why stored bytes can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unreadable {
-    /// A later version wrote them, in this format.
+    /// The bytes have this unknown format, which a later version must have written.
     Format(u8),
-    /// They aren't what was written.
+    /// The bytes are corrupt.
     Damaged,
 }
 
-/// Encodes a struct in the newest format. The buffer wipes itself, since records hold secrets.
+/// Encodes a struct in the newest format. The result is wiped on drop, because records contain secrets.
 pub fn write(content: &impl Encode<()>) -> Blob {
     cbor::encode(content)
 }
 
-/// Decodes a struct of any known format.
+/// Decodes a struct that was stored in the record format `format`.
 ///
 /// # Errors
 ///
-/// [`Unreadable`].
+/// [`Unreadable::Format`] if the format is unknown, or [`Unreadable::Damaged`] if the bytes are invalid.
 pub fn read<T: Stored>(format: u8, bytes: &[u8]) -> Result<T, Unreadable> {
     match format {
         1 => T::from_v1(bytes).ok_or(Unreadable::Damaged),
         NEWEST => cbor::decode(bytes).ok_or(Unreadable::Damaged),
-        later => Err(Unreadable::Format(later)),
+        unknown => Err(Unreadable::Format(unknown)),
     }
 }
 
-/// Decodes the items in a chunk of an image.
+/// Decodes the items in one chunk of a backup archive.
 ///
 /// # Errors
 ///
-/// [`Unreadable::Damaged`].
+/// [`Unreadable::Damaged`] if the bytes aren't a sequence of items.
 pub fn read_items(bytes: &[u8]) -> Result<Vec<v2::ImageItem>, Unreadable> {
     cbor::decode_sequence(bytes).ok_or(Unreadable::Damaged)
 }

@@ -1,6 +1,8 @@
-//! Format 1, that of Strongroom 0.1: positional structs in postcard's encoding. It's only read.
+//! Record format 1, which Strongroom 0.1 wrote with postcard. This version only reads it, and converts it to
+//! format 2. The structs of the same names in [`v2`] document the fields.
 //!
-//! Order is all that tells members and variants apart, so nothing here may change but the conversions to later formats.
+//! postcard identifies fields and variants only by their position, so the definitions here must never change.
+//! Only the conversions may.
 
 mod cluster;
 mod quirks;
@@ -16,7 +18,7 @@ pub(crate) use cluster::{Backup, BackupHeader, Cluster, Count, Members, Missed, 
 use crate::v2;
 use quirks::Quirks;
 
-/// Decodes bytes; `None` if they are no such struct, or something follows it.
+/// Decodes exactly one value. Returns `None` if the bytes are invalid, or if bytes remain after the value.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     match postcard::take_from_bytes(bytes) {
         Ok((content, [])) => Some(content),
@@ -163,7 +165,7 @@ struct TrustAnchor {
     certificate: Vec<u8>,
 }
 
-/// Bytes that are wiped when they're dropped.
+/// Secret bytes, which are wiped on drop.
 struct Secret(Blob);
 
 impl<'de> Deserialize<'de> for Secret {
@@ -258,7 +260,7 @@ impl From<Object> for v2::Object {
             manage_quorum: object.manage_quorum,
             use_quorum: object.use_quorum,
             attributes: attributes(object.attributes),
-            // It says its format itself, so it stays as it is until the key material changes.
+            // The sealed key material carries its own format number, so it needs no conversion.
             key_material: object.sealed,
         }
     }
@@ -271,14 +273,19 @@ impl From<KeyMaterial> for v2::KeyMaterial {
 }
 
 fn attributes(values: Vec<(u64, Value)>) -> Attributes {
-    let value = |value| match value {
-        Value::Bool(value) => ModelValue::Bool(value),
-        Value::Ulong(value) => ModelValue::Ulong(value),
-        Value::Bytes(Secret(value)) => ModelValue::Bytes(value),
-        Value::Mechanisms(kinds) => ModelValue::Mechanisms(kinds),
-        Value::Template(nested) => ModelValue::Template(attributes(nested)),
-    };
-    values.into_iter().map(|(attribute, content)| (AttributeType(attribute), value(content))).collect()
+    values.into_iter().map(|(attribute, value)| (AttributeType(attribute), ModelValue::from(value))).collect()
+}
+
+impl From<Value> for ModelValue {
+    fn from(value: Value) -> Self {
+        match value {
+            Value::Bool(value) => Self::Bool(value),
+            Value::Ulong(value) => Self::Ulong(value),
+            Value::Bytes(Secret(value)) => Self::Bytes(value),
+            Value::Mechanisms(mechanisms) => Self::Mechanisms(mechanisms),
+            Value::Template(nested) => Self::Template(attributes(nested)),
+        }
+    }
 }
 
 impl From<QuorumToken> for v2::QuorumToken {
@@ -291,6 +298,7 @@ impl From<QuorumToken> for v2::QuorumToken {
             Service::KeyManagement => v2::Service::KeyManagement,
             Service::KeyUsage => v2::Service::KeyUsage,
         };
+
         Self { role: role.into(), user, instance, service, key, created, approved, lifetimes: None }
     }
 }
@@ -313,7 +321,10 @@ impl From<Identity> for v2::Identity {
 
 impl From<ClientTrust> for v2::ClientTrust {
     fn from(ClientTrust { anchors, last, enforced }: ClientTrust) -> Self {
-        let anchor = |TrustAnchor { reference, certificate }| v2::TrustAnchor { reference, certificate };
-        Self { anchors: anchors.into_iter().map(anchor).collect(), last, enforced }
+        let anchors = anchors
+            .into_iter()
+            .map(|TrustAnchor { reference, certificate }| v2::TrustAnchor { reference, certificate })
+            .collect();
+        Self { anchors, last, enforced }
     }
 }

@@ -1,6 +1,7 @@
-//! Format 2: CBOR arrays in which each member has its number's place.
+//! Record format 2: each struct is a CBOR array, in which a field's number is its index.
 //!
-//! Numbers are never changed or used again. A new member is an `Option`, or has a `#[cbor(default)]`.
+//! Field numbers must never be changed or reused. A new field must be an `Option` or have `#[cbor(default)]`,
+//! so that older records remain readable.
 
 mod archive;
 mod backup;
@@ -38,19 +39,19 @@ pub enum Record {
     /// A token object.
     #[n(2)]
     Object(#[n(0)] Object),
-    /// A client instance that logged out.
+    /// The logout of a client instance, which revokes its tickets.
     #[n(3)]
     Logout(#[n(0)] Logout),
     /// A quorum token.
     #[n(4)]
     QuorumToken(#[n(0)] QuorumToken),
-    /// The number of wrong passwords that one node counted for one user.
+    /// The number of failed logins that one node has counted for one user.
     #[n(5)]
     Failures(#[n(0)] u32),
-    /// The cluster's key and certificates.
+    /// The cluster's TLS key and certificates.
     #[n(6)]
     Identity(#[n(0)] Identity),
-    /// The clients that are accepted by their certificates.
+    /// The rules for client certificates.
     #[n(7)]
     ClientTrust(#[n(0)] ClientTrust),
 }
@@ -73,28 +74,28 @@ pub enum Role {
     Appliance,
 }
 
-/// A user.
+/// A user's credentials and login state. The user's role and name are part of the record's key.
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct User {
-    /// The password's Argon2id hash in PHC form.
+    /// The password's Argon2id hash, as a PHC string.
     #[n(0)]
     pub password: String,
-    /// A number that changes when tickets of earlier logins become void.
+    /// The login epoch. Changing it invalidates the tickets of all earlier logins.
     #[n(1)]
     pub epoch: u64,
-    /// Wrong passwords since the last right one, where all nodes count together.
+    /// The number of failed logins since the last successful one, if all nodes share one count.
     #[n(2)]
     pub failures: u32,
-    /// The approver's key, as SubjectPublicKeyInfo in DER.
+    /// The public key that verifies the user's approvals, as SubjectPublicKeyInfo in DER.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub public_key: Option<Vec<u8>>,
-    /// Whether that key is a second factor.
+    /// Whether logins require a signature by `public_key` as a second factor.
     #[n(4)]
     pub mfa: bool,
-    /// Whether wrong passwords don't count; `None` for no.
+    /// Whether failed logins never lock the user. `None` means `false`.
     #[n(5)]
     pub never_locks: Option<bool>,
-    /// A random number that tells the user from others of the same name; `None` before format 6.
+    /// A random ID that distinguishes this user from other users of the same name. `None` before format 6.
     #[n(6)]
     pub id: Option<u64>,
 }
@@ -105,25 +106,25 @@ impl std::fmt::Debug for User {
     }
 }
 
-/// An object.
+/// A token object, such as a key or a certificate.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Object {
-    /// The crypto user that owns it.
+    /// The name of the crypto user who owns the object.
     #[n(0)]
     pub owner: Option<String>,
-    /// Crypto users that it's shared with.
+    /// The names of the crypto users with whom the object is shared.
     #[n(1)]
     pub share_with: Vec<String>,
-    /// The number of approvals that its management takes.
+    /// The number of approvals that are required to manage the object.
     #[n(2)]
     pub manage_quorum: u8,
-    /// The number of approvals that a use takes.
+    /// The number of approvals that are required to use the object.
     #[n(3)]
     pub use_quorum: u8,
-    /// All attributes but key material.
+    /// All attributes except those that are key material.
     #[cbor(n(4), with = "attributes")]
     pub attributes: Attributes,
-    /// [`KeyMaterial`], sealed; empty if there is none.
+    /// The sealed [`KeyMaterial`], or empty if the object has none.
     #[cbor(n(5), with = "minicbor::bytes")]
     pub key_material: Vec<u8>,
 }
@@ -133,36 +134,36 @@ pub struct Object {
 #[cbor(transparent)]
 pub struct KeyMaterial(#[cbor(n(0), with = "attributes")] pub Attributes);
 
-/// A client instance that logged out.
+/// The logout of a client instance, which revokes its tickets.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Logout {
-    /// When the last ticket has expired that it voids, in seconds since 1970.
+    /// The time by which all revoked tickets have expired, in seconds since 1970.
     #[n(0)]
     pub expires: u64,
 }
 
-/// The services that quorum tokens are for.
+/// The group of operations that a quorum token authorizes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Service {
-    /// Users.
+    /// Managing users.
     #[n(0)]
     User,
-    /// Quorum values.
+    /// Changing quorum values.
     #[n(1)]
     Quorum,
-    /// The clients that the cluster accepts.
+    /// Changing which client certificates the cluster accepts.
     #[n(2)]
     Cluster,
-    /// Management of one key.
+    /// Managing one key.
     #[n(3)]
     KeyManagement,
-    /// One use of one key.
+    /// Using one key once.
     #[n(4)]
     KeyUsage,
 }
 
-/// A quorum token.
+/// A quorum token, which approvers sign to allow one operation of one user.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct QuorumToken {
     /// The requester's role.
@@ -174,24 +175,24 @@ pub struct QuorumToken {
     /// The requester's client instance.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub instance: [u8; 16],
-    /// The service.
+    /// The group of operations that the token authorizes.
     #[n(3)]
     pub service: Service,
-    /// The handle of the key, for the services of keys.
+    /// The handle of the key, if the service is key management or key usage.
     #[n(4)]
     pub key: Option<u64>,
-    /// When it was made, in seconds since 1970.
+    /// When the token was created, in seconds since 1970.
     #[n(5)]
     pub created: u64,
-    /// When it had enough approvals for an operation that then failed, in seconds since 1970.
+    /// When the token had enough approvals for an operation that then failed, in seconds since 1970.
     #[n(6)]
     pub approved: Option<u64>,
-    /// The seconds for approving the token, and then for using it; `None` for 600 each.
+    /// The time limits for approving the token and then for using it, in seconds. `None` means 600 each.
     #[n(7)]
     pub lifetimes: Option<(u32, u32)>,
 }
 
-/// A cluster's key and certificates, in DER.
+/// A cluster's TLS key and its certificates. All values are in DER.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Identity {
     /// The public key, as SubjectPublicKeyInfo.
@@ -200,50 +201,50 @@ pub struct Identity {
     /// The private key in PKCS#8, sealed.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub private_key: Vec<u8>,
-    /// The request for the customer's certificate.
+    /// The certificate signing request that the customer signs to initialize the cluster.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub request: Option<Vec<u8>>,
-    /// The certificate by the first HSM's hardware.
+    /// The certificate of the cluster's key, issued by the first HSM's hardware key.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub hsm: Option<Vec<u8>>,
-    /// The hardware's certificate by AWS's root.
+    /// The certificate of the hardware key, issued by the emulated AWS root.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub aws_hardware: Option<Vec<u8>>,
-    /// The hardware's certificate by the manufacturer's root.
+    /// The certificate of the hardware key, issued by the emulated manufacturer's root.
     #[cbor(n(5), with = "minicbor::bytes")]
     pub manufacturer_hardware: Option<Vec<u8>>,
-    /// The certificate by the customer.
+    /// The certificate of the cluster's key, issued by the customer's CA.
     #[cbor(n(6), with = "minicbor::bytes")]
     pub cluster: Option<Vec<u8>>,
-    /// The customer's certificate.
+    /// The certificate of the customer's CA.
     #[cbor(n(7), with = "minicbor::bytes")]
     pub trust_anchor: Option<Vec<u8>>,
-    /// The key that replaces this one when the customer has certified it.
+    /// A new key, which replaces this identity once the customer has certified it.
     #[n(8)]
     pub next: Option<Box<Self>>,
 }
 
-/// The clients that are accepted by their certificates.
+/// The rules for client certificates.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct ClientTrust {
-    /// Certificates that clients' certificates must come from.
+    /// The CAs to which a client's certificate must chain.
     #[n(0)]
     pub anchors: Vec<TrustAnchor>,
-    /// The last reference that was given.
+    /// The last [`TrustAnchor::reference`] that was assigned.
     #[n(1)]
     pub last: u32,
-    /// Whether clients without a certificate are refused.
+    /// Whether clients without a certificate are rejected.
     #[n(2)]
     pub enforced: bool,
 }
 
-/// A certificate that clients' certificates may come from.
+/// A CA whose client certificates the cluster accepts.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct TrustAnchor {
-    /// Its number, which no other has had.
+    /// The number that identifies this anchor. Numbers aren't reused.
     #[n(0)]
     pub reference: u32,
-    /// The certificate in DER.
+    /// The CA's certificate, in DER.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub certificate: Vec<u8>,
 }

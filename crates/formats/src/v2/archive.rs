@@ -1,4 +1,5 @@
-//! The content of an image since format 3: any number of clusters, and the rest of their installation.
+//! The content of a backup archive since format 3: any number of clusters, and the rest of their
+//! installation.
 
 use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
@@ -6,73 +7,77 @@ use strongroom_model::Blob;
 use super::{Backup, BackupRecord};
 use crate::cbor::blob;
 
-/// A piece of an image since format 5. A part begins with `Cluster`, `Api` or `Nested`, and has the items up
-/// to the next part. `Installation` comes last.
+/// One item in the stream that forms an archive's content since format 5.
+///
+/// The stream is divided into *parts*. Each part starts with a `Cluster`, `Api` or `Nested` item, and extends
+/// to the start of the next part. The `Installation` item comes last.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum ImageItem {
-    /// Begins a cluster. The list of records is empty.
+    /// Starts the part of a cluster. [`Backup::records`] is empty, because the records follow as separate
+    /// items.
     #[n(0)]
     Cluster(#[n(0)] ClusterLayout, #[n(1)] Backup),
-    /// A record of the cluster.
+    /// A record of the current cluster.
     #[n(1)]
     ClusterRecord(#[n(0)] BackupRecord),
-    /// Begins the records of the API with this name.
+    /// Starts the part of the AWS API with this name.
     #[n(2)]
     Api(#[n(0)] String),
-    /// A record of the API.
+    /// A record of the current API.
     #[n(3)]
     ApiRecord(#[n(0)] RawRecord),
-    /// Begins a nested backup, with its entry in the list of backups.
+    /// Starts the part of a nested backup, and holds that backup's entry in the list of backups.
     #[n(4)]
     Nested(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// The next bytes of the nested backup's image.
+    /// The next bytes of the current nested backup's archive.
     #[n(5)]
     NestedBytes(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
-    /// Everything else. It has no nested backups, and its APIs have no records.
+    /// The rest of the installation. Its nested backups and API records are empty, because earlier parts hold
+    /// them.
     #[n(6)]
     Installation(#[n(0)] Installation),
 }
 
-/// The sealed part of an image in formats 3 and 4.
+/// The encrypted content of an archive in formats 3 and 4, which is stored in one piece.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Image {
-    /// The clusters. The header has the serial number of the first.
+    /// The clusters. The archive's header has the serial number of the first one.
     #[n(0)]
     pub clusters: Vec<(ClusterLayout, Backup)>,
-    /// Everything else.
+    /// Everything in the archive except the clusters.
     #[n(1)]
     pub installation: Installation,
 }
 
-/// How a cluster was served.
+/// The name and the nodes that a cluster had when it was backed up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterLayout {
-    /// Its name.
+    /// The cluster's name.
     #[n(0)]
     pub name: String,
-    /// Its nodes, with their TCP addresses.
+    /// The number and the TCP address of each node.
     #[n(1)]
     pub nodes: Vec<(u16, Option<String>)>,
-    /// The number of its next node.
+    /// The number that the next new node would have gotten.
     #[n(2)]
     pub next_node: u16,
-    /// The revision of its store.
+    /// The revision of the cluster's store.
     #[n(3)]
     pub revision: u64,
-    /// True if it was hidden from applications. The image's `client.toml` has the slots of the others. Format
-    /// 6 added it.
+    /// Whether the cluster was hidden from applications, since format 6. The slots of visible clusters are in
+    /// the archive's `client.toml`.
     #[n(4)]
     pub is_hidden: Option<bool>,
 }
 
-/// What an image contains besides clusters.
+/// Everything that an archive contains besides its clusters.
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
 pub struct Installation {
-    /// Whether the image is of the whole installation, and not of one cluster.
+    /// Whether the archive covers the whole installation rather than a single cluster.
     #[n(0)]
     pub is_whole: bool,
-    /// All pairs of root keys that the installation has had, the oldest first, with 64 bytes each. Zeros
-    /// stand for the pair that seals the image.
+    /// All pairs of root keys that the installation has had, oldest first, at 64 bytes per pair. The pair
+    /// that seals this archive is replaced with zeros.
     #[cbor(n(1), with = "blob")]
     pub key_ring: Blob,
     /// The records of the AWS APIs.
@@ -90,7 +95,7 @@ pub struct Installation {
     /// The address at which the AWS APIs were served.
     #[n(6)]
     pub aws_address: Option<String>,
-    /// The parts that couldn't be read, as phrases such as "cluster hsm".
+    /// The components that couldn't be read during the backup, as phrases such as "cluster hsm".
     #[n(7)]
     pub missing: Vec<String>,
 }
@@ -101,57 +106,57 @@ pub struct ApiRecords {
     /// The API's name.
     #[n(0)]
     pub name: String,
-    /// The revision.
+    /// The revision of the API's store.
     #[n(1)]
     pub revision: u64,
     /// The number of resources of each kind, such as keys.
     #[n(2)]
     pub inventory: Vec<(String, u64)>,
-    /// The records.
+    /// All records of the API's store.
     #[n(3)]
     pub records: Vec<RawRecord>,
 }
 
-/// A record as its store has it.
+/// A key-value pair, exactly as its store holds it.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct RawRecord {
-    /// Its key.
+    /// The record's key.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub key: Vec<u8>,
-    /// Its value.
+    /// The record's encoded value.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub value: Vec<u8>,
 }
 
-/// A file or a CA.
+/// A file or a CA in an archive.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct NamedBytes {
-    /// Its name. Readers look up the names that they know, and never use one as a path.
+    /// The name of the file or CA. Readers only look up names that they know, and never use a name as a path.
     #[n(0)]
     pub name: String,
-    /// Its content.
+    /// The content, which can include secrets.
     #[cbor(n(1), with = "blob")]
     pub content: Blob,
 }
 
-/// A backup inside another.
+/// A backup that is contained in another backup.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct NestedBackup {
-    /// Its entry in the list of backups, as JSON.
+    /// The nested backup's entry in the list of backups, as JSON.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub entry: Vec<u8>,
-    /// Its image.
+    /// The nested backup's encrypted archive.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub image: Vec<u8>,
 }
 
 impl Installation {
-    /// Returns the records of an API.
+    /// Returns the records of the API `name`.
     pub fn api(&self, name: &str) -> Option<&ApiRecords> {
         self.apis.iter().find(|api| api.name == name)
     }
 
-    /// Returns the content of a file.
+    /// Returns the content of the file `name`.
     pub fn file(&self, name: &str) -> Option<&Blob> {
         self.files.iter().find(|file| file.name == name).map(|file| &file.content)
     }

@@ -1,4 +1,4 @@
-//! What a backup's image holds.
+//! The header of a backup archive, and the state of one cluster in it.
 
 use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
@@ -6,22 +6,23 @@ use strongroom_model::Blob;
 use super::{Profile, Record, Role};
 use crate::cbor::blob;
 
-/// What an image says of itself to everybody.
+/// The unencrypted header of a backup archive.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct BackupHeader {
-    /// The backup's id.
+    /// The backup's ID.
     #[n(0)]
     pub id: String,
-    /// When it was made, in seconds since 1970.
+    /// When the backup was created, in seconds since 1970.
     #[n(1)]
     pub created: u64,
-    /// The serial number of its cluster.
+    /// The serial number of the cluster that was backed up.
     #[n(2)]
     pub serial: String,
-    /// Tells the roots apart that images are made under.
+    /// An ID of the pair of root keys that encrypts the archive.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub roots: [u8; 16],
-    /// An id of each root key, so that an error can name the wrong one. Format 3 added it.
+    /// An ID for each of the two root keys, so that an error can say which key is wrong. `None` before format
+    /// 3.
     #[n(4)]
     pub key_ids: Option<[u32; 2]>,
 }
@@ -29,22 +30,22 @@ pub struct BackupHeader {
 /// A cluster's state at one revision.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Backup {
-    /// The serial number of its token.
+    /// The serial number of the cluster's token.
     #[n(0)]
     pub serial: String,
-    /// The profile.
+    /// The cluster's profile.
     #[n(1)]
     pub profile: Profile,
-    /// The masking key.
+    /// The masking key, which encrypts the key material in the records.
     #[cbor(n(2), with = "blob")]
     pub masking: Blob,
-    /// The first number that no token object may have yet.
+    /// The first handle that hasn't been assigned to a token object.
     #[n(3)]
     pub next_handle: u64,
-    /// The records.
+    /// The cluster's records. The list is empty since format 5, which stores each record as a separate item.
     #[n(4)]
     pub records: Vec<BackupRecord>,
-    /// Wrong passwords, where nodes count for themselves.
+    /// The counts of failed logins, if each node counts them separately.
     #[n(5)]
     pub failures: Vec<CountedFailures>,
 }
@@ -52,15 +53,15 @@ pub struct Backup {
 /// A record in a backup.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct BackupRecord {
-    /// Its key in the store.
+    /// The record's key in the store.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub key: Vec<u8>,
-    /// Its content.
+    /// The record's content.
     #[n(1)]
     pub record: Record,
 }
 
-/// The most wrong passwords that one node counted for a user.
+/// The highest number of failed logins that any node has counted for a user.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct CountedFailures {
     /// The user's role.
@@ -69,7 +70,7 @@ pub struct CountedFailures {
     /// The user's name.
     #[n(1)]
     pub user: String,
-    /// How many.
+    /// The number of failed logins.
     #[n(2)]
     pub count: u32,
 }

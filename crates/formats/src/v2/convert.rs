@@ -1,30 +1,31 @@
-//! Words of the model and their stored numbers.
+//! Conversions between the model's enums and their stored counterparts.
 
 use strongroom_model as model;
 
 use super::{HsmType, Mode, Profile, Role, Service};
 
-/// Conversions both ways, which name every word of both sides.
-macro_rules! same_words {
-    ($($stored:ident = $model:ident { $($word:ident)* })*) => {$(
-        impl From<model::$model> for $stored {
-            fn from(word: model::$model) -> Self {
-                match word { $(model::$model::$word => Self::$word,)* }
+/// Implements `From` in both directions for enums with the same variants. The matches are exhaustive, so a
+/// variant that is added on only one side is a compile error.
+macro_rules! convert_enums {
+    ($($name:ident { $($variant:ident)* })*) => {$(
+        impl From<model::$name> for $name {
+            fn from(value: model::$name) -> Self {
+                match value { $(model::$name::$variant => Self::$variant,)* }
             }
         }
 
-        impl From<$stored> for model::$model {
-            fn from(word: $stored) -> Self {
-                match word { $($stored::$word => Self::$word,)* }
+        impl From<$name> for model::$name {
+            fn from(value: $name) -> Self {
+                match value { $($name::$variant => Self::$variant,)* }
             }
         }
     )*};
 }
 
-same_words! {
-    Profile = Profile { Standard CloudHsm Strict }
-    HsmType = HsmType { Hsm1 Hsm2m }
-    Mode = Mode { Fips NonFips }
-    Role = Role { Admin CryptoUser UnactivatedAdmin Appliance }
-    Service = Service { User Quorum Cluster KeyManagement KeyUsage }
+convert_enums! {
+    Profile { Standard CloudHsm Strict }
+    HsmType { Hsm1 Hsm2m }
+    Mode { Fips NonFips }
+    Role { Admin CryptoUser UnactivatedAdmin Appliance }
+    Service { User Quorum Cluster KeyManagement KeyUsage }
 }

@@ -1,4 +1,4 @@
-//! The cluster's policy: what it allows.
+//! The stored form of a cluster's policy: its label, profile, quirks and quorum values.
 
 use minicbor::{Decode, Encode};
 use strongroom_model::{self as model, Quirk};
@@ -9,106 +9,109 @@ pub struct Policy {
     /// The token's label.
     #[n(0)]
     pub label: String,
-    /// The profile.
+    /// The set of rules that the cluster enforces.
     #[n(1)]
     pub profile: Profile,
-    /// The type of the HSMs under `cloudhsm`.
+    /// The HSM type that is emulated with the `cloudhsm` profile.
     #[n(2)]
     pub hsm: HsmType,
-    /// The cluster's mode under `cloudhsm`.
+    /// The mode that is emulated with the `cloudhsm` profile.
     #[n(3)]
     pub mode: Mode,
-    /// The quirks under `cloudhsm`.
+    /// The quirks that apply with the `cloudhsm` profile.
     #[n(4)]
     pub quirks: Quirks,
-    /// The user that a PIN without a colon is for.
+    /// The user who is logged in when a PIN has no `user:` prefix.
     #[n(5)]
     pub default_user: Option<String>,
-    /// The numbers of approvals.
+    /// The quorum values, and the lifetimes of quorum tokens.
     #[n(6)]
     pub quorum: QuorumSettings,
-    /// Whether the daemon's owner may reset passwords; `None` for the profile's default.
+    /// Whether the daemon's owner may reset passwords. `None` selects the profile's default.
     #[n(7)]
     pub password_reset: Option<bool>,
 }
 
-/// Profiles.
+/// The set of rules that a cluster enforces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Profile {
-    /// `standard`.
+    /// The `standard` profile.
     #[n(0)]
     Standard,
-    /// `cloudhsm`.
+    /// The `cloudhsm` profile.
     #[n(1)]
     CloudHsm,
-    /// `strict`.
+    /// The `strict` profile.
     #[n(2)]
     Strict,
 }
 
-/// Types of HSMs.
+/// An HSM type of AWS CloudHSM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum HsmType {
-    /// `hsm1.medium`.
+    /// The type `hsm1.medium`.
     #[n(0)]
     Hsm1,
-    /// `hsm2m.medium`.
+    /// The type `hsm2m.medium`.
     #[n(1)]
     Hsm2m,
 }
 
-/// Modes of clusters.
+/// A cluster mode of AWS CloudHSM.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Mode {
-    /// `FIPS`.
+    /// The mode `FIPS`.
     #[n(0)]
     Fips,
-    /// `NON_FIPS`.
+    /// The mode `NON_FIPS`.
     #[n(1)]
     NonFips,
 }
 
-/// The numbers of approvals that services need, and how long quorum tokens live.
+/// The number of approvals that each service requires, and the lifetimes of quorum tokens.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct QuorumSettings {
-    /// For `user`.
+    /// The quorum value of the `user` service.
     #[n(0)]
     pub user: u8,
-    /// For `quorum`.
+    /// The quorum value of the `quorum` service.
     #[n(1)]
     pub quorum: u8,
-    /// For `cluster`.
+    /// The quorum value of the `cluster` service.
     #[n(2)]
     pub cluster: u8,
-    /// Seconds that a token has to be approved.
+    /// The time within which a new token must be approved, in seconds.
     #[n(3)]
     pub generated: u32,
-    /// Seconds that an approved token has to be used.
+    /// The time within which an approved token must be used, in seconds.
     #[n(4)]
     pub approved: u32,
 }
 
+/// Defines [`Quirks`] and its conversion from the model. The quirks before the semicolon are plain `bool`
+/// fields. The quirks after it were added in format 4 or later, so their fields are optional.
 macro_rules! quirks {
     ($($number:literal $field:ident = $quirk:ident),*; $($later_number:literal $later_field:ident = $later:ident,)*) => {
-        /// Every quirk with its value, so that another default doesn't change clusters that there are. One
-        /// from format 4 on is off unless it's there.
+        /// The setting of every quirk. Actual values are stored instead of differences from the defaults, so
+        /// that changing a default doesn't affect existing clusters. A quirk whose optional field is absent
+        /// is off.
         #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
         #[allow(missing_docs, reason = "`strongroom_model::Quirk` describes them")]
         pub struct Quirks {
             $(#[n($number)] pub $field: bool,)*
             $(#[n($later_number)] pub $later_field: Option<bool>,)*
-            /// The names of the quirks without a field that are on; `None` if there are none.
+            /// The names of the enabled quirks that have no field of their own, or `None` if there are none.
             #[n(31)] pub others: Option<Vec<String>>,
         }
 
         impl Quirks {
-            /// Returns the value of a quirk that has a field.
+            /// Returns whether `quirk` is on, or `None` if it has no field of its own.
             fn field(&self, quirk: Quirk) -> Option<bool> {
                 let fields = [$((Quirk::$quirk, self.$field),)* $((Quirk::$later, self.$later_field == Some(true)),)*];
-                fields.into_iter().find(|(other, _)| *other == quirk).map(|(_, is_on)| is_on)
+                fields.into_iter().find(|(candidate, _)| *candidate == quirk).map(|(_, is_on)| is_on)
             }
         }
 
@@ -131,7 +134,7 @@ macro_rules! quirks {
     };
 }
 
-// This list is closed: a new quirk is stored by its name.
+// Don't extend this list. A new quirk is stored by its name, in `Quirks::others`.
 quirks! {
     0 vendor_templates = VendorTemplates,
     1 missing_functions = MissingFunctions,
@@ -167,13 +170,13 @@ quirks! {
 }
 
 impl From<&Quirks> for model::Quirks {
-    fn from(quirks: &Quirks) -> Self {
-        let mut all = Self::from_words(quirks.others.iter().flatten().map(String::as_str));
+    fn from(stored: &Quirks) -> Self {
+        let mut quirks = Self::from_words(stored.others.iter().flatten().map(String::as_str));
         for &quirk in Quirk::ALL {
-            if let Some(is_on) = quirks.field(quirk) {
-                all = all.with(quirk, is_on);
+            if let Some(is_on) = stored.field(quirk) {
+                quirks = quirks.with(quirk, is_on);
             }
         }
-        all
+        quirks
     }
 }

@@ -1,107 +1,136 @@
-//! The address of etcd, as users write it.
+//! Parses the `etcd://` address with which users name an etcd cluster.
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::str::FromStr;
 
-/// The port of etcd for clients.
-const PORT: u16 = 2379;
-/// The beginning of all keys, unless the address has another.
-const PREFIX: &str = "strongroom";
+/// The scheme of an address. Parsing ignores its case.
+const SCHEME: &str = "etcd://";
+/// etcd's default port for clients.
+const DEFAULT_PORT: u16 = 2379;
+/// The prefix of all keys if the address doesn't specify one.
+const DEFAULT_PREFIX: &str = "strongroom";
 
-/// The members of an etcd cluster, and the beginning of all keys there: `etcd://HOST[:PORT],...[/PREFIX]`.
+/// The members of an etcd cluster, and the prefix of all keys in it: `etcd://HOST[:PORT],...[/PREFIX]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdAddress {
     /// The members, each as `HOST:PORT`.
     pub members: Vec<String>,
-    /// The beginning of all keys.
+    /// The prefix of all keys that Strongroom writes.
     pub prefix: String,
 }
 
-/// An address that can't be used.
+/// The error for a string that isn't a valid [`EtcdAddress`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{address:?} isn't the address of etcd: {problem}; write it as etcd://HOST:{PORT}, with commas between several members"
+    "{address:?} isn't the address of etcd: {kind}; write it as etcd://HOST:{DEFAULT_PORT}, with commas between several members"
 )]
 pub struct AddressError {
     address: String,
-    problem: String,
+    kind: AddressErrorKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+enum AddressErrorKind {
+    #[error("it doesn't begin with etcd://")]
+    MissingScheme,
+    #[error("{0:?} isn't a host")]
+    InvalidMember(String),
+    #[error("the key prefix has a space")]
+    InvalidPrefix,
 }
 
 impl FromStr for EtcdAddress {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, AddressError> {
-        let wrong = |problem: &str| AddressError { address: text.to_owned(), problem: problem.to_owned() };
-        let trimmed = text.trim();
-        let rest = match trimmed.get(..7) {
-            Some(scheme) if scheme.eq_ignore_ascii_case("etcd://") => &trimmed[7..],
-            _ => return Err(wrong("it doesn't begin with etcd://")),
-        };
-        let (members, prefix) = rest.split_once('/').unwrap_or((rest, ""));
-        let prefix = prefix.trim_matches('/');
-        let members = members
-            .split(',')
-            .map(|member| {
-                self::member(member.trim()).ok_or_else(|| wrong(&format!("{member:?} isn't a host")))
-            })
-            .collect::<Result<_, _>>()?;
-        if prefix.contains(|character: char| character.is_control() || character.is_whitespace()) {
-            return Err(wrong("the key prefix has a space"));
-        }
-        let prefix = if prefix.is_empty() { PREFIX } else { prefix };
-        Ok(Self { members, prefix: prefix.to_owned() })
+        parse(text.trim()).map_err(|kind| AddressError { address: text.to_owned(), kind })
     }
 }
 
 impl fmt::Display for EtcdAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "etcd://{}", self.members.join(","))?;
-        if self.prefix == PREFIX { Ok(()) } else { write!(f, "/{}", self.prefix) }
+        write!(f, "{SCHEME}{}", self.members.join(","))?;
+        if self.prefix != DEFAULT_PREFIX {
+            write!(f, "/{}", self.prefix)?;
+        }
+        Ok(())
     }
 }
 
 impl EtcdAddress {
-    /// Returns the members, those with an IP address of this machine first. Calls then don't wait for another machine that has died.
+    /// Returns the members, starting with those that have an IP address of this machine. Preferring a local
+    /// member keeps calls from waiting for another machine that has failed.
     pub(crate) fn nearest_first(&self) -> Vec<&String> {
-        // Binding sends nothing, and works only with an own address.
-        let is_own =
-            |member: &str| member.parse::<SocketAddr>().is_ok_and(|at| UdpSocket::bind((at.ip(), 0)).is_ok());
         let mut members: Vec<_> = self.members.iter().collect();
-        members.sort_by_cached_key(|member| !is_own(member));
+        members.sort_by_cached_key(|member| !is_on_this_machine(member));
         members
     }
 
-    /// Returns a member that isn't on this machine's loopback interface, if there is one.
+    /// Returns the first member that isn't on the loopback interface, if there is one.
     pub(crate) fn remote_member(&self) -> Option<&str> {
-        let is_local = |member: &&String| {
-            let host = member.rsplit_once(':').map_or(member.as_str(), |(host, _)| host);
-            let host = host.trim_matches(['[', ']']);
-            host.eq_ignore_ascii_case("localhost")
-                || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-        };
-        self.members.iter().find(|member| !is_local(member)).map(String::as_str)
+        self.members.iter().map(String::as_str).find(|member| !is_loopback(member))
     }
 }
 
-/// Completes the address of a member; returns `None` if it isn't one.
-fn member(text: &str) -> Option<String> {
+fn parse(text: &str) -> Result<EtcdAddress, AddressErrorKind> {
+    let rest = match text.split_at_checked(SCHEME.len()) {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case(SCHEME) => rest,
+        _ => return Err(AddressErrorKind::MissingScheme),
+    };
+    let (members, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+
+    let members = members
+        .split(',')
+        .map(|member| {
+            parse_member(member.trim()).ok_or_else(|| AddressErrorKind::InvalidMember(member.to_owned()))
+        })
+        .collect::<Result<_, _>>()?;
+
+    let prefix = prefix.trim_matches('/');
+    if prefix.contains(|character: char| character.is_control() || character.is_whitespace()) {
+        return Err(AddressErrorKind::InvalidPrefix);
+    }
+    let prefix = if prefix.is_empty() { DEFAULT_PREFIX } else { prefix };
+    Ok(EtcdAddress { members, prefix: prefix.to_owned() })
+}
+
+/// Normalizes `HOST[:PORT]` to `HOST:PORT`. Returns `None` if the host or the port is invalid.
+fn parse_member(text: &str) -> Option<String> {
     let (host, port) = match text.rsplit_once(':') {
-        // An IPv6 address without a port.
-        Some(_) if text.ends_with(']') => (text, PORT),
+        // The colon is part of an IPv6 address in brackets, which has no port.
+        Some(_) if text.ends_with(']') => (text, DEFAULT_PORT),
         Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0)?),
-        None => (text, PORT),
+        None => (text, DEFAULT_PORT),
     };
-    let is_name = |host: &str| {
-        !host.is_empty()
-            && host.chars().all(|character| character.is_ascii_alphanumeric() || "-._".contains(character))
-    };
-    let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    let is_host = match address {
-        Some(address) => address.parse::<IpAddr>().is_ok_and(|address| address.is_ipv6()),
-        None => is_name(host),
-    };
-    is_host.then(|| format!("{host}:{port}"))
+
+    if !is_valid_host(host) {
+        return None;
+    }
+    Some(format!("{host}:{port}"))
+}
+
+/// Returns whether `host` is a host name, an IPv4 address, or an IPv6 address in brackets.
+fn is_valid_host(host: &str) -> bool {
+    if let Some(address) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        return address.parse::<Ipv6Addr>().is_ok();
+    }
+    !host.is_empty()
+        && host.chars().all(|character| character.is_ascii_alphanumeric() || "-._".contains(character))
+}
+
+/// Returns whether `member` is given as one of this machine's IP addresses.
+fn is_on_this_machine(member: &str) -> bool {
+    // Binding a UDP socket sends nothing, and succeeds only for a local address.
+    member.parse::<SocketAddr>().is_ok_and(|address| UdpSocket::bind((address.ip(), 0)).is_ok())
+}
+
+/// Returns whether the host of `member` is `localhost` or a loopback address.
+fn is_loopback(member: &str) -> bool {
+    let host = member.rsplit_once(':').map_or(member, |(host, _)| host);
+    let host = host.trim_matches(['[', ']']);
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 #[cfg(test)]

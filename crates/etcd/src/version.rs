@@ -1,23 +1,33 @@
 //! The versions of etcd that Strongroom supports, and those that it recommends.
 
-/// The versions that are recommended instead of others.
-const BETTER: &str = "use etcd 3.5.36, 3.6.17 or later";
+/// The advice that ends each message about a version.
+const UPGRADE_HINT: &str = "use etcd 3.5.36, 3.6.17 or later";
 
-/// Checks a version. Returns a warning if it isn't recommended.
-///
-/// # Errors
-///
-/// A message, if it isn't supported.
-pub(crate) fn check(version: &str) -> Result<Option<String>, String> {
-    let mut numbers = version.split(['.', '-', '+']).map(|part| part.parse::<u32>().unwrap_or(0));
-    let mut next = || numbers.next().unwrap_or(0);
-    let known = |problem: &str| format!("etcd {version} {problem}: {BETTER}");
-    match (next(), next(), next()) {
-        (..3, ..) | (3, ..4, _) | (3, 5, ..6) => Err(known("isn't supported")),
-        (3, 4, _) => Ok(Some(known("is supported only for tests. Don't keep production keys in it"))),
-        (3, 5, ..36) | (3, 6, ..17) | (3, 7, ..4) => Ok(Some(known("is older than Strongroom recommends"))),
-        _ => Ok(None),
-    }
+/// A member of the etcd cluster runs a version that Strongroom doesn't support.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("etcd {version} isn't supported: {UPGRADE_HINT}")]
+pub struct UnsupportedVersionError {
+    version: String,
+}
+
+/// Checks the version that a member reports. Returns a warning if the version is supported but not
+/// recommended.
+pub(crate) fn check(version: &str) -> Result<Option<String>, UnsupportedVersionError> {
+    let problem = match parse(version) {
+        [..3, ..] | [3, ..4, _] | [3, 5, ..6] => {
+            return Err(UnsupportedVersionError { version: version.to_owned() });
+        }
+        [3, 4, _] => "is supported only for tests. Don't keep production keys in it",
+        [3, 5, ..36] | [3, 6, ..17] | [3, 7, ..4] => "is older than Strongroom recommends",
+        _ => return Ok(None),
+    };
+    Ok(Some(format!("etcd {version} {problem}: {UPGRADE_HINT}")))
+}
+
+/// Returns the major, minor and patch numbers. A missing or invalid number counts as 0.
+fn parse(version: &str) -> [u32; 3] {
+    let mut parts = version.split(['.', '-', '+']);
+    std::array::from_fn(|_| parts.next().and_then(|part| part.parse().ok()).unwrap_or(0))
 }
 
 #[cfg(test)]

@@ -211,7 +211,7 @@ fn records_of_the_cluster() {
         nodes: vec![0, 300],
         epoch: 5,
         masking: Blob::from([9; 32]),
-        former: None,
+        previous: None,
         token_serial: None,
     };
     check("cluster", &cluster);
@@ -223,8 +223,8 @@ fn records_of_the_cluster() {
     check_newest(&Members { slot: Some(Slot::At(2)), ..members }, "84820019012c19012d0582018102");
     check("count", &Count(1025));
     check("state", &State { count: 1, sum: SUM });
-    check("missed-nothing", &Missed { has: None });
-    check("missed", &Missed { has: Some(Version { revision: 77, record: Record::Failures(1) }) });
+    check("missed-nothing", &Missed { version: None });
+    check("missed", &Missed { version: Some(Version { revision: 77, record: Record::Failures(1) }) });
 }
 
 #[test]

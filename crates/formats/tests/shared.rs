@@ -41,7 +41,7 @@ fn machines() {
     let presence = Presence {
         start: [1; 16],
         applied: 5,
-        is_out: false,
+        is_excluded: false,
         clock: 1_800_000_000,
         place: vec![3],
         nodes: vec![4],

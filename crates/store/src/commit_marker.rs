@@ -1,10 +1,13 @@
-//! The commit marker: a small file beside the store with the last acknowledged state.
+//! The commit marker: a small file next to the store that records the last acknowledged state.
 //!
-//! sled can't distinguish a torn end of its log from damage, and silently returns to an older state. Each commit writes
-//! and flushes the marker after the data, and before it's acknowledged. So data that is older than the marker is
-//! incomplete. The file has two slots, which are written in turn: a crash can damage only one.
+//! A log with a corrupt end looks like one whose last write was interrupted, so sled opens it with an older
+//! state. The marker detects that loss: each commit flushes its data, then flushes the marker, and only then
+//! is acknowledged. Data that is older than the marker must therefore be incomplete.
+//!
+//! The file has two slots, which are written alternately, so that a crash can corrupt only one of them.
 
 use std::fs::{File, OpenOptions};
+use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
@@ -15,13 +18,15 @@ use crate::fingerprint::{Hash, State};
 use crate::{Revision, StoreError};
 
 const MAGIC: &[u8; 16] = b"strongroom wit 1";
-/// The size of a slot, in bytes. Each has its own block of the disk, so no write touches both.
-const SLOT: usize = 4096;
-const BODY: usize = 16 + 8 + 8 + 32;
+/// The size of a slot, in bytes. Each slot has a disk block of its own, so no write touches both slots.
+const SLOT_SIZE: usize = 4096;
+/// The length of the fields that a slot's checksum covers: magic, generation, revision and digest.
+const BODY_LEN: usize = 16 + 8 + 8 + 32;
 
-/// The state that a slot records.
+/// The content of one of the marker's two slots.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Mark {
+struct Slot {
+    /// The number of commits. Its parity decides which of the two slots is written.
     generation: u64,
     revision: Revision,
     digest: Hash,
@@ -32,20 +37,21 @@ struct Mark {
 pub(crate) struct CommitMarker {
     path: PathBuf,
     file: File,
+    /// The device and inode of `file`, to detect that `path` was replaced.
     identity: Identity,
-    newest: Mark,
+    newest: Slot,
 }
 
 impl CommitMarker {
-    /// Returns the path of the marker for the store in `dir`. It's outside the directory, so that an old copy of the
-    /// directory doesn't contain an old marker.
+    /// Returns the path of the marker for the store in `dir`. The marker is outside the directory, so
+    /// restoring an old copy of the directory doesn't also restore an old marker.
     pub(crate) fn path_for(dir: &Path) -> PathBuf {
         let mut name = dir.file_name().unwrap_or_default().to_owned();
         name.push(".witness");
         dir.with_file_name(name)
     }
 
-    /// Opens a marker; returns `None` if there is none.
+    /// Opens the marker at `path`, or returns `None` if the file doesn't exist.
     ///
     /// # Errors
     ///
@@ -53,37 +59,45 @@ impl CommitMarker {
     pub(crate) fn open(path: &Path) -> Result<Option<Self>, StoreError> {
         let file = match OpenOptions::new().read(true).write(true).open(path) {
             Ok(file) => file,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(StoreError::io("open", path, error)),
         };
+
         let mut bytes = Vec::new();
-        std::io::Read::read_to_end(&mut std::io::Read::take(&file, 2 * SLOT as u64), &mut bytes)
+        (&file)
+            .take(2 * SLOT_SIZE as u64)
+            .read_to_end(&mut bytes)
             .map_err(|error| StoreError::io("read", path, error))?;
-        let slots = bytes.chunks(SLOT).zip(0u64..);
-        let newest = slots
-            .filter_map(|(slot, at)| Mark::decode(slot).filter(|mark| mark.generation % 2 == at))
-            .max_by_key(|mark| mark.generation)
+
+        let newest = bytes
+            .chunks(SLOT_SIZE)
+            .zip(0u64..)
+            .filter_map(|(bytes, index)| Slot::decode(bytes).filter(|slot| slot.generation % 2 == index))
+            .max_by_key(|slot| slot.generation)
             .ok_or_else(|| StoreError::damaged(path, "neither of its two slots is valid"))?;
 
         let identity = files::status_of(&file).map_err(|error| StoreError::io("stat", path, error))?.identity;
         Ok(Some(Self { path: path.to_owned(), file, identity, newest }))
     }
 
-    /// Creates the marker of a store. After a crash, the file is complete or doesn't exist.
+    /// Creates a marker that records `state`. After a crash, the file is either complete or absent.
     pub(crate) fn create(path: &Path, state: &State) -> Result<Self, StoreError> {
-        let failed = |error| StoreError::io("create", path, error);
-        let fresh = path.with_extension("witness.new");
-        let file = files::create(&fresh, PRIVATE, IfExists::Truncate).map_err(failed)?;
-        files::write_at(&file, &[0; 2 * SLOT], 0).map_err(failed)?;
-        let newest = Mark::of(state);
-        files::write_at(&file, &newest.encode(), newest.offset()).map_err(failed)?;
-        files::flush(&file, path).map_err(failed)?;
-        files::rename(&fresh, path).map_err(failed)?;
+        let create_error = |error| StoreError::io("create", path, error);
+        let slot = Slot::from_state(state);
+
+        let temp_path = path.with_extension("witness.new");
+        let file = files::create(&temp_path, PRIVATE, IfExists::Truncate).map_err(create_error)?;
+        files::write_at(&file, &[0; 2 * SLOT_SIZE], 0).map_err(create_error)?;
+        files::write_at(&file, &slot.encode(), slot.offset()).map_err(create_error)?;
+        files::flush(&file, path).map_err(create_error)?;
+
+        files::rename(&temp_path, path).map_err(create_error)?;
         if let Some(parent) = path.parent() {
             sync_dir(parent)?;
         }
 
-        // On some systems, a descriptor from before the rename has another identity than the path.
+        // Reopen the file: on some systems, a descriptor from before the rename reports a different file
+        // identity than the new path does.
         drop(file);
         Self::open(path)?.ok_or_else(|| StoreError::Detached { file: path.to_owned() })
     }
@@ -93,15 +107,16 @@ impl CommitMarker {
         self.newest.revision
     }
 
-    /// Checks that the state in `dir` is the acknowledged one.
+    /// Checks that `state`, which was read from the store in `dir`, is the acknowledged state.
     ///
-    /// The data can be one commit ahead, if the process died before it wrote the marker. That commit is complete, and
-    /// must be based on the marker's state.
+    /// The store may be one commit ahead, if the process died before it wrote the marker. That commit is
+    /// complete, and is accepted if it directly follows the marker's state.
     pub(crate) fn check(&self, state: &State, dir: &Path) -> Result<(), StoreError> {
         let acknowledged = &self.newest;
         if state.generation < acknowledged.generation {
             return Err(StoreError::behind(dir, state.revision, acknowledged.revision));
         }
+
         match state.generation - acknowledged.generation {
             0 if state.digest() == acknowledged.digest => Ok(()),
             1 if state.previous == acknowledged.digest => Ok(()),
@@ -123,11 +138,13 @@ impl CommitMarker {
         }
     }
 
-    /// Checks that the path still leads to this file, and that the file has the last acknowledged state.
+    /// Checks that the marker's path still refers to the open file, and that the file still contains the last
+    /// acknowledged state.
     pub(crate) fn check_file(&self) -> Result<(), StoreError> {
         let is_at_path = files::status(&self.path).is_ok_and(|found| found.identity == self.identity);
+
         let mut digest = Hash::default();
-        let offset = self.newest.offset() + (BODY - digest.len()) as u64;
+        let offset = self.newest.offset() + (BODY_LEN - digest.len()) as u64;
         let has_state =
             files::read_at(&self.file, &mut digest, offset).is_ok() && digest == self.newest.digest;
 
@@ -137,23 +154,24 @@ impl CommitMarker {
         Ok(())
     }
 
-    /// Checks a state as [`Self::check`] does, and records it if it's one commit ahead.
+    /// Checks `state` like [`Self::check`], and updates the marker if the store is one commit ahead.
     pub(crate) fn accept(&mut self, state: &State, dir: &Path) -> Result<(), StoreError> {
         self.check(state, dir)?;
         if state.generation == self.newest.generation {
             return Ok(());
         }
+
         tracing::info!(revision = state.revision, "the last commit before the crash is whole; kept");
         self.record(state)
     }
 
-    /// Records a state as acknowledged, and flushes it.
+    /// Records `state` as acknowledged, and flushes the marker.
     pub(crate) fn record(&mut self, state: &State) -> Result<(), StoreError> {
-        self.write(Mark::of(state))
+        self.write(Slot::from_state(state))
     }
 
-    /// Returns what [`Self::record_of_etcd`] recorded last.
-    pub(crate) fn newest_of_etcd(&self) -> (Revision, [u64; 4]) {
+    /// Returns the values that [`Self::record_etcd_state`] recorded last.
+    pub(crate) fn etcd_state(&self) -> (Revision, [u64; 4]) {
         let mut numbers = [0; 4];
         for (number, bytes) in numbers.iter_mut().zip(self.newest.digest.as_chunks::<8>().0) {
             *number = u64::from_le_bytes(*bytes);
@@ -161,35 +179,40 @@ impl CommitMarker {
         (self.newest.revision, numbers)
     }
 
-    /// Records a revision of a store in etcd, with numbers that identify the state of etcd in place of a digest.
-    pub(crate) fn record_of_etcd(&mut self, revision: Revision, numbers: [u64; 4]) -> Result<(), StoreError> {
+    /// Records the revision of a store in etcd. The four `numbers` identify etcd's state, and are stored in
+    /// the slot's digest field.
+    pub(crate) fn record_etcd_state(
+        &mut self,
+        revision: Revision,
+        numbers: [u64; 4],
+    ) -> Result<(), StoreError> {
         let mut digest = [0; 32];
         for (bytes, number) in digest.as_chunks_mut::<8>().0.iter_mut().zip(numbers) {
             *bytes = number.to_le_bytes();
         }
-        self.write(Mark { generation: self.newest.generation + 1, revision, digest })
+        self.write(Slot { generation: self.newest.generation + 1, revision, digest })
     }
 
-    fn write(&mut self, mark: Mark) -> Result<(), StoreError> {
-        files::write_at(&self.file, &mark.encode(), mark.offset())
+    fn write(&mut self, slot: Slot) -> Result<(), StoreError> {
+        files::write_at(&self.file, &slot.encode(), slot.offset())
             .and_then(|()| files::flush_data(&self.file, &self.path))
             .map_err(|error| StoreError::io("flush", &self.path, error))?;
-        self.newest = mark;
+        self.newest = slot;
         Ok(())
     }
 }
 
-impl Mark {
-    fn of(state: &State) -> Self {
+impl Slot {
+    fn from_state(state: &State) -> Self {
         Self { generation: state.generation, revision: state.revision, digest: state.digest() }
     }
 
     fn offset(&self) -> u64 {
-        (self.generation % 2) * SLOT as u64
+        (self.generation % 2) * SLOT_SIZE as u64
     }
 
     fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(BODY + 32);
+        let mut bytes = Vec::with_capacity(BODY_LEN + 32);
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&self.generation.to_le_bytes());
         bytes.extend_from_slice(&self.revision.to_le_bytes());
@@ -198,15 +221,17 @@ impl Mark {
         bytes
     }
 
-    fn decode(slot: &[u8]) -> Option<Self> {
-        let (body, rest) = slot.split_at_checked(BODY)?;
+    /// Decodes a slot, or returns `None` if its checksum or magic is wrong.
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (body, rest) = bytes.split_at_checked(BODY_LEN)?;
         if rest.get(..32)? != Sha256::digest(body).as_slice() {
             return None;
         }
-        let (magic, body) = body.split_first_chunk::<16>()?;
-        let (generation, body) = body.split_first_chunk::<8>()?;
-        let (revision, digest) = body.split_first_chunk::<8>()?;
-        (magic == MAGIC).then_some(Self {
+
+        let fields = body.strip_prefix(MAGIC)?;
+        let (generation, fields) = fields.split_first_chunk::<8>()?;
+        let (revision, digest) = fields.split_first_chunk::<8>()?;
+        Some(Self {
             generation: u64::from_le_bytes(*generation),
             revision: u64::from_le_bytes(*revision),
             digest: digest.try_into().ok()?,
@@ -241,7 +266,7 @@ mod tests {
 
     #[test]
     fn a_slot_has_the_bytes_that_it_always_had() {
-        let mark = Mark { generation: 1, revision: 258, digest: [7; 32] }.encode();
+        let mark = Slot { generation: 1, revision: 258, digest: [7; 32] }.encode();
         let body = [b"strongroom wit 1", &[1, 0, 0, 0, 0, 0, 0, 0][..], &[2, 1, 0, 0, 0, 0, 0, 0], &[7; 32]]
             .concat();
         assert_eq!(mark, [&body[..], &Sha256::digest(&body)].concat());
@@ -257,7 +282,7 @@ mod tests {
             for (slot, expected) in [(commits % 2, commits - 1), (1 - commits % 2, commits)] {
                 let (_, states) = marker(&path, commits);
                 let file = OpenOptions::new().write(true).open(&path).unwrap();
-                files::write_at(&file, &[1], (slot * SLOT + 30) as u64).unwrap();
+                files::write_at(&file, &[1], (slot * SLOT_SIZE + 30) as u64).unwrap();
                 assert_eq!(CommitMarker::open(&path).unwrap().unwrap().revision(), states[expected].revision);
             }
         }
@@ -269,8 +294,8 @@ mod tests {
         let path = dir.path().join("s.witness");
         marker(&path, 4);
         let bytes = std::fs::read(&path).unwrap();
-        let swapped = [&bytes[SLOT..], &bytes[..SLOT]].concat();
-        for bad in [vec![], vec![0; 2 * SLOT], bytes[..50].to_vec(), swapped] {
+        let swapped = [&bytes[SLOT_SIZE..], &bytes[..SLOT_SIZE]].concat();
+        for bad in [vec![], vec![0; 2 * SLOT_SIZE], bytes[..50].to_vec(), swapped] {
             std::fs::write(&path, bad).unwrap();
             assert!(matches!(CommitMarker::open(&path), Err(StoreError::Damaged { .. })));
         }

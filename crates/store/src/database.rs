@@ -1,4 +1,4 @@
-//! Calls sled. Turns its panics into errors, and verifies everything that it returns.
+//! A wrapper around sled that converts panics into errors, and verifies the records that it reads.
 
 use std::any::Any;
 use std::fs::{File, TryLockError};
@@ -11,20 +11,21 @@ use sled::{Batch, Db};
 use strongroom_os::files::{is_flushed, is_full};
 
 use crate::StoreError;
-use crate::disk;
+use crate::disk::{self, data_file};
 use crate::fingerprint::{Hash, State, Sum, hash_record};
 use crate::layout::{STATE_KEY, part_count, split_entry_key};
 
-/// The size of sled's page cache, in bytes. Only commits use it, because nodes have all records in memory.
-const CACHE: u64 = 16 * 1024 * 1024;
-/// The interval at which sled moves live pages out of old segments, in milliseconds. Otherwise the file would only
-/// grow.
-const CLEAN_EVERY: u64 = 500;
-/// How long sled may keep its lock after this process has closed a database: one of its threads may still have the file
-/// open.
-const CLOSING: Duration = Duration::from_secs(2);
-/// The pause between two attempts to get sled's lock.
-const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// The size of sled's page cache, in bytes. Only commits use the cache, because nodes keep all records in
+/// memory.
+const CACHE_SIZE: u64 = 16 * 1024 * 1024;
+/// The interval of sled's background cleaner, in milliseconds. The cleaner moves live pages out of old
+/// segments. Without it, the data file would never shrink.
+const CLEANER_INTERVAL_MS: u64 = 500;
+/// How long to wait for sled's file lock after this process has closed a database. One of sled's threads may
+/// still have the file open.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The delay between two attempts to acquire sled's file lock.
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// An open sled database.
 pub(crate) struct Database {
@@ -38,56 +39,63 @@ impl Database {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Damaged`], also if sled panics.
+    /// [`StoreError::Damaged`] if sled finds the files corrupt, or panics.
     pub(crate) fn open(dir: &Path) -> Result<Self, StoreError> {
         let configuration = if is_flushed(dir) { configuration(dir) } else { unflushed_configuration(dir) };
-        let deadline = Instant::now() + CLOSING;
+        let deadline = Instant::now() + CLOSE_TIMEOUT;
+
         loop {
             match guarded(dir, "open", || configuration.open()) {
                 Err(StoreError::Locked { .. }) if Instant::now() < deadline => {
-                    std::thread::sleep(LOCK_RETRY_PAUSE);
+                    std::thread::sleep(LOCK_RETRY_DELAY);
                 }
                 opened => return opened.map(|db| Self { db: Some(db), dir: dir.to_owned() }),
             }
         }
     }
 
-    /// Waits until no thread of a closed database can write to its file any more.
+    /// Waits until sled's threads have released the data file of a closed database, and can no longer write
+    /// to it.
     pub(crate) fn wait_until_closed(dir: &Path) -> Result<(), StoreError> {
-        // Whoever reads the file next reports why it can't be opened.
-        let Ok(data) = File::open(dir.join("db")) else { return Ok(()) };
-        let deadline = Instant::now() + CLOSING;
+        // If the file can't be opened, the next step that reads it reports the reason.
+        let Ok(data) = File::open(data_file(dir)) else { return Ok(()) };
+
+        let deadline = Instant::now() + CLOSE_TIMEOUT;
         while matches!(data.try_lock(), Err(TryLockError::WouldBlock)) {
             if Instant::now() >= deadline {
                 return Err(StoreError::Locked { dir: dir.to_owned() });
             }
-            std::thread::sleep(LOCK_RETRY_PAUSE);
+            std::thread::sleep(LOCK_RETRY_DELAY);
         }
         Ok(())
     }
 
-    /// Opens a copy of the database in `dir`, without the cleaner. Errors name the original.
+    /// Opens the database in `copy` without the cleaner. Errors refer to the original database in `dir`.
     pub(crate) fn open_copy(copy: &Path, dir: &Path) -> Result<Self, StoreError> {
         let db = guarded(dir, "open", || configuration(copy).flush_every_ms(None).open())?;
         Ok(Self { db: Some(db), dir: dir.to_owned() })
     }
 
-    /// Returns the state without comparing it with the records; `None` if it's invalid.
+    /// Reads the stored state without verifying it against the records. Returns `None` if it can't be
+    /// decoded.
     pub(crate) fn state(&self) -> Result<Option<State>, StoreError> {
         let bytes = guarded(&self.dir, "read", || self.db()?.get(STATE_KEY))?;
-        Ok(bytes.map_or_else(|| Some(State::default()), |bytes| State::decode(&bytes)))
+        match bytes {
+            Some(bytes) => Ok(State::decode(&bytes)),
+            None => Ok(Some(State::default())),
+        }
     }
 
-    /// Calls `visit` with the key, the value and the hash of every record.
-    ///
-    /// Returns the state that the records were compared with.
+    /// Calls `visit` with the key, the value and the hash of every record, and returns the stored state after
+    /// verifying the records against it.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Damaged`] if the records don't have the state's number and sum. `visit` has then been called with
-    /// some of them.
+    /// [`StoreError::Damaged`] if the number or the hash sum of the records differs from the stored state.
+    /// `visit` may already have been called with some of the records.
     pub(crate) fn scan(&self, mut visit: impl FnMut(Vec<u8>, Vec<u8>, Hash)) -> Result<State, StoreError> {
-        // A damaged page can make sled panic only when it's read.
+        // sled loads pages lazily, so a corrupt page can cause a panic during the scan even though opening
+        // succeeded.
         guarded(&self.dir, "read", || Ok(self.scan_entries(&mut visit)))?
     }
 
@@ -95,12 +103,13 @@ impl Database {
     ///
     /// # Errors
     ///
-    /// Also those of the cleaner since the last call. After such an error, sled accepts no more calls.
-    pub(crate) fn settle(&self) -> Result<(), StoreError> {
+    /// Any error that the cleaner has had since the last call. After such an error, sled accepts no more
+    /// calls.
+    pub(crate) fn flush(&self) -> Result<(), StoreError> {
         guarded(&self.dir, "write", || self.db()?.flush().map(drop))
     }
 
-    /// Applies a batch, and makes sled write it to its file. That doesn't make it durable yet.
+    /// Applies a batch, and makes sled write it to the data file. The caller must still `fsync` the file.
     pub(crate) fn write(&self, batch: Batch) -> Result<(), StoreError> {
         guarded(&self.dir, "write", || {
             let db = self.db()?;
@@ -114,88 +123,136 @@ impl Database {
     }
 
     fn scan_entries(&self, visit: &mut dyn FnMut(Vec<u8>, Vec<u8>, Hash)) -> Result<State, StoreError> {
-        let damaged = |what: &str| StoreError::damaged(&self.dir.join("db"), what);
-        let failed = |error| from_sled(error, "read", &self.dir);
-        let mut state = State::default();
-        let mut count = 0;
-        let mut sum = Sum::default();
-        let mut finish = |key: Vec<u8>, value: Vec<u8>, parts| {
-            if parts != part_count(value.len()) {
-                return Err(damaged("a record doesn't have the parts that its size demands"));
-            }
-            let hash = hash_record(&key, &value);
-            sum.add(&hash);
-            count += 1;
-            visit(key, value, hash);
-            Ok(())
-        };
-        let mut record: Option<(Vec<u8>, Vec<u8>, usize)> = None;
-        for entry in self.db().map_err(failed)?.iter() {
-            let (entry, bytes) = entry.map_err(failed)?;
-            if entry == STATE_KEY {
-                state = State::decode(&bytes).ok_or_else(|| damaged("the record of its state is invalid"))?;
-                continue;
-            }
-            let (key, part) =
-                split_entry_key(&entry).ok_or_else(|| damaged("it has an entry of an unknown kind"))?;
-            match &mut record {
-                Some((current, value, parts)) if current == key && *parts == part => {
-                    value.extend_from_slice(&bytes);
-                    *parts += 1;
-                }
-                _ if part == 0 => {
-                    if let Some((key, value, parts)) = record.replace((key.to_owned(), bytes.to_vec(), 1)) {
-                        finish(key, value, parts)?;
-                    }
-                }
-                _ => return Err(damaged("part of a record is missing")),
-            }
+        let read_error = |error| from_sled(error, "read", &self.dir);
+        let mut scanner = Scanner::new(&self.dir, visit);
+
+        for entry in self.db().map_err(read_error)?.iter() {
+            let (entry_key, bytes) = entry.map_err(read_error)?;
+            scanner.add_entry(&entry_key, &bytes)?;
         }
-        if let Some((key, value, parts)) = record {
-            finish(key, value, parts)?;
-        }
-        if (count, sum) == (state.count, state.sum) {
-            return Ok(state);
-        }
-        let State { revision, count: expected, .. } = state;
-        Err(damaged(&format!(
-            "its records aren't those of revision {revision} ({count} were read, {expected} written)"
-        )))
+        scanner.finish()
     }
 }
 
 impl Drop for Database {
-    /// Closes the database. sled flushes it then, and panics if that fails.
+    /// Closes the database. sled flushes on drop and panics if the flush fails, so the panic is caught and
+    /// logged.
     fn drop(&mut self) {
         let db = self.db.take();
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| drop(db))) {
-            tracing::error!(dir = %self.dir.display(), what = describe(&*panic), "closing the store failed");
+            tracing::error!(dir = %self.dir.display(), what = describe_panic(&*panic), "closing the store failed");
         }
+    }
+}
+
+/// Reassembles records from sled's entries, and verifies them against the stored state.
+struct Scanner<'a> {
+    dir: &'a Path,
+    /// Receives the key, the value and the hash of each complete record.
+    visit: &'a mut dyn FnMut(Vec<u8>, Vec<u8>, Hash),
+    /// The state that the last commit wrote.
+    state: State,
+    /// The number of complete records so far.
+    count: u64,
+    /// The sum of the hashes of the complete records so far.
+    sum: Sum,
+    current: Option<PartialRecord>,
+}
+
+/// A record of which the first `parts` parts have been read.
+struct PartialRecord {
+    key: Vec<u8>,
+    value: Vec<u8>,
+    parts: usize,
+}
+
+impl<'a> Scanner<'a> {
+    fn new(dir: &'a Path, visit: &'a mut dyn FnMut(Vec<u8>, Vec<u8>, Hash)) -> Self {
+        Self { dir, visit, state: State::default(), count: 0, sum: Sum::default(), current: None }
+    }
+
+    /// Processes the next entry. Entries must arrive in the order of their keys.
+    fn add_entry(&mut self, entry_key: &[u8], bytes: &[u8]) -> Result<(), StoreError> {
+        if entry_key == STATE_KEY {
+            self.state =
+                State::decode(bytes).ok_or_else(|| self.damaged("the record of its state is invalid"))?;
+            return Ok(());
+        }
+
+        let (key, part) =
+            split_entry_key(entry_key).ok_or_else(|| self.damaged("it has an entry of an unknown kind"))?;
+        if let Some(record) = &mut self.current
+            && record.key == key
+            && record.parts == part
+        {
+            record.value.extend_from_slice(bytes);
+            record.parts += 1;
+            return Ok(());
+        }
+
+        // The entry doesn't continue the current record, so it must start the next one.
+        if part != 0 {
+            return Err(self.damaged("part of a record is missing"));
+        }
+        self.finish_record()?;
+        self.current = Some(PartialRecord { key: key.to_owned(), value: bytes.to_vec(), parts: 1 });
+        Ok(())
+    }
+
+    /// Checks that the current record is complete, and passes it to the visitor.
+    fn finish_record(&mut self) -> Result<(), StoreError> {
+        let Some(PartialRecord { key, value, parts }) = self.current.take() else { return Ok(()) };
+        if parts != part_count(value.len()) {
+            return Err(self.damaged("a record doesn't have the parts that its size demands"));
+        }
+
+        let hash = hash_record(&key, &value);
+        self.sum.add(&hash);
+        self.count += 1;
+        (self.visit)(key, value, hash);
+        Ok(())
+    }
+
+    /// Returns the stored state if it matches the records that were read.
+    fn finish(mut self) -> Result<State, StoreError> {
+        self.finish_record()?;
+
+        if self.count != self.state.count || self.sum != self.state.sum {
+            return Err(self.damaged(&format!(
+                "its records aren't those of revision {} ({} were read, {} written)",
+                self.state.revision, self.count, self.state.count
+            )));
+        }
+        Ok(self.state)
+    }
+
+    fn damaged(&self, what: &str) -> StoreError {
+        StoreError::damaged(&data_file(self.dir), what)
     }
 }
 
 fn configuration(dir: &Path) -> sled::Config {
     sled::Config::new()
         .path(dir)
-        .cache_capacity(CACHE)
-        .flush_every_ms(Some(CLEAN_EVERY))
+        .cache_capacity(CACHE_SIZE)
+        .flush_every_ms(Some(CLEANER_INTERVAL_MS))
         .use_compression(false)
 }
 
-/// Returns the configuration in which sled writes each commit to its file, but doesn't flush it. sled still
-/// flushes when it opens a file with commits, and when it shortens one.
+/// Returns the configuration for temporary homes, in which sled writes each commit to its file but doesn't
+/// flush it. sled still flushes when it opens a file that contains commits, and when it truncates the file.
 ///
-/// There is no cleaner, because it flushes at each interval. Commits also move pages out of old segments.
+/// The cleaner is disabled, because it flushes at each interval. Commits also move pages out of old segments.
 fn unflushed_configuration(dir: &Path) -> sled::Config {
     let configuration = configuration(dir).flush_every_ms(None).temporary(true);
 
-    // sled deletes a temporary database with the last reference to its configuration, but this one must
-    // outlast the daemon. The reference keeps about 300 bytes.
+    // sled deletes a temporary database when the last reference to its configuration is dropped, but this
+    // database must outlive the daemon. Leaking a reference prevents the deletion, and costs about 300 bytes.
     std::mem::forget(configuration.clone());
     configuration
 }
 
-/// Calls sled, and turns a panic into an error.
+/// Runs `call`, and converts sled's errors and panics into a [`StoreError`].
 fn guarded<T>(
     dir: &Path,
     operation: &'static str,
@@ -203,20 +260,20 @@ fn guarded<T>(
 ) -> Result<T, StoreError> {
     match catch_unwind(AssertUnwindSafe(call)) {
         Ok(result) => result.map_err(|error| from_sled(error, operation, dir)),
-        Err(panic) => Err(StoreError::damaged(&dir.join("db"), describe(&*panic))),
+        Err(panic) => Err(StoreError::damaged(&data_file(dir), describe_panic(&*panic))),
     }
 }
 
-/// Converts an error of sled for the store in `dir`.
+/// Converts an error that sled returned during `operation` on the store in `dir`.
 fn from_sled(error: sled::Error, operation: &'static str, dir: &Path) -> StoreError {
-    let data = dir.join("db");
+    let data = data_file(dir);
     match error {
-        sled::Error::Io(error) if is_full(&error) => disk::full(dir),
-        // sled has no error of its own for a lock that is held; this text is 0.34.7's.
+        sled::Error::Io(error) if is_full(&error) => disk::full_error(dir),
+        // sled has no error variant for a held lock, so this matches the message of sled 0.34.7.
         sled::Error::Io(error) if error.to_string().starts_with("could not acquire lock") => {
             StoreError::Locked { dir: dir.to_owned() }
         }
-        sled::Error::Io(error) if is_about_content(&error) => {
+        sled::Error::Io(error) if indicates_corruption(&error) => {
             StoreError::damaged(&data, format!("sled can't read all of it ({error})"))
         }
         sled::Error::Io(error) => StoreError::io(operation, &data, error),
@@ -227,13 +284,13 @@ fn from_sled(error: sled::Error, operation: &'static str, dir: &Path) -> StoreEr
     }
 }
 
-/// Returns whether an error of sled means that the file has unexpected content.
-fn is_about_content(error: &io::Error) -> bool {
+/// Returns whether an I/O error from sled indicates missing or invalid content rather than a failing disk.
+fn indicates_corruption(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::NotFound | ErrorKind::InvalidData)
 }
 
-/// Returns the message of a panic.
-fn describe(panic: &(dyn Any + Send)) -> String {
+/// Formats the payload of a panic in sled as an error message.
+fn describe_panic(panic: &(dyn Any + Send)) -> String {
     let text = panic
         .downcast_ref::<&str>()
         .copied()

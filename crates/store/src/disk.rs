@@ -1,34 +1,41 @@
-//! Operations on the file system that sled doesn't do.
+//! File system operations around sled: directories, the store's lock, snapshot files and free space.
 
 use std::fs::{File, TryLockError};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use strongroom_os::files::{self, PRIVATE_FOLDER};
 
 use crate::StoreError;
 
-/// The space that stays free on the disk, in bytes. sled needs some in the background, because it writes segments of
-/// 512 KiB and moves pages out of old ones.
-pub(crate) const RESERVE: u64 = 8 * 1024 * 1024;
-/// The space that a commit may need, as a multiple of its size: sled also writes the pages around its records.
-const AMPLIFICATION: u64 = 4;
+/// The disk space that commits leave free, in bytes. sled needs space in the background, because it writes
+/// segments of 512 KiB and moves pages out of old segments.
+pub(crate) const RESERVED_SPACE: u64 = 8 * 1024 * 1024;
+/// The disk space that a commit may need, as a multiple of its size. sled also rewrites the pages around the
+/// changed records.
+const WRITE_AMPLIFICATION: u64 = 4;
 
-/// Creates a directory and its missing parents, for the owner only, and makes them durable.
+/// Returns the path of sled's data file in the store directory `dir`.
+pub(crate) fn data_file(dir: &Path) -> PathBuf {
+    dir.join("db")
+}
+
+/// Durably creates a directory and its missing parents, accessible only to the owner.
 pub(crate) fn create_dir(dir: &Path) -> Result<(), StoreError> {
     if dir.is_dir() {
         return Ok(());
     }
+
     let parent = match dir.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
     };
     create_dir(parent)?;
-    match files::create_folder(dir, PRIVATE_FOLDER) {
-        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-            return Err(StoreError::io("create", dir, error));
-        }
-        _ => {}
+
+    if let Err(error) = files::create_folder(dir, PRIVATE_FOLDER)
+        && error.kind() != io::ErrorKind::AlreadyExists
+    {
+        return Err(StoreError::io("create", dir, error));
     }
     sync_dir(parent)
 }
@@ -47,6 +54,7 @@ pub(crate) fn lock(dir: &Path) -> Result<File, StoreError> {
         .truncate(false)
         .open(&path)
         .map_err(|error| StoreError::io("open", &path, error))?;
+
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StoreError::Locked { dir: dir.to_owned() }),
@@ -54,27 +62,43 @@ pub(crate) fn lock(dir: &Path) -> Result<File, StoreError> {
     }
 }
 
-/// Removes unfinished snapshots. sled would take one for its newest snapshot, and never open again (sled issue 1527).
+/// Removes the snapshots that sled hadn't finished writing. sled treats such a file as its newest snapshot,
+/// and then can't open the database (sled issue 1527).
 pub(crate) fn remove_unfinished_snapshots(dir: &Path) -> Result<(), StoreError> {
-    remove_snapshots(dir, |name| name.ends_with(".generating"))
+    for name in list_snapshots(dir)? {
+        if is_unfinished_snapshot(&name) {
+            remove(&dir.join(name))?;
+        }
+    }
+    Ok(())
 }
 
-/// Removes all of sled's snapshots, which only speed up opening.
+/// Removes all of sled's snapshots. No data is lost, because snapshots only speed up opening.
 pub(crate) fn remove_all_snapshots(dir: &Path) -> Result<(), StoreError> {
-    remove_snapshots(dir, |_| true)
+    for name in list_snapshots(dir)? {
+        remove(&dir.join(name))?;
+    }
+    Ok(())
 }
 
-fn remove_snapshots(dir: &Path, chosen: impl Fn(&str) -> bool) -> Result<(), StoreError> {
-    let names = names(dir)?;
-    let mut snapshots = names.iter().filter(|name| name.starts_with("snap.") && chosen(name));
-    snapshots.try_for_each(|name| remove(&dir.join(name)))
+/// Returns the file names of sled's snapshots in `dir`, including unfinished ones.
+pub(crate) fn list_snapshots(dir: &Path) -> Result<Vec<String>, StoreError> {
+    let mut names = list_dir(dir)?;
+    names.retain(|name| name.starts_with("snap."));
+    Ok(names)
 }
 
-/// Returns the names in a directory; none if it doesn't exist.
-pub(crate) fn names(dir: &Path) -> Result<Vec<String>, StoreError> {
+/// Returns whether the file name of a snapshot marks it as still being written.
+pub(crate) fn is_unfinished_snapshot(name: &str) -> bool {
+    name.ends_with(".generating")
+}
+
+/// Returns the file names in `dir`, or an empty list if the directory doesn't exist.
+pub(crate) fn list_dir(dir: &Path) -> Result<Vec<String>, StoreError> {
     let names = std::fs::read_dir(dir).and_then(|entries| {
         entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
     });
+
     match names {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         names => names.map_err(|error| StoreError::io("list", dir, error)),
@@ -89,8 +113,8 @@ pub(crate) fn remove(path: &Path) -> Result<(), StoreError> {
     }
 }
 
-/// Returns the length of a file; 0 if it doesn't exist.
-pub(crate) fn len(path: &Path) -> Result<u64, StoreError> {
+/// Returns the length of a file, or 0 if the file doesn't exist.
+pub(crate) fn file_len(path: &Path) -> Result<u64, StoreError> {
     match std::fs::metadata(path) {
         Ok(metadata) => Ok(metadata.len()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
@@ -98,9 +122,9 @@ pub(crate) fn len(path: &Path) -> Result<u64, StoreError> {
     }
 }
 
-/// Flushes a file, and removes it from the page cache, so that the next read returns the content of the disk. Otherwise
-/// a start after a failed flush would read pages that were never written.
-pub(crate) fn settle(path: &Path) -> Result<(), StoreError> {
+/// Flushes a file and evicts it from the page cache, so that the next read returns what is really on disk.
+/// Without the eviction, a restart after a failed flush would read cached pages that were never written.
+pub(crate) fn sync_and_evict(path: &Path) -> Result<(), StoreError> {
     if !files::is_flushed(path) {
         return Ok(());
     }
@@ -117,18 +141,22 @@ pub(crate) fn settle(path: &Path) -> Result<(), StoreError> {
 
 /// Checks that the disk has enough space for a commit of `size` bytes.
 pub(crate) fn check_space(dir: &Path, size: usize) -> Result<(), StoreError> {
-    let needed = RESERVE + AMPLIFICATION * size as u64;
+    let needed = RESERVED_SPACE + WRITE_AMPLIFICATION * size as u64;
     let free = free_space(dir)?;
-    if free >= needed { Ok(()) } else { Err(StoreError::Full { dir: dir.to_owned(), needed, free }) }
+
+    if free < needed {
+        return Err(StoreError::Full { dir: dir.to_owned(), needed, free });
+    }
+    Ok(())
 }
 
-/// Returns the error for a write that failed for lack of space.
-pub(crate) fn full(dir: &Path) -> StoreError {
+/// Returns the error for a write that failed because the disk is full.
+pub(crate) fn full_error(dir: &Path) -> StoreError {
     let free = free_space(dir).unwrap_or(0);
-    StoreError::Full { dir: dir.to_owned(), needed: RESERVE.max(free), free }
+    StoreError::Full { dir: dir.to_owned(), needed: RESERVED_SPACE.max(free), free }
 }
 
-/// Returns the free space for this user, in bytes; 0 if no file can be created.
+/// Returns the space that is available to this user in bytes, or 0 if no further file can be created.
 pub(crate) fn free_space(dir: &Path) -> Result<u64, StoreError> {
     let space = files::space(dir).map_err(|error| StoreError::io("ask for the free space of", dir, error))?;
     Ok(space.free_for_new_files())

@@ -10,12 +10,13 @@ use crate::{Revision, disk};
 
 /// An error of a store. The message says what failed, why, and what to do.
 ///
-/// It can be cloned, because all calls that wait for the same flush get its error.
+/// The error is `Clone` because all calls that wait for the same flush receive that flush's error.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// There is too little space. Nothing was written, and the store continues when there is enough. If the disk became
-    /// full during a write, the store is also poisoned, and the next commit returns that error.
+    /// The disk has too little space. Nothing was written, and the store resumes once there is enough space.
+    /// If the disk filled up during a write, the store is also poisoned, and the next commit returns
+    /// [`Self::Poisoned`].
     #[error(
         "no space to write {}: {needed} bytes must be free, {free} are; free some space, the store then resumes",
         dir.display()
@@ -29,7 +30,7 @@ pub enum StoreError {
         free: u64,
     },
     /// The operating system can't read, write or flush a file.
-    #[error("cannot {operation} {}: {error}; {}, then start again", file.display(), io_remedy(error))]
+    #[error("cannot {operation} {}: {error}; {}, then start again", file.display(), io_hint(error))]
     Io {
         /// The failed operation, as a verb.
         operation: &'static str,
@@ -39,19 +40,20 @@ pub enum StoreError {
         #[source]
         error: Arc<io::Error>,
     },
-    /// A file doesn't have the content that was written.
-    #[error("{} is damaged: {what}; {remedy}", file.display())]
+    /// A file is corrupt: its content differs from what was written.
+    #[error("{} is damaged: {what}; {hint}", file.display())]
     Damaged {
         /// The file or directory.
         file: PathBuf,
-        /// The damage.
+        /// A description of the corruption.
         what: String,
-        /// The advice for the user.
-        remedy: String,
+        /// Tells the user how to recover.
+        hint: String,
     },
-    /// The data are older than the last acknowledged state: some are lost, or an old copy was restored.
+    /// The data is older than the last acknowledged state, because commits were lost or an old copy was
+    /// restored.
     #[error(
-        "{} holds revision {have}, but revision {acknowledged} was acknowledged: the newest {} changes are missing; {remedy}",
+        "{} holds revision {have}, but revision {acknowledged} was acknowledged: the newest {} changes are missing; {hint}",
         file.display(),
         acknowledged.saturating_sub(*have)
     )]
@@ -62,10 +64,10 @@ pub enum StoreError {
         have: Revision,
         /// The last acknowledged revision, from the commit marker.
         acknowledged: Revision,
-        /// The advice for the user.
-        remedy: String,
+        /// Tells the user how to recover.
+        hint: String,
     },
-    /// The commit is based on another revision than the store's. Nothing has changed.
+    /// The commit isn't based on the store's current revision. Nothing has changed.
     #[error("the commit builds on revision {base}, but the store is at revision {revision}; load it again")]
     Conflict {
         /// The revision that the commit is based on.
@@ -84,14 +86,14 @@ pub enum StoreError {
         "a {what} of {size} bytes is outside the store's limits (at most {limit}, and keys aren't empty)"
     )]
     TooLarge {
-        /// `key`, `value` or `commit`.
+        /// What exceeds its limit, such as `key`, `value` or `commit`.
         what: &'static str,
-        /// Its size in bytes.
+        /// The actual size in bytes.
         size: usize,
         /// The limit in bytes.
         limit: usize,
     },
-    /// etcd doesn't answer, or refuses a request. After a commit, nobody knows whether it was made.
+    /// etcd doesn't respond, or has rejected a request. If the request was a commit, its outcome is unknown.
     #[error("etcd: {0}")]
     Etcd(String),
     /// etcd's database is full. Nothing was written.
@@ -99,17 +101,17 @@ pub enum StoreError {
         "etcd's database is full: run `etcdctl compact`, `etcdctl defrag` and `etcdctl alarm disarm`; the cluster then resumes"
     )]
     EtcdFull,
-    /// This daemon can't use the store in etcd any more, until somebody does what the message says.
+    /// This daemon has stopped using the store in etcd, until an operator follows the advice in the message.
     #[error("{0}")]
     Stopped(String),
-    /// The store can only be read. Nothing has changed.
+    /// The store's file is read-only. Nothing has changed.
     #[error("the token's files are read-only for this user; copy the token to a writable directory")]
     ReadOnly,
-    /// Somebody has deleted or overwritten the file of a [`FileStore`](crate::FileStore). Nothing has
+    /// Another program has deleted or overwritten the file of a [`FileStore`](crate::FileStore). Nothing has
     /// changed.
     #[error("the token's files were deleted or replaced; call C_Finalize and C_Initialize")]
     Replaced,
-    /// Somebody has removed or replaced a file of an open [`SledStore`](crate::SledStore). Nothing has
+    /// Another program has removed or replaced a file of an open [`SledStore`](crate::SledStore). Nothing has
     /// changed.
     #[error("{} was removed or replaced, so a change would be lost; run `strongroom status`", file.display())]
     Detached {
@@ -121,7 +123,7 @@ pub enum StoreError {
     Poisoned,
 }
 
-/// What an error means for the data, and so which advice is right.
+/// Classifies a [`StoreError`] by its effect on the data, so that callers can choose the advice for the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreErrorKind {
     /// No data is known to be lost. The store opens when the cause is gone, such as a full disk, a lock or a
@@ -129,9 +131,9 @@ pub enum StoreErrorKind {
     Temporary,
     /// Only the commit marker is wrong. [`SledStore::accept`](crate::SledStore::accept) writes a new one.
     Marker,
-    /// Acknowledged data is damaged or missing.
+    /// Acknowledged data is corrupt or missing.
     DataLost,
-    /// A call was refused, or the message has its own advice.
+    /// A single call was rejected, or the error's message already contains its own advice.
     Other,
 }
 
@@ -156,40 +158,41 @@ impl StoreError {
         }
     }
 
-    /// Returns the message without the advice about damage, for callers that know the exact command.
+    /// Returns the message without its generic recovery hint, for callers that can suggest an exact command.
     pub fn cause(&self) -> String {
         let message = self.to_string();
-        let (Self::Damaged { remedy, .. } | Self::Behind { remedy, .. }) = self else { return message };
-        message.trim_end_matches(&format!("; {remedy}")).to_owned()
+        let (Self::Damaged { hint, .. } | Self::Behind { hint, .. }) = self else { return message };
+        message.trim_end_matches(&format!("; {hint}")).to_owned()
     }
 
-    /// Returns the error for an operation on a file.
+    /// Wraps the I/O error of an `operation` on `file`. A full disk becomes [`Self::Full`].
     pub fn io(operation: &'static str, file: &Path, error: io::Error) -> Self {
         if strongroom_os::files::is_full(&error) {
-            return disk::full(file);
+            return disk::full_error(file);
         }
         Self::Io { operation, file: file.to_owned(), error: Arc::new(error) }
     }
 
     pub(crate) fn damaged(file: &Path, what: impl Into<String>) -> Self {
-        let remedy = if is_marker(file) { MARKER_REMEDY } else { REMEDY };
-        Self::Damaged { file: file.to_owned(), what: what.into(), remedy: remedy.to_owned() }
+        let hint = if is_marker(file) { MARKER_HINT } else { RESTORE_HINT };
+        Self::Damaged { file: file.to_owned(), what: what.into(), hint: hint.to_owned() }
     }
 
     pub(crate) fn behind(dir: &Path, have: Revision, acknowledged: Revision) -> Self {
-        Self::Behind { file: dir.to_owned(), have, acknowledged, remedy: REMEDY.to_owned() }
+        Self::Behind { file: dir.to_owned(), have, acknowledged, hint: RESTORE_HINT.to_owned() }
     }
 }
 
-const REMEDY: &str = "restore the newest backup (docs/guides/backups.md)";
-const MARKER_REMEDY: &str = "this file holds no data, and `strongroom store accept` writes a new one";
+const RESTORE_HINT: &str = "restore the newest backup (docs/guides/backups.md)";
+const MARKER_HINT: &str = "this file holds no data, and `strongroom store accept` writes a new one";
 
-/// Returns whether a file is a commit marker. Those of records in etcd have an extension of their own.
+/// Returns whether `file` is a commit marker. The markers for the backup list and the AWS APIs' records in
+/// etcd end in `.records`, and all others in `.witness`.
 fn is_marker(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "witness" || extension == "records")
 }
 
-fn io_remedy(error: &io::Error) -> &'static str {
+fn io_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::PermissionDenied => "give the daemon's user read and write access",
         _ => "check the disk",

@@ -1,10 +1,10 @@
-//! A fingerprint of all records. Updating it needs only the changed records.
+//! An incremental fingerprint of all records in a store: updating it needs only the changed records.
 //!
-//! It's the sum modulo 2^256 of the SHA-256 hashes of all records, in any order. Together with the number of records,
-//! it reveals a changed, missing or additional record.
+//! The fingerprint is the sum, modulo 2^256, of the SHA-256 hashes of all records, so their order doesn't
+//! matter. Together with the number of records, it reveals a changed, missing or additional record.
 //!
-//! It detects damage, not attacks: somebody could compute other records with the same sum (generalised birthday attack,
-//! Wagner 2002). `crates/cluster` authenticates the records.
+//! The fingerprint detects accidental corruption, not tampering: an attacker could compute other records with
+//! the same sum (generalized birthday attack, Wagner 2002). `crates/cluster` authenticates the records.
 
 use sha2::{Digest, Sha256};
 
@@ -13,9 +13,10 @@ use crate::Revision;
 /// A SHA-256 digest.
 pub(crate) type Hash = [u8; 32];
 
-/// Returns the hash of a record. It includes the key's length, so that key and value can't exchange bytes.
+/// Returns the hash of a record. The hash includes the key's length, so moving bytes between the key and the
+/// value changes it.
 pub(crate) fn hash_record(key: &[u8], value: &[u8]) -> Hash {
-    // A start hashes all records. Without SHA instructions, *ring* is faster than `sha2`.
+    // Opening a store hashes all records, and on CPUs without SHA instructions `ring` is the faster choice.
     let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
     for part in [b"strongroom record 1", &(key.len() as u64).to_le_bytes()[..], key, value] {
         hash.update(part);
@@ -23,7 +24,7 @@ pub(crate) fn hash_record(key: &[u8], value: &[u8]) -> Hash {
     hash.finish().as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
-/// A sum of hashes modulo 2^256, with the least significant part first.
+/// A sum of hashes modulo 2^256, as four limbs with the least significant first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sum([u64; 4]);
 
@@ -31,23 +32,25 @@ impl Sum {
     pub(crate) fn add(&mut self, hash: &Hash) {
         let mut carry = false;
         for (limb, term) in self.0.iter_mut().zip(limbs(hash)) {
-            let (partial, first) = limb.overflowing_add(term);
-            let (total, second) = partial.overflowing_add(u64::from(carry));
-            (*limb, carry) = (total, first || second);
+            let (partial, term_overflow) = limb.overflowing_add(term);
+            let (total, carry_overflow) = partial.overflowing_add(u64::from(carry));
+            *limb = total;
+            carry = term_overflow || carry_overflow;
         }
     }
 
     pub(crate) fn subtract(&mut self, hash: &Hash) {
         let mut borrow = false;
         for (limb, term) in self.0.iter_mut().zip(limbs(hash)) {
-            let (partial, first) = limb.overflowing_sub(term);
-            let (total, second) = partial.overflowing_sub(u64::from(borrow));
-            (*limb, borrow) = (total, first || second);
+            let (partial, term_underflow) = limb.overflowing_sub(term);
+            let (total, borrow_underflow) = partial.overflowing_sub(u64::from(borrow));
+            *limb = total;
+            borrow = term_underflow || borrow_underflow;
         }
     }
 }
 
-/// The state of a store. Each commit writes it together with its records.
+/// A summary of a store's content. Each commit writes the new state in the same batch as its records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct State {
     /// The number of commits.
@@ -55,46 +58,48 @@ pub(crate) struct State {
     pub(crate) revision: Revision,
     /// The number of records.
     pub(crate) count: u64,
+    /// The sum of the hashes of all records.
     pub(crate) sum: Sum,
-    /// The digest of the previous state. It chains the states.
+    /// The digest of the previous state, which links the states into a hash chain.
     pub(crate) previous: Hash,
 }
 
 impl State {
     const VERSION: u32 = 1;
+    /// The length of the encoded fields: version, generation, revision, count, sum and previous digest.
     const LEN: usize = 4 + 8 + 8 + 8 + 32 + 32;
 
     /// Returns the digest for the commit marker.
     pub(crate) fn digest(&self) -> Hash {
-        Sha256::new().chain_update(b"strongroom state 1").chain_update(self.fields()).finalize().into()
+        Sha256::new().chain_update(b"strongroom state 1").chain_update(self.encode_fields()).finalize().into()
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut bytes = self.fields();
+        let mut bytes = self.encode_fields();
         bytes.extend_from_slice(&self.digest());
         bytes
     }
 
-    /// Decodes a state; returns `None` if the bytes are damaged.
+    /// Decodes the result of [`Self::encode`], or returns `None` if the bytes are corrupt.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (fields, digest) = bytes.split_at_checked(Self::LEN)?;
         let (version, fields) = fields.split_first_chunk::<4>()?;
         if u32::from_le_bytes(*version) != Self::VERSION {
             return None;
         }
-        let mut numbers = fields.as_chunks().0.iter().copied().map(u64::from_le_bytes);
-        let mut next = || numbers.next().unwrap_or_default();
-        let state = Self {
-            generation: next(),
-            revision: next(),
-            count: next(),
-            sum: Sum([next(), next(), next(), next()]),
-            previous: *fields.last_chunk()?,
-        };
-        (digest == state.digest()).then_some(state)
+
+        let (numbers, previous) = fields.split_last_chunk()?;
+        let numbers: &[[u8; 8]; 7] = numbers.as_chunks().0.try_into().ok()?;
+        let [generation, revision, count, sum @ ..] = numbers.map(u64::from_le_bytes);
+        let state = Self { generation, revision, count, sum: Sum(sum), previous: *previous };
+
+        if digest != state.digest() {
+            return None;
+        }
+        Some(state)
     }
 
-    fn fields(&self) -> Vec<u8> {
+    fn encode_fields(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(Self::LEN + 32);
         bytes.extend_from_slice(&Self::VERSION.to_le_bytes());
         for number in [self.generation, self.revision, self.count].iter().chain(&self.sum.0) {
@@ -105,6 +110,7 @@ impl State {
     }
 }
 
+/// Splits a hash into four little-endian limbs.
 fn limbs(hash: &Hash) -> impl Iterator<Item = u64> {
     hash.as_chunks().0.iter().copied().map(u64::from_le_bytes)
 }
@@ -117,7 +123,9 @@ mod tests {
     fn the_sum_forgets_the_order_and_what_was_taken_out() {
         let hashes: Vec<Hash> = (0..100u8).map(|n| hash_record(&[n], &[n; 40])).collect();
         let (mut up, mut down) = (Sum::default(), Sum::default());
-        hashes.iter().for_each(|hash| up.add(hash));
+        for hash in &hashes {
+            up.add(hash);
+        }
         hashes.iter().rev().for_each(|hash| down.add(hash));
         assert_eq!(up, down);
         hashes[50..].iter().for_each(|hash| up.subtract(hash));

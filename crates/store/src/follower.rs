@@ -1,4 +1,4 @@
-//! The thread that applies other daemons' commits to [`Records`](crate::Records) while no call does.
+//! A background thread that applies other daemons' commits to [`Records`](crate::Records).
 
 use std::fmt::Display;
 use std::io;
@@ -9,61 +9,78 @@ use std::time::Duration;
 
 use crate::Store;
 
-/// How long the thread waits for news at most.
-const NEWS_TIMEOUT: Duration = Duration::from_millis(250);
-/// The pause after a failure to follow etcd.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// How long the thread waits for events before it checks whether it should exit.
+const EVENTS_TIMEOUT: Duration = Duration::from_millis(250);
+/// The delay after a failure to read other daemons' commits.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// A thread that makes a component follow other daemons. Dropping this ends it, and the others no longer wait for this daemon.
+/// A thread that keeps a component's records up to date with the commits of other daemons.
+///
+/// Dropping the follower stops the thread and leaves the store, so other daemons no longer wait for this one.
 pub struct StoreFollower {
     store: Arc<dyn Store>,
-    ends: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl StoreFollower {
-    /// Starts the thread if other daemons can use the store. `catch_up` must call
+    /// Starts the thread, or returns `None` if no other daemon can use the store. `catch_up` must call
     /// [`Records::catch_up`](crate::Records::catch_up).
     ///
     /// # Errors
     ///
-    /// Those of the system.
+    /// The system's error if the thread can't be spawned.
     pub fn start<T, E: Display>(
         store: &Arc<dyn Store>,
         catch_up: impl Fn() -> Result<T, E> + Send + 'static,
     ) -> io::Result<Option<Self>> {
         let Some(shared) = store.shared() else { return Ok(None) };
-        let attempt = move || {
-            catch_up()
-                .inspect_err(|problem| tracing::warn!("changes of another machine can't be read: {problem}"))
-        };
-        let _ = attempt();
-        shared.pulse(true);
-        let (ends, of) = (Arc::new(AtomicBool::new(false)), Arc::clone(store));
-        let stop = Arc::clone(&ends);
-        let follow = move || {
-            while !stop.load(Ordering::Acquire) {
-                let Some(shared) = of.shared() else { return };
-                shared.wait(NEWS_TIMEOUT);
-                if attempt().is_err() {
-                    thread::sleep(RETRY_PAUSE);
-                }
-                shared.pulse(false);
-            }
-        };
-        let thread = thread::Builder::new().name("records".to_owned()).spawn(follow)?;
-        Ok(Some(Self { store: Arc::clone(store), ends, thread: Some(thread) }))
+        try_catch_up(&catch_up);
+        shared.heartbeat(true);
+
+        let should_stop = Arc::new(AtomicBool::new(false));
+        let thread = thread::Builder::new().name("records".to_owned()).spawn({
+            let store = Arc::clone(store);
+            let should_stop = Arc::clone(&should_stop);
+            move || follow(&*store, &should_stop, catch_up)
+        })?;
+        Ok(Some(Self { store: Arc::clone(store), should_stop, thread: Some(thread) }))
     }
 }
 
 impl Drop for StoreFollower {
     fn drop(&mut self) {
-        self.ends.store(true, Ordering::Release);
+        self.should_stop.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
+
         if let Some(shared) = self.store.shared() {
             shared.leave();
+        }
+    }
+}
+
+/// Applies commits and sends heartbeats until `should_stop` is set.
+fn follow<T, E: Display>(store: &dyn Store, should_stop: &AtomicBool, catch_up: impl Fn() -> Result<T, E>) {
+    while !should_stop.load(Ordering::Acquire) {
+        let Some(shared) = store.shared() else { return };
+        shared.wait(EVENTS_TIMEOUT);
+
+        if !try_catch_up(&catch_up) {
+            thread::sleep(RETRY_DELAY);
+        }
+        shared.heartbeat(false);
+    }
+}
+
+/// Calls `catch_up`, and logs its error. Returns whether it succeeded.
+fn try_catch_up<T, E: Display>(catch_up: impl Fn() -> Result<T, E>) -> bool {
+    match catch_up() {
+        Ok(_) => true,
+        Err(error) => {
+            tracing::warn!("changes of another machine can't be read: {error}");
+            false
         }
     }
 }

@@ -1,33 +1,35 @@
-//! The entries of sled's tree that a record has.
+//! Maps records to the entries of sled's tree.
 //!
-//! sled writes a page (up to 17 entries, and those of a merged page) as one message. It puts a message above 128 KiB
-//! into a file of its own in `blobs/`, which flushing `db` doesn't cover. So each value is split into parts that are
-//! small enough to prevent that.
+//! sled writes a page (up to 17 entries, plus those of a merged page) as one log message. A message above 128
+//! KiB goes into a separate file in `blobs/`, which isn't made durable by flushing `db`. To stay below that
+//! size, each value is split into small parts, and each part is an entry of its own.
 
 use crate::MAX_KEY;
 
-/// The entry that holds the store's [`State`](crate::fingerprint::State).
+/// The key of the entry that holds the store's [`State`](crate::fingerprint::State).
 pub(crate) const STATE_KEY: &[u8] = b"m/state";
-/// The greatest size of a part, in bytes. 20 entries of this size with the longest key are below 128 KiB.
-pub(crate) const PART: usize = 6 * 1024;
+/// The maximum size of a part, in bytes. Even with the longest key, 20 entries of this size stay below 128
+/// KiB.
+pub(crate) const MAX_PART_SIZE: usize = 6 * 1024;
 
+/// The first byte of the key of each entry that holds a part of a record.
 const RECORD_TAG: u8 = b'r';
 
 /// Splits a value into parts. An empty value has one empty part.
 pub(crate) fn parts(value: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let empty: Option<&[u8]> = value.is_empty().then_some(&[]);
-    empty.into_iter().chain(value.chunks(PART))
+    let empty_part: Option<&[u8]> = value.is_empty().then_some(&[]);
+    empty_part.into_iter().chain(value.chunks(MAX_PART_SIZE))
 }
 
 /// Returns the number of parts of a value with `len` bytes.
 pub(crate) fn part_count(len: usize) -> usize {
-    len.div_ceil(PART).max(1)
+    len.div_ceil(MAX_PART_SIZE).max(1)
 }
 
-/// Returns the key of the entry for a part of a record.
+/// Returns the key of the entry that holds part number `part` of the record `key`.
 ///
-/// It begins with the length of the record's key. So the parts of a record are neighbours, and entries of different
-/// records have different keys.
+/// The record's key is prefixed with its length. That keeps the parts of a record adjacent in the tree, and
+/// keeps the entries of different records from colliding.
 pub(crate) fn entry_key(key: &[u8], part: usize) -> Vec<u8> {
     let mut entry = Vec::with_capacity(key.len() + 5);
     entry.push(RECORD_TAG);
@@ -37,15 +39,17 @@ pub(crate) fn entry_key(key: &[u8], part: usize) -> Vec<u8> {
     entry
 }
 
-/// Returns the record's key and the number of the part; `None` for other entries.
+/// Splits the result of [`entry_key`] into the record's key and the part number. Returns `None` for any other
+/// key.
 pub(crate) fn split_entry_key(entry: &[u8]) -> Option<(&[u8], usize)> {
-    let (tag, rest) = entry.split_first()?;
-    let (len, rest) = rest.split_first_chunk::<2>()?;
+    let rest = entry.strip_prefix(&[RECORD_TAG])?;
+    let (key_len, rest) = rest.split_first_chunk::<2>()?;
     let (key, part) = rest.split_last_chunk::<2>()?;
-    let valid = *tag == RECORD_TAG
-        && key.len() == usize::from(u16::from_be_bytes(*len))
-        && (1..=MAX_KEY).contains(&key.len());
-    valid.then(|| (key, usize::from(u16::from_be_bytes(*part))))
+
+    if key.len() != usize::from(u16::from_be_bytes(*key_len)) || !(1..=MAX_KEY).contains(&key.len()) {
+        return None;
+    }
+    Some((key, usize::from(u16::from_be_bytes(*part))))
 }
 
 #[cfg(test)]
@@ -55,7 +59,7 @@ mod tests {
 
     #[test]
     fn parts_make_up_the_value() {
-        for len in [0, 1, PART - 1, PART, PART + 1, 5 * PART, MAX_VALUE] {
+        for len in [0, 1, MAX_PART_SIZE - 1, MAX_PART_SIZE, MAX_PART_SIZE + 1, 5 * MAX_PART_SIZE, MAX_VALUE] {
             let value = vec![7; len];
             let all: Vec<&[u8]> = parts(&value).collect();
             assert_eq!(all.len(), part_count(len), "{len}");

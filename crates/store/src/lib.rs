@@ -1,8 +1,9 @@
-//! Stores committed state: the trait [`Store`], and its implementations with sled and [`etcd`].
+//! Storage for committed state: the [`Store`] trait, and its implementations in sled, in [`etcd`], in a
+//! single file and in memory.
 //!
-//! A store has records (key and value) and a revision. A change is on the disk before [`Store::commit`] returns.
-//! [`Store::load`] returns exactly the committed state, or an error: never an older state, and never a part of a
-//! commit. `docs/internals/storage.md` explains how.
+//! A store holds records (key-value pairs) and a revision. A change is on disk before [`Store::commit`]
+//! returns. [`Store::load`] returns exactly the committed state or an error, never an older state or a
+//! partial commit. `docs/internals/storage.md` explains how these guarantees are met.
 
 #![forbid(unsafe_code)]
 
@@ -22,21 +23,22 @@ mod trial;
 mod write_set;
 
 pub use error::{StoreError, StoreErrorKind};
-pub use etcd::{Commit, News, SharedStore};
+pub use etcd::{Commit, Events, SharedStore};
 pub use file_store::FileStore;
 pub use follower::StoreFollower;
 pub use memory::{Fault, MemoryStore};
 pub use records::{Attempt, Export, Exportable, RecordSet, Records, RecordsError};
 pub use sled_store::{Accepted, SledStore, StoreWatch};
+pub use write_set::check_size;
 
 /// The number of changes that a store has accepted.
 pub type Revision = u64;
 
-/// The greatest length of a key, in bytes. The shortest key has one.
+/// The maximum length of a key, in bytes. Keys must not be empty.
 pub const MAX_KEY: usize = 256;
-/// The greatest length of a value, in bytes.
+/// The maximum length of a value, in bytes.
 pub const MAX_VALUE: usize = 500 * 1024;
-/// The greatest size of a commit, in bytes: the keys and values of all its changes.
+/// The maximum size of a commit in bytes, counting the keys and values of all its changes.
 pub const MAX_COMMIT: usize = 64 * 1024 * 1024;
 
 /// A write of one record.
@@ -48,10 +50,17 @@ pub struct Write {
     pub value: Option<Vec<u8>>,
 }
 
+impl Write {
+    /// Returns the combined length of the key and the value, in bytes.
+    pub(crate) fn size(&self) -> usize {
+        self.key.len() + self.value.as_ref().map_or(0, Vec::len)
+    }
+}
+
 /// The complete content of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot {
-    /// The revision.
+    /// The store's revision when the records were read.
     pub revision: Revision,
     /// The key and the value of each record, sorted by key.
     pub records: Vec<(Vec<u8>, Vec<u8>)>,
@@ -63,62 +72,67 @@ pub trait Store: Send + Sync {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Damaged`] if the records aren't those that were committed; [`StoreError::Poisoned`] after an error
-    /// that left the content of the disk unknown; [`StoreError::Full`] if there is too little space even for reading.
+    /// - [`StoreError::Damaged`] if the records differ from the committed ones.
+    /// - [`StoreError::Poisoned`] after an earlier error that left the content of the disk unknown.
+    /// - [`StoreError::Full`] if there is too little disk space even for reading.
     fn load(&self) -> Result<Snapshot, StoreError>;
 
-    /// Applies changes in their order, and makes them durable with one flush. Returns the new revision: `base` plus the
-    /// number of changes.
+    /// Applies `changes` in order, and makes them durable with one flush. Returns the new revision, which is
+    /// `base` plus the number of changes.
     ///
-    /// If the process dies meanwhile, the disk has all changes of the call or none.
+    /// The commit is atomic: if the process dies during the call, the disk has either all changes or none.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Conflict`] if `base` isn't the store's revision, [`StoreError::TooLarge`],
-    /// [`StoreError::Full`] and [`StoreError::Detached`]: nothing has changed. After any other error, nobody
-    /// knows whether the changes are durable. The store is then poisoned, and must be opened again.
+    /// Nothing has changed after [`StoreError::Conflict`] (`base` isn't the store's revision),
+    /// [`StoreError::TooLarge`], [`StoreError::Full`] or [`StoreError::Detached`]. After any other error it
+    /// is unknown whether the changes are durable, so the store is poisoned and must be reopened.
     fn commit(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError>;
 
-    /// Applies writes as [`Self::commit`] does, but the store then has the revision `revision`. This is for copies of other stores.
+    /// Commits `writes` like [`Self::commit`], but sets the store's revision to `revision`. This lets a copy
+    /// of another store continue at the original's revision.
     ///
     /// # Errors
     ///
-    /// As [`Self::commit`].
+    /// The same as for [`Self::commit`].
     fn copy(&self, base: Revision, writes: Vec<Write>, revision: Revision) -> Result<(), StoreError>;
 
-    /// Returns the part for several daemons; `None` if only this process can use the store.
+    /// Returns the interface for coordinating with other daemons, or `None` if only this process can use the
+    /// store.
     fn shared(&self) -> Option<&dyn SharedStore> {
         None
     }
 
-    /// Returns the size of the commits into which bulk writes are split. Larger ones are allowed.
+    /// Returns the size of the commits into which callers should split bulk writes. The store also accepts
+    /// larger commits.
     fn batch_limit(&self) -> BatchLimit {
-        // sled applies a batch under a lock of the whole process, so the commits of all other stores wait.
+        // sled holds a process-wide lock while it applies a batch, so a large batch blocks all other stores.
         BatchLimit { records: 1024, bytes: 256 * 1024 }
     }
 }
 
-/// A size of commits.
+/// The preferred maximum size of one commit. See [`Store::batch_limit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchLimit {
-    /// The number of records.
+    /// The maximum number of records.
     pub records: usize,
-    /// The size of their keys and values, in bytes.
+    /// The maximum combined size of the keys and values, in bytes.
     pub bytes: usize,
 }
 
 impl BatchLimit {
-    /// Splits writes into commits of at most this size. A larger write gets a commit of its own.
+    /// Splits `writes` into batches within this limit. A write that exceeds the limit gets a batch of its
+    /// own.
     pub fn split(self, writes: impl IntoIterator<Item = Write>) -> impl Iterator<Item = Vec<Write>> {
-        let len = |write: &Write| write.key.len() + write.value.as_ref().map_or(0, Vec::len);
         let mut writes = writes.into_iter().peekable();
+
         std::iter::from_fn(move || {
             let mut batch = vec![writes.next()?];
-            let mut size = len(&batch[0]);
-            while let Some(write) =
-                writes.next_if(|write| batch.len() < self.records && size + len(write) <= self.bytes)
+            let mut size = batch[0].size();
+            while batch.len() < self.records
+                && let Some(write) = writes.next_if(|write| size + write.size() <= self.bytes)
             {
-                size += len(&write);
+                size += write.size();
                 batch.push(write);
             }
             Some(batch)

@@ -1,28 +1,18 @@
-//! A store in memory, for tests and the simulator.
+//! A store that keeps its records in memory.
+
+mod faults;
 
 use std::collections::BTreeMap;
-use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::write_set::plan;
+pub use self::faults::Fault;
+use crate::write_set::{WriteSet, validate_commit};
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
-/// The failure of a commit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// [`StoreError::Full`]: nothing is written, and the store continues.
-    Full,
-    /// [`StoreError::Io`]: the changes are lost, and the store is poisoned.
-    Lost,
-    /// [`StoreError::Io`], but the changes are durable; the store is poisoned. Callers must expect this of every I/O
-    /// error.
-    Unacknowledged,
-}
-
-/// A store in memory. It behaves like [`SledStore`](crate::SledStore), and its commits fail on request.
+/// A store in memory, with the same revisions and limits as [`SledStore`](crate::SledStore).
 ///
-/// Its content stands for that of a disk, so it survives [`MemoryStore::restart`].
+/// The daemon uses it for tokens whose durable state is kept elsewhere, such as in SoftHSM's files. Tests
+/// also use it in place of a disk, and can make its commits fail.
 #[derive(Debug, Default)]
 pub struct MemoryStore {
     inner: Mutex<Inner>,
@@ -32,9 +22,7 @@ pub struct MemoryStore {
 struct Inner {
     revision: Revision,
     records: BTreeMap<Vec<u8>, Vec<u8>>,
-    fault: Option<(u64, Fault)>,
-    full: bool,
-    poisoned: bool,
+    faults: faults::Faults,
 }
 
 impl MemoryStore {
@@ -43,32 +31,19 @@ impl MemoryStore {
         Self::default()
     }
 
-    /// Creates a store with this content.
+    /// Creates a store with the records and the revision of `snapshot`.
     pub fn holding(snapshot: Snapshot) -> Self {
-        let Snapshot { revision, records } = snapshot;
-        let inner = Inner { revision, records: records.into_iter().collect(), ..Inner::default() };
-        Self { inner: Mutex::new(inner) }
-    }
-
-    /// Makes a commit fail, after `after` more successful ones.
-    pub fn fail(&self, after: u64, fault: Fault) {
-        self.lock().fault = Some((after, fault));
-    }
-
-    /// Sets whether the disk is full, so that every commit fails with [`StoreError::Full`].
-    pub fn set_full(&self, full: bool) {
-        self.lock().full = full;
-    }
-
-    /// Simulates a restart of the process: the records stay, and the store accepts calls again.
-    pub fn restart(&self) {
-        let mut inner = self.lock();
-        inner.poisoned = false;
-        inner.fault = None;
+        let store = Self::new();
+        {
+            let mut inner = store.lock();
+            inner.revision = snapshot.revision;
+            inner.records = snapshot.records.into_iter().collect();
+        }
+        store
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Nothing panics while it holds the lock with the content half changed.
+        // Poisoning can be ignored, because no code panics while the content is partly changed.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -76,44 +51,25 @@ impl MemoryStore {
 impl Store for MemoryStore {
     fn load(&self) -> Result<Snapshot, StoreError> {
         let inner = self.lock();
-        if inner.poisoned {
-            return Err(StoreError::Poisoned);
-        }
+        inner.faults.check_not_poisoned()?;
+
         let records = inner.records.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
         Ok(Snapshot { revision: inner.revision, records })
     }
 
     fn commit(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError> {
         let mut inner = self.lock();
-        if inner.poisoned {
-            return Err(StoreError::Poisoned);
-        }
-        let plan = plan(base, inner.revision, changes)?;
+        inner.faults.check_not_poisoned()?;
+
+        let write_set = validate_commit(base, inner.revision, changes)?;
         if changes.is_empty() {
             return Ok(base);
         }
-        let fault = inner.next_fault();
-        if fault == Some(Fault::Full) {
-            return Err(StoreError::Full { dir: PathBuf::from("memory"), needed: 1, free: 0 });
-        }
-        if fault != Some(Fault::Lost) {
-            for (key, value) in plan {
-                match value {
-                    Some(value) => inner.records.insert(key.to_owned(), value.to_owned()),
-                    None => inner.records.remove(key),
-                };
-            }
-            inner.revision += changes.len() as u64;
-        }
-        if fault.is_some() {
-            inner.poisoned = true;
-            return Err(StoreError::io(
-                "flush",
-                Path::new("memory"),
-                io::Error::other("a fault was asked for"),
-            ));
-        }
-        Ok(inner.revision)
+
+        let revision = base + changes.len() as u64;
+        inner.inject_fault(&write_set, revision)?;
+        inner.apply(&write_set, revision);
+        Ok(revision)
     }
 
     fn copy(&self, base: Revision, writes: Vec<Write>, revision: Revision) -> Result<(), StoreError> {
@@ -124,16 +80,14 @@ impl Store for MemoryStore {
 }
 
 impl Inner {
-    fn next_fault(&mut self) -> Option<Fault> {
-        if self.full {
-            return Some(Fault::Full);
+    fn apply(&mut self, write_set: &WriteSet<'_>, revision: Revision) {
+        for (&key, value) in write_set {
+            match value {
+                Some(value) => self.records.insert(key.to_vec(), value.to_vec()),
+                None => self.records.remove(key),
+            };
         }
-        let (after, fault) = self.fault.take()?;
-        if after == 0 {
-            return Some(fault);
-        }
-        self.fault = Some((after - 1, fault));
-        None
+        self.revision = revision;
     }
 }
 

@@ -1,4 +1,4 @@
-//! Records that a component has both in memory and in a store, which other daemons may share.
+//! Keeps a component's in-memory records consistent with a store that other daemons may also write to.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -6,54 +6,56 @@ use std::time::Duration;
 
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard, RwLockUpgradableReadGuard};
 
-use crate::{Commit, News, Revision, SharedStore, Snapshot, Store, StoreError, Write};
+use crate::{Commit, Events, Revision, SharedStore, Snapshot, Store, StoreError, Write};
 
-/// How often a change is decided if other daemons are faster.
-const ATTEMPTS: usize = 100;
-/// How long a change waits for the commit that was faster than its own.
+/// How often a change is attempted while it keeps conflicting with commits of other daemons.
+const MAX_ATTEMPTS: usize = 100;
+/// After a conflict, how long a change waits to receive the other daemon's commit before it is retried.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A component's records in memory.
+/// The in-memory form of a component's records.
 pub trait RecordSet: Sized {
-    /// A change of one record.
+    /// A change to one record.
     type Entry;
-    /// The component's error.
+    /// The component's error type.
     type Error: From<RecordsError>;
 
-    /// Returns a set without records. It receives all records of the store, and then replaces this one.
+    /// Returns a new set without records. During a reload, the new set receives all records of the store, and
+    /// then replaces `self`.
     fn emptied(&self) -> Self;
 
-    /// Returns the stored form of a change.
+    /// Converts a change into the write that stores it.
     fn encode(entry: &Self::Entry) -> Write;
 
     /// Applies a change that this daemon has committed.
     ///
     /// # Errors
     ///
-    /// After any error, [`Records`] loads everything again before the next change.
+    /// After any error, [`Records`] reloads all records before the next change.
     fn apply(&mut self, entry: Self::Entry) -> Result<(), Self::Error>;
 
-    /// Applies a write that comes from the store.
+    /// Applies a write that was read from the store.
     ///
     /// # Errors
     ///
-    /// As [`Self::apply`].
+    /// After any error, [`Records`] reloads all records before the next change.
     fn receive(&mut self, write: Write) -> Result<(), Self::Error>;
 
-    /// Reacts to writes from the store, after all are applied and before other daemons learn that.
+    /// Called after writes from the store have been applied, and before other daemons learn that this daemon
+    /// has applied them.
     fn caught_up(&self) {}
 }
 
-/// Records that a backup takes from memory.
+/// A record set that a backup can export from memory.
 pub trait Exportable: RecordSet {
-    /// Returns an entry for each record. Changes wait during this call, so it should only clone references,
-    /// and leave the rest to the iterator.
+    /// Returns an entry for each record. This call blocks changes, so it should only clone references, and
+    /// leave all other work to the iterator.
     fn entries(&self) -> impl Iterator<Item = Self::Entry> + use<Self>;
 }
 
-/// All records of one revision, as they are stored.
+/// All records at one revision, in their stored form.
 pub struct Export {
-    /// The revision.
+    /// The revision at which the records were exported.
     pub revision: Revision,
     /// The key and the value of each record, in any order.
     pub records: Box<dyn Iterator<Item = (Vec<u8>, Vec<u8>)>>,
@@ -65,7 +67,7 @@ impl From<Snapshot> for Export {
     }
 }
 
-/// Why records can't be read or changed.
+/// An error while reading or changing [`Records`].
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RecordsError {
     /// The store failed.
@@ -74,45 +76,47 @@ pub enum RecordsError {
     /// This version of the program can't read the record with this key.
     #[error("the record {0} can't be read: use the version of strongroom that wrote it, or a later one")]
     Unreadable(String),
-    /// Other daemons were faster in every attempt.
+    /// Every attempt conflicted with a commit of another daemon.
     #[error("other machines keep changing the records: retry the call")]
     Contended,
 }
 
 impl RecordsError {
-    /// Creates the error for the record with a key.
+    /// Creates the [`Self::Unreadable`] error for the record `key`.
     pub fn unreadable(key: &[u8]) -> Self {
         Self::Unreadable(String::from_utf8_lossy(key).into_owned())
     }
 }
 
-/// Records in memory and in a store. A change is in both or in neither.
+/// Records that are held both in memory and in a store. A change is applied to both or to neither.
 ///
-/// This type alone follows other daemons, repeats a change that lost against theirs, and tells them what this daemon has.
+/// If the store is shared, this type also applies other daemons' commits, retries changes that conflict with
+/// those commits, and reports to the other daemons which revision this daemon has applied.
 pub struct Records<S> {
     store: Arc<dyn Store>,
-    /// A change holds the upgradable lock, so changes wait for each other and readers don't wait for the disk.
+    /// A change holds the upgradable lock while it commits. So changes are serialized, but readers never wait
+    /// for the disk.
     memory: RwLock<Memory<S>>,
 }
 
 struct Memory<S> {
     set: S,
     revision: Revision,
-    /// Whether `set` may lack records, because it isn't loaded yet or a write couldn't be applied.
+    /// Whether `set` may be incomplete, because it isn't loaded yet or a write couldn't be applied.
     must_load: bool,
 }
 
-/// One attempt at a change. It dereferences to the records, which nobody else changes meanwhile.
+/// One attempt at a change. It dereferences to the record set, which no other thread can change meanwhile.
 pub struct Attempt<'a, S> {
     store: &'a dyn Store,
     memory: RwLockUpgradableReadGuard<'a, Memory<S>>,
     has_committed: bool,
-    /// The revision of another daemon's commit that was faster.
-    lost_to: Option<Revision>,
+    /// The revision of another daemon's commit with which this attempt has conflicted.
+    conflict: Option<Revision>,
 }
 
 impl<S: RecordSet> Records<S> {
-    /// Creates records that are loaded by the first change or [`Self::catch_up`].
+    /// Creates the records without reading the store. The first change or [`Self::catch_up`] loads them.
     pub fn new(store: Arc<dyn Store>, empty: S) -> Self {
         Self { store, memory: RwLock::new(Memory { set: empty, revision: 0, must_load: true }) }
     }
@@ -121,138 +125,155 @@ impl<S: RecordSet> Records<S> {
     ///
     /// # Errors
     ///
-    /// As [`Self::catch_up`].
+    /// The same as for [`Self::catch_up`].
     pub fn open(store: Arc<dyn Store>, empty: S) -> Result<Self, S::Error> {
         let records = Self::new(store, empty);
         records.catch_up()?;
         Ok(records)
     }
 
-    /// Locks the records for reading. A thread that holds the lock must not begin a change.
+    /// Locks the records for reading. A thread that holds this lock must not start a change.
     pub fn read(&self) -> MappedRwLockReadGuard<'_, S> {
         RwLockReadGuard::map(self.memory.read(), |memory| &memory.set)
     }
 
-    /// Returns the store.
+    /// Returns the underlying store.
     pub fn store(&self) -> &Arc<dyn Store> {
         &self.store
     }
 
-    /// Returns the number of changes that the records in memory have.
+    /// Returns the revision of the records in memory.
     pub fn revision(&self) -> Revision {
         self.memory.read().revision
     }
 
-    /// Returns the store's part for several daemons; `None` if only this daemon uses it.
+    /// Returns the interface for coordinating with other daemons, or `None` if the store isn't shared.
     pub fn shared(&self) -> Option<&dyn SharedStore> {
         self.store.shared()
     }
 
-    /// Returns whether this daemon does the work that one has to do for all.
+    /// Returns whether this daemon is the leader, which runs the tasks that only one daemon should run.
     pub fn leads(&self) -> bool {
         self.shared().is_none_or(SharedStore::leads)
     }
 
-    /// Checks that no other daemon can have changed the records without this one knowing it.
+    /// Checks that the records in memory include every commit that another daemon has acknowledged.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Stopped`] if somebody must intervene; [`StoreError::Etcd`] if etcd doesn't answer now.
+    /// [`StoreError::Stopped`] if an operator must intervene, or [`StoreError::Etcd`] if etcd is unreachable.
     pub fn check_current(&self) -> Result<(), StoreError> {
-        let Some(shared) = self.shared().filter(|shared| !shared.is_current()) else { return Ok(()) };
+        let Some(shared) = self.shared() else { return Ok(()) };
+        if shared.is_current() {
+            return Ok(());
+        }
+
         let unreachable = "this machine can't reach it: retry the call, or use another machine";
         Err(shared.stopped().unwrap_or_else(|| StoreError::Etcd(unreachable.to_owned())))
     }
 
-    /// Applies what other daemons have committed. Returns whether there was anything.
+    /// Applies the commits of other daemons, and loads the store if necessary. Returns whether there was
+    /// anything to apply or load.
     ///
     /// # Errors
     ///
-    /// Those of [`Store::load`] and [`RecordSet::receive`].
+    /// Any error of [`Store::load`] or [`RecordSet::receive`].
     pub fn catch_up(&self) -> Result<bool, S::Error> {
-        self.begin().catch_up()
+        self.start_attempt().catch_up()
     }
 
-    /// Calls `plan` with the newest records, and returns its result when all daemons have what it has committed.
+    /// Calls `plan` with the latest records, waits until all daemons have applied what `plan` has committed,
+    /// and returns the result of `plan`.
     ///
-    /// If another daemon was faster, this drops the result and calls `plan` again. Earlier commits of that attempt stay.
-    /// Call this without a lock that [`RecordSet::receive`] or [`RecordSet::caught_up`] needs.
+    /// If a commit conflicts with another daemon's, the result is dropped and `plan` is called again. Earlier
+    /// commits of the dropped attempt stay in effect. The caller must not hold a lock that
+    /// [`RecordSet::receive`] or [`RecordSet::caught_up`] needs.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::catch_up`], and [`RecordsError::Contended`].
+    /// Any error of [`Self::catch_up`], or [`RecordsError::Contended`].
     pub fn change<T>(&self, plan: impl FnMut(&mut Attempt<'_, S>) -> T) -> Result<T, S::Error> {
-        let (result, has_committed) = self.attempt(plan)?;
+        let (result, has_committed) = self.run_with_retries(plan)?;
         if has_committed {
             self.settle();
         }
         Ok(result)
     }
 
-    /// Changes records as [`Self::change`] does, by one commit of the entries that `plan` returns with its result.
+    /// Like [`Self::change`], but `plan` only returns the entries, which are then written in a single commit.
     ///
     /// # Errors
     ///
-    /// Those of [`Self::change`] and [`Attempt::commit`]. A refusal by `plan` is the inner error.
+    /// Any error of [`Self::change`] or [`Attempt::commit`]. An error of `plan` is returned as the inner
+    /// error.
     pub fn change_once<T, E>(
         &self,
         mut plan: impl FnMut(&S) -> Result<(Vec<S::Entry>, T), E>,
     ) -> Result<Result<T, E>, S::Error> {
         self.change(|records| match plan(records) {
             Ok((entries, result)) => records.commit(entries).map(|()| Ok(result)),
-            Err(refusal) => Ok(Err(refusal)),
+            Err(error) => Ok(Err(error)),
         })?
     }
 
-    /// Changes records as [`Self::change`] does, but doesn't wait for other daemons. The thread of a
-    /// [`StoreFollower`](crate::StoreFollower) must use this, because they wait for that thread.
+    /// Like [`Self::change`], but doesn't wait for other daemons. The thread of a
+    /// [`StoreFollower`](crate::StoreFollower) must use this method, because other daemons wait for that
+    /// thread.
     ///
     /// # Errors
     ///
-    /// As [`Self::change`].
+    /// The same as for [`Self::change`].
     pub fn change_unsettled<T>(&self, plan: impl FnMut(&mut Attempt<'_, S>) -> T) -> Result<T, S::Error> {
-        self.attempt(plan).map(|(result, _)| result)
+        self.run_with_retries(plan).map(|(result, _)| result)
     }
 
-    /// Waits until no other daemon answers from older records than this one has.
+    /// Waits until no other daemon can serve records that are older than this daemon's.
     pub fn settle(&self) {
         if let Some(shared) = self.shared() {
-            shared.settle(self.revision());
+            shared.sync(self.revision());
         }
     }
 
-    /// Returns the result of the attempt that didn't lose, and whether any attempt has committed.
-    fn attempt<T>(&self, mut plan: impl FnMut(&mut Attempt<'_, S>) -> T) -> Result<(T, bool), S::Error> {
+    /// Calls `plan` until an attempt ends without a conflict. Returns the result of that attempt, and whether
+    /// any of the attempts has committed.
+    fn run_with_retries<T>(
+        &self,
+        mut plan: impl FnMut(&mut Attempt<'_, S>) -> T,
+    ) -> Result<(T, bool), S::Error> {
         let mut has_committed = false;
-        for _ in 0..ATTEMPTS {
-            let mut attempt = self.begin();
+        for _ in 0..MAX_ATTEMPTS {
+            let mut attempt = self.start_attempt();
             attempt.catch_up()?;
             let result = plan(&mut attempt);
             has_committed |= attempt.has_committed;
-            let Some((revision, shared)) = attempt.lost_to.zip(self.shared()) else {
+
+            let Some((revision, shared)) = attempt.conflict.zip(self.shared()) else {
                 return Ok((result, has_committed));
             };
+
             drop(attempt);
             shared.wait_for(revision, CATCH_UP_TIMEOUT);
         }
         Err(RecordsError::Contended.into())
     }
 
-    fn begin(&self) -> Attempt<'_, S> {
+    fn start_attempt(&self) -> Attempt<'_, S> {
         let memory = self.memory.upgradable_read();
-        Attempt { store: &*self.store, memory, has_committed: false, lost_to: None }
+        Attempt { store: &*self.store, memory, has_committed: false, conflict: None }
     }
 }
 
 impl<S: Exportable + 'static> Records<S> {
-    /// Returns the newest records for a backup. They are encoded one by one, while changes go on.
+    /// Returns the latest records for a backup. The iterator encodes them lazily, so it doesn't block
+    /// changes.
     ///
     /// # Errors
     ///
-    /// As [`Self::catch_up`].
+    /// The same as for [`Self::catch_up`].
     pub fn export(&self) -> Result<Export, S::Error> {
-        let mut attempt = self.begin();
+        let mut attempt = self.start_attempt();
         attempt.catch_up()?;
+
         let writes = attempt.entries().map(|entry| S::encode(&entry));
         let records = writes.filter_map(|Write { key, value }| Some((key, value?)));
         Ok(Export { revision: attempt.memory.revision, records: Box::new(records) })
@@ -260,71 +281,89 @@ impl<S: Exportable + 'static> Records<S> {
 }
 
 impl<S: RecordSet> Attempt<'_, S> {
-    /// Makes changes by one commit, and applies them.
+    /// Writes `entries` to the store in one commit, and applies them in memory.
     ///
     /// # Errors
     ///
-    /// Those of [`Store::commit`] and [`RecordSet::apply`].
+    /// Any error of [`Store::commit`] or [`RecordSet::apply`].
     pub fn commit(&mut self, entries: Vec<S::Entry>) -> Result<(), S::Error> {
         if entries.is_empty() {
             return Ok(());
         }
-        let base = self.memory.revision;
-        let committed = match self.lost_to {
-            Some(revision) => Err(StoreError::Conflict { base, revision }),
-            None => self.store.commit(base, &[entries.iter().map(S::encode).collect()]),
-        };
-        if let (Err(StoreError::Conflict { revision, .. }), Some(_)) = (&committed, self.store.shared()) {
-            self.lost_to = Some(*revision);
-        }
-        let revision = committed.map_err(RecordsError::Store)?;
+
+        let revision = self.write_to_store(&entries).map_err(RecordsError::Store)?;
         self.has_committed = true;
+
         self.memory.with_upgraded(|memory| {
             memory.revision = revision;
-            let applied = entries.into_iter().try_for_each(|entry| memory.set.apply(entry));
-            memory.must_load |= applied.is_err();
-            applied
+            let result = entries.into_iter().try_for_each(|entry| memory.set.apply(entry));
+            memory.must_load |= result.is_err();
+            result
         })?;
-        self.note_applied();
+        self.report_applied();
         Ok(())
     }
 
-    /// Returns whether another daemon was faster. The attempt's result is then dropped, so its errors aren't worth logging.
+    /// Returns whether this attempt has conflicted with another daemon's commit. The attempt's result will
+    /// then be dropped, so its errors aren't worth logging.
     pub const fn has_lost(&self) -> bool {
-        self.lost_to.is_some()
+        self.conflict.is_some()
     }
 
-    /// Returns the store's part for several daemons; `None` if only this daemon uses it.
+    /// Returns the interface for coordinating with other daemons, or `None` if the store isn't shared.
     pub fn shared(&self) -> Option<&dyn SharedStore> {
         self.store.shared()
     }
 
-    fn catch_up(&mut self) -> Result<bool, S::Error> {
-        let news = if self.memory.must_load {
-            Some(Ok(News::Reload))
-        } else {
-            self.store.shared().filter(|shared| shared.has_news()).map(SharedStore::news)
-        };
-        let has_news = news.is_some();
-        if let Some(news) = news {
-            // The store gives each commit once, so what fails from here on is lost.
-            let received = match news {
-                Ok(News::Commits(commits)) => self.receive(commits),
-                Ok(News::Reload) => self.load(),
-                Err(error) => Err(RecordsError::Store(error).into()),
-            };
-            self.memory.with_upgraded(|memory| memory.must_load = received.is_err());
-            received?;
-            self.memory.set.caught_up();
+    /// Commits `entries` to the store. After one conflict, all further commits of this attempt fail too.
+    fn write_to_store(&mut self, entries: &[S::Entry]) -> Result<Revision, StoreError> {
+        let base = self.memory.revision;
+        if let Some(revision) = self.conflict {
+            return Err(StoreError::Conflict { base, revision });
         }
-        self.note_applied();
-        Ok(has_news)
+
+        let result = self.store.commit(base, &[entries.iter().map(S::encode).collect()]);
+        if let Err(StoreError::Conflict { revision, .. }) = result
+            && self.store.shared().is_some()
+        {
+            self.conflict = Some(revision);
+        }
+        result
+    }
+
+    /// Brings the records in memory up to date. Returns whether there was anything to apply or load.
+    fn catch_up(&mut self) -> Result<bool, S::Error> {
+        let events = if self.memory.must_load {
+            Ok(Events::Reload)
+        } else if let Some(shared) = self.store.shared()
+            && shared.has_events()
+        {
+            shared.take_events()
+        } else {
+            self.report_applied();
+            return Ok(false);
+        };
+
+        // The store returns each commit only once, so only a full reload can recover from a failure here.
+        let result = match events {
+            Ok(Events::Commits(commits)) => self.receive(commits),
+            Ok(Events::Reload) => self.load(),
+            Err(error) => Err(RecordsError::Store(error).into()),
+        };
+        self.memory.with_upgraded(|memory| memory.must_load = result.is_err());
+        result?;
+
+        self.memory.set.caught_up();
+        self.report_applied();
+        Ok(true)
     }
 
     fn receive(&mut self, commits: Vec<Commit>) -> Result<(), S::Error> {
         self.memory.with_upgraded(|memory| {
             for Commit { revision, writes } in commits {
-                writes.into_iter().try_for_each(|write| memory.set.receive(write))?;
+                for write in writes {
+                    memory.set.receive(write)?;
+                }
                 memory.revision = revision;
             }
             Ok(())
@@ -337,13 +376,20 @@ impl<S: RecordSet> Attempt<'_, S> {
         for (key, value) in snapshot.records {
             set.receive(Write { key, value: Some(value) })?;
         }
-        self.memory.with_upgraded(|memory| (memory.set, memory.revision) = (set, snapshot.revision));
+
+        self.memory.with_upgraded(|memory| {
+            memory.set = set;
+            memory.revision = snapshot.revision;
+        });
         Ok(())
     }
 
-    fn note_applied(&self) {
-        if let Some(shared) = self.store.shared().filter(|_| !self.memory.must_load) {
-            shared.applied(self.memory.revision);
+    /// Reports the applied revision to a shared store, unless the records in memory are incomplete.
+    fn report_applied(&self) {
+        if let Some(shared) = self.store.shared()
+            && !self.memory.must_load
+        {
+            shared.set_applied(self.memory.revision);
         }
     }
 }

@@ -1,7 +1,8 @@
-//! The store on sled 0.34.
+//! The store in the home directory, built on sled 0.34.
 //!
-//! sled's flush doesn't make data durable, and sled doesn't detect lost data. `docs/internals/storage.md` has the rules that this
-//! module follows instead.
+//! This module doesn't rely on sled for durability or for detecting lost data. It flushes the data file
+//! itself, and verifies the content against a commit marker. `docs/internals/storage.md` describes the
+//! protocol.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -16,11 +17,11 @@ use strongroom_os::files;
 
 use crate::commit_marker::CommitMarker;
 use crate::database::Database;
-use crate::disk;
+use crate::disk::{self, data_file};
 use crate::fingerprint::{Hash, State, hash_record};
 use crate::layout::{STATE_KEY, entry_key, part_count, parts};
 use crate::trial::Trial;
-use crate::write_set::{Plan, plan};
+use crate::write_set::{WriteSet, validate_commit};
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
 mod startup;
@@ -31,24 +32,25 @@ mod watch;
 pub use startup::Accepted;
 pub use watch::StoreWatch;
 
-/// A store on sled, in a directory of its own.
+/// A durable store in a directory of its own, built on sled.
 ///
-/// Its commit marker is beside the directory, in `NAME.witness`. A store without its marker can't be opened.
+/// The store's commit marker is next to the directory, in `NAME.witness`. A store that has commits can't be
+/// opened without its marker.
 #[derive(Debug)]
 pub struct SledStore {
     dir: PathBuf,
     inner: Arc<Mutex<Inner>>,
     /// The last acknowledged revision, for a [`StoreWatch`].
     acknowledged: Arc<AtomicU64>,
-    // Released last: fields are dropped in order.
+    // Fields are dropped in order, so this lock is released after the database has been closed.
     _lock: File,
 }
 
 struct Inner {
-    /// `None` until there is space to open it again, and for good once the store is poisoned.
+    /// `None` while the disk is too full to reopen the database, and permanently once the store is poisoned.
     database: Option<Database>,
     poisoned: bool,
-    /// A second descriptor of sled's data file. Flushing it makes the data durable, and reports errors.
+    /// A second descriptor of sled's data file, through which this store calls `fsync` and sees its errors.
     data: File,
     /// The identity of the data file, and its length when it was last checked.
     data_status: files::Status,
@@ -57,23 +59,25 @@ struct Inner {
     marker: CommitMarker,
     state: State,
     index: Index,
-    /// The records that opening has verified, until the first load takes them or a commit outdates them.
+    /// The records that were verified during opening. They are cached for the first load, unless a commit
+    /// comes first.
     verified: Option<Records>,
     #[cfg(test)]
     hooks: tests::Hooks,
 }
 
 type Records = Vec<(Vec<u8>, Vec<u8>)>;
-type Index = HashMap<Box<[u8]>, Entry>;
+/// The index entry of each record, by key.
+type Index = HashMap<Box<[u8]>, IndexEntry>;
 
-/// The properties of a record that a commit needs in order to replace it.
+/// What a commit must know about a record to replace it without reading it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Entry {
+struct IndexEntry {
     hash: Hash,
     parts: u16,
 }
 
-impl Entry {
+impl IndexEntry {
     fn new(hash: Hash, value: &[u8]) -> Self {
         Self { hash, parts: part_count(value.len()) as u16 }
     }
@@ -85,15 +89,17 @@ impl Store for SledStore {
         if let Some(records) = inner.verified.take() {
             return Ok(inner.snapshot(records));
         }
-        let mut records = Vec::with_capacity(inner.index.len());
-        match inner.ready(&self.dir) {
+
+        match inner.ensure_ready(&self.dir) {
             Err(full @ StoreError::Full { .. }) => return inner.load_copy(&self.dir).ok_or(full),
-            ready => ready?,
+            result => result?,
         }
-        let found = inner.database()?.scan(|key, value, _| records.push((key, value)));
-        match found {
+
+        let mut records = Vec::with_capacity(inner.index.len());
+        let scanned = inner.database()?.scan(|key, value, _| records.push((key, value)));
+        match scanned {
             Ok(state) if state == inner.state => Ok(inner.snapshot(records)),
-            Ok(_) => Err(inner.poison(not_ours(&self.dir))),
+            Ok(_) => Err(inner.poison(state_mismatch(&self.dir))),
             Err(full @ StoreError::Full { .. }) => inner.load_copy(&self.dir).ok_or(full),
             Err(error) => Err(inner.poison(error)),
         }
@@ -113,7 +119,8 @@ impl SledStore {
         self.inner.lock().map_err(|_| StoreError::Poisoned)
     }
 
-    /// Makes changes durable. Returns the revision that the store then has.
+    /// Commits `changes` durably, sets the store's revision to `revision`, and returns the resulting
+    /// revision.
     fn write(
         &self,
         base: Revision,
@@ -126,18 +133,21 @@ impl SledStore {
         if inner.poisoned {
             return Err(StoreError::Poisoned);
         }
-        let plan = plan(base, inner.state.revision, changes)?;
+
+        let write_set = validate_commit(base, inner.state.revision, changes)?;
         if changes.is_empty() {
             return Ok(base);
         }
-        let size = plan.iter().map(|(key, value)| key.len() + value.map_or(0, <[u8]>::len)).sum();
+        let size = write_set.iter().map(|(key, value)| key.len() + value.map_or(0, <[u8]>::len)).sum();
         disk::check_space(&self.dir, size)?;
 
-        inner.ready(&self.dir)?;
-        let prepared = inner.prepare(&plan, revision);
+        inner.ensure_ready(&self.dir)?;
+        let prepared = inner.prepare(&write_set, revision);
         if let Err(error) = inner.write(prepared.batch, &prepared.state, &self.dir) {
             return Err(inner.poison(error));
         }
+
+        // The commit is durable, so the state in memory can follow.
         for (key, entry) in prepared.entries {
             match entry {
                 Some(entry) => inner.index.insert(key.into(), entry),
@@ -151,61 +161,77 @@ impl SledStore {
     }
 }
 
-/// The writes and the new state of a commit.
-struct Prepared<'a> {
+/// A commit that is ready to be written.
+struct PreparedCommit<'a> {
     batch: Batch,
-    /// The new entries of the index; `None` for deleted records.
-    entries: Vec<(&'a [u8], Option<Entry>)>,
+    /// The new index entry of each written record, or `None` if the record is deleted.
+    entries: Vec<(&'a [u8], Option<IndexEntry>)>,
     /// The state after the commit.
     state: State,
 }
 
 impl Inner {
-    /// Checks that sled still works. Opens the database again if sled's cleaner ran out of space and there is some now.
+    /// Checks that sled still works. If sled's cleaner has run out of disk space and space is available
+    /// again, this reopens the database.
     ///
-    /// The caller holds the lock, so there is no other commit, and the database must have exactly the state that this
-    /// process wrote.
-    fn ready(&mut self, dir: &Path) -> Result<(), StoreError> {
+    /// The caller holds the lock, so no commit is in progress, and the reopened database must have exactly
+    /// the state that this process wrote.
+    fn ensure_ready(&mut self, dir: &Path) -> Result<(), StoreError> {
         if self.poisoned {
             return Err(StoreError::Poisoned);
         }
-        let settled = self.database.as_ref().map(Database::settle);
-        match settled {
-            Some(Ok(())) => return Ok(()),
-            Some(Err(error)) if !matches!(error, StoreError::Full { .. }) => return Err(self.poison(error)),
-            _ => {}
+
+        if let Some(database) = &self.database {
+            match database.flush() {
+                Ok(()) => return Ok(()),
+                Err(StoreError::Full { .. }) => {}
+                Err(error) => return Err(self.poison(error)),
+            }
         }
+
         disk::check_space(dir, 0)?;
         tracing::warn!(dir = %dir.display(), "sled's cleaner ran out of space; opening the store again");
         self.reopen(dir)
     }
 
-    /// Closes the database, and opens it again if its file has the state that this process wrote.
+    /// Closes the database, and reopens it if the data file has the state that this process wrote.
     fn reopen(&mut self, dir: &Path) -> Result<(), StoreError> {
         self.database = None;
         Database::wait_until_closed(dir)?;
-        let reopened = Trial::run(dir, |(), _, _, _| ()).and_then(|trial| {
-            if trial.state == self.state { startup::open_tried(dir, &trial) } else { Err(not_ours(dir)) }
-        });
-        match reopened {
-            Ok(database) => {
-                self.flush_data(dir).map_err(|error| self.poison(StoreError::io("flush", dir, error)))?;
-                self.database = Some(database);
-                Ok(())
-            }
-            Err(error @ StoreError::Full { .. }) => Err(error),
-            Err(error) => Err(self.poison(error)),
-        }
+
+        let database = match self.verify_and_open(dir) {
+            Ok(database) => database,
+            Err(error @ StoreError::Full { .. }) => return Err(error),
+            Err(error) => return Err(self.poison(error)),
+        };
+
+        self.flush_data(dir).map_err(|error| self.poison(StoreError::io("flush", dir, error)))?;
+        self.database = Some(database);
+        Ok(())
     }
 
-    /// Reads the records after the database has stopped for lack of space, so that a backup is still possible.
+    /// Opens the database after checking, on a copy, that it has the state that this process wrote.
+    fn verify_and_open(&self, dir: &Path) -> Result<Database, StoreError> {
+        let trial = Trial::run(dir, |(), _, _, _| ())?;
+        if trial.state != self.state {
+            return Err(state_mismatch(dir));
+        }
+        startup::open_verified(dir, &trial)
+    }
+
+    /// Reads the records from a copy of the data file. This keeps backups possible after the database has
+    /// stopped because the disk is full.
     fn load_copy(&mut self, dir: &Path) -> Option<Snapshot> {
-        // Locks are mandatory on Windows, so nobody can copy the data file of an open database. Other systems
-        // can copy it even if closing takes too long.
+        // File locks are mandatory on Windows, so the database must be closed before its data file can be
+        // copied. A timeout is ignored, because other systems can copy the file anyway.
         self.close();
         let _ = Database::wait_until_closed(dir);
-        let trial = Trial::<Vec<_>>::run(dir, |all, key, value, _| all.push((key, value)));
-        Some(self.snapshot(trial.ok().filter(|trial| trial.state == self.state)?.records))
+
+        let trial = Trial::<Records>::run(dir, |records, key, value, _| records.push((key, value))).ok()?;
+        if trial.state != self.state {
+            return None;
+        }
+        Some(self.snapshot(trial.records))
     }
 
     fn snapshot(&self, mut records: Records) -> Snapshot {
@@ -217,18 +243,20 @@ impl Inner {
         self.database.as_ref().ok_or(StoreError::Poisoned)
     }
 
-    fn prepare<'a>(&self, plan: &Plan<'a>, revision: Revision) -> Prepared<'a> {
+    /// Computes the sled batch, the index entries and the new state for a commit, without changing anything.
+    fn prepare<'a>(&self, write_set: &WriteSet<'a>, revision: Revision) -> PreparedCommit<'a> {
         let mut batch = Batch::default();
-        let mut entries = Vec::with_capacity(plan.len());
+        let mut entries = Vec::with_capacity(write_set.len());
         let mut state = State {
             generation: self.state.generation + 1,
             revision,
             previous: self.state.digest(),
             ..self.state.clone()
         };
-        for (key, value) in plan {
+
+        for (key, value) in write_set {
             let old = self.index.get(*key);
-            let new = value.map(|value| Entry::new(hash_record(key, value), value));
+            let new = value.map(|value| IndexEntry::new(hash_record(key, value), value));
             if let Some(old) = old {
                 state.sum.subtract(&old.hash);
                 state.count -= 1;
@@ -237,38 +265,43 @@ impl Inner {
                 state.sum.add(&new.hash);
                 state.count += 1;
             }
+
+            // Write the parts of the new value, and remove any further parts that the old value had.
             for (part, bytes) in value.map(parts).into_iter().flatten().enumerate() {
                 batch.insert(entry_key(key, part), bytes);
             }
-            for part in new.map_or(0, |new| new.parts)..old.map_or(0, |old| old.parts) {
+            let new_parts = new.map_or(0, |new| new.parts);
+            let old_parts = old.map_or(0, |old| old.parts);
+            for part in new_parts..old_parts {
                 batch.remove(entry_key(key, part.into()));
             }
             entries.push((*key, new));
         }
+
         batch.insert(STATE_KEY, state.encode());
-        Prepared { batch, entries, state }
+        PreparedCommit { batch, entries, state }
     }
 
     /// Makes a batch durable: first the data, then the commit marker.
     fn write(&mut self, batch: Batch, state: &State, dir: &Path) -> Result<(), StoreError> {
         self.database()?.write(batch)?;
-        self.flush_data(dir).map_err(|error| StoreError::io("flush", &dir.join("db"), error))?;
+        self.flush_data(dir).map_err(|error| StoreError::io("flush", &data_file(dir), error))?;
         self.marker.record(state)
     }
 
-    /// Makes the data durable: after the database has emptied its buffers, its files still need an `fsync`.
+    /// Calls `fsync` on the data file. The database must already have written its buffers to the file.
     fn flush_data(&mut self, dir: &Path) -> io::Result<()> {
         #[cfg(test)]
         self.hooks.before_flush(&self.marker)?;
         files::flush(&self.data, dir)
     }
 
-    /// Stops the store for good, because the content of the disk is unknown. A failed flush is never repeated: the
-    /// kernel may have dropped the pages that it couldn't write.
+    /// Stops the store permanently, because the content of the disk is unknown. A failed flush is never
+    /// retried: the kernel may have dropped the pages that it couldn't write.
     fn poison(&mut self, error: StoreError) -> StoreError {
         tracing::error!(%error, "the store no longer accepts writes");
         self.poisoned = true;
-        // An open database would still move pages.
+        // While the database is open, its cleaner would keep writing to the disk.
         self.close();
         error
     }
@@ -291,6 +324,7 @@ impl fmt::Debug for Inner {
     }
 }
 
-fn not_ours(dir: &Path) -> StoreError {
+/// Returns the error for a database whose state differs from the last commit of this process.
+fn state_mismatch(dir: &Path) -> StoreError {
     StoreError::damaged(dir, "what is read isn't what this process wrote")
 }

@@ -1,8 +1,9 @@
-//! Reads a store without changing its files.
+//! Verifies a store on a temporary copy, without modifying the store's own files.
 //!
-//! Opening a database discards its log from the first invalid message on. That is right after a crash, but
-//! after damage it erases records that could be saved. So a copy is opened first, and the files themselves
-//! only when the copy has passed all checks. A kill at any moment leaves nothing to undo.
+//! When sled opens a database, it discards the log from the first invalid message on. That is correct after a
+//! crash, but after corruption it erases records that could still be recovered. So the store first opens a
+//! copy (the *trial*), and opens the real files only after the copy has passed all checks. Killing the
+//! process at any point leaves nothing to undo.
 
 use std::fs::{self, File};
 use std::io;
@@ -10,69 +11,73 @@ use std::path::{Path, PathBuf};
 
 use strongroom_os::files::{self, PRIVATE_FOLDER};
 
+use crate::StoreError;
 use crate::database::Database;
+use crate::disk::{self, data_file};
 use crate::fingerprint::{Hash, State};
-use crate::{StoreError, disk};
 
-/// The size up to which the copy is in memory even if the disk has space for it, in bytes.
+/// A data file up to this size, in bytes, is always copied into memory. A larger file is copied to disk if
+/// there is enough space.
 const MAX_IN_MEMORY: u64 = 256 * 1024 * 1024;
 
-/// Takes the key, the value and the hash of a record.
+/// A callback that adds a record's key, value and hash to an accumulator.
 type Collect<T> = fn(&mut T, Vec<u8>, Vec<u8>, Hash);
 
-/// What a copy of a store contained. Its records fit its state.
+/// The verified content of a store's copy.
 #[derive(Default)]
 pub(crate) struct Trial<T> {
     pub(crate) state: State,
-    /// What the caller has collected from the records.
+    /// What the caller's [`Collect`] function has accumulated from the records.
     pub(crate) records: T,
-    /// Whether the copy was read with sled's snapshots.
+    /// Whether the copy was opened with sled's snapshot files.
     has_snapshots: bool,
-    /// The right content of the file `conf`.
+    /// The content of sled's `conf` file, as sled generated it for the copy.
     conf: Vec<u8>,
 }
 
-/// A directory with the copy. Dropping this removes it.
-struct Scratch {
+/// The temporary directory that holds the copy. It is removed on drop.
+struct ScratchDir {
     dir: PathBuf,
-    /// The file in memory that `db` links to.
+    /// The in-memory file that the copy's data file links to, if the copy is in memory.
     memory: Option<File>,
 }
 
 impl<T: Default> Trial<T> {
-    /// Reads a copy of the store in `dir`, which the caller has locked.
+    /// Reads and verifies a copy of the store in `dir`. The caller must hold the store's lock.
     pub(crate) fn run(dir: &Path, collect: Collect<T>) -> Result<Self, StoreError> {
-        if disk::len(&dir.join("db"))? == 0 {
+        if disk::file_len(&data_file(dir))? == 0 {
             return Ok(Self::default());
         }
-        let inside = dir.join("trial");
-        // A killed process may have left it. If it stays, creating it reports the error.
-        let _ = files::remove_tree(&inside);
-        let attempt = |snapshots: &[String]| match Self::read(dir, &inside, snapshots, collect) {
-            Err(full @ StoreError::Full { .. }) => {
-                let name = format!("strongroom-trial-{:032x}", rand::random::<u128>());
-                Self::read(dir, &std::env::temp_dir().join(name), snapshots, collect).map_err(|_| full)
-            }
-            read => read,
-        };
-        let mut snapshots = disk::names(dir)?;
-        snapshots.retain(|name| name.starts_with("snap.") && !name.ends_with(".generating"));
-        match attempt(&snapshots) {
-            // The commit marker also checks what is read without sled's snapshot.
-            Err(StoreError::Damaged { .. }) if !snapshots.is_empty() => attempt(&[]).inspect(|_| {
+
+        // A killed process may have left its copy behind. If the removal fails, creating the directory
+        // reports the error.
+        let scratch_path = dir.join("trial");
+        let _ = files::remove_tree(&scratch_path);
+
+        let mut snapshots = disk::list_snapshots(dir)?;
+        snapshots.retain(|name| !disk::is_unfinished_snapshot(name));
+
+        match Self::read_with_fallback(dir, &scratch_path, &snapshots, collect) {
+            // Only a snapshot may be corrupt. Retrying without snapshots is safe, because the caller still
+            // checks the result against the commit marker.
+            Err(StoreError::Damaged { .. }) if !snapshots.is_empty() => {
+                let trial = Self::read_with_fallback(dir, &scratch_path, &[], collect)?;
                 tracing::warn!("{} was read without snap.*, which doesn't fit its data", dir.display());
-            }),
-            read => read,
+                Ok(trial)
+            }
+            result => result,
         }
     }
 
-    /// Removes the files without data that the copy did better without. sled writes them again.
+    /// Removes a corrupt `conf` file and unusable snapshots from the store in `dir`. These files hold no
+    /// data, and sled recreates them.
     pub(crate) fn repair(&self, dir: &Path) -> Result<(), StoreError> {
         let conf = dir.join("conf");
         if conf.exists() && !fs::read(&conf).is_ok_and(|found| found == self.conf) {
             tracing::warn!("{} is damaged, and is written again: it holds no data", conf.display());
             disk::remove(&conf)?;
         }
+
         if self.has_snapshots {
             disk::remove_unfinished_snapshots(dir)
         } else {
@@ -80,26 +85,56 @@ impl<T: Default> Trial<T> {
         }
     }
 
-    fn read(dir: &Path, place: &Path, snapshots: &[String], collect: Collect<T>) -> Result<Self, StoreError> {
-        let mut scratch = Scratch::create(place).map_err(|error| StoreError::io("create", place, error))?;
-        let data = dir.join("db");
-        let len = disk::len(&data)?;
-        let in_memory = len <= MAX_IN_MEMORY || disk::free_space(place)? < len + 2 * disk::RESERVE;
+    /// Calls [`Self::read`], and retries in the system's temporary directory if the store's disk is full.
+    fn read_with_fallback(
+        dir: &Path,
+        scratch_path: &Path,
+        snapshots: &[String],
+        collect: Collect<T>,
+    ) -> Result<Self, StoreError> {
+        match Self::read(dir, scratch_path, snapshots, collect) {
+            Err(full @ StoreError::Full { .. }) => {
+                let name = format!("strongroom-trial-{:032x}", rand::random::<u128>());
+                Self::read(dir, &std::env::temp_dir().join(name), snapshots, collect).map_err(|_| full)
+            }
+            result => result,
+        }
+    }
+
+    /// Copies the store in `dir` to `scratch_path`, together with the given snapshot files, and scans the
+    /// copy.
+    fn read(
+        dir: &Path,
+        scratch_path: &Path,
+        snapshots: &[String],
+        collect: Collect<T>,
+    ) -> Result<Self, StoreError> {
+        let mut scratch = ScratchDir::create(scratch_path)
+            .map_err(|error| StoreError::io("create", scratch_path, error))?;
+
+        let data = data_file(dir);
+        let len = disk::file_len(&data)?;
+        let in_memory =
+            len <= MAX_IN_MEMORY || disk::free_space(scratch_path)? < len + 2 * disk::RESERVED_SPACE;
         scratch.copy_data(&data, in_memory).map_err(|error| StoreError::io("copy", &data, error))?;
-        let blobs = disk::names(&dir.join("blobs"))?.into_iter().map(|name| format!("blobs/{name}"));
+
+        let blobs = disk::list_dir(&dir.join("blobs"))?.into_iter().map(|name| format!("blobs/{name}"));
         for name in blobs.chain(snapshots.iter().cloned()) {
             let file = dir.join(&name);
-            fs::copy(&file, place.join(&name)).map_err(|error| StoreError::io("copy", &file, error))?;
+            fs::copy(&file, scratch_path.join(&name))
+                .map_err(|error| StoreError::io("copy", &file, error))?;
         }
+
         let mut records = T::default();
-        let state = Database::open_copy(place, dir)?
+        let state = Database::open_copy(scratch_path, dir)?
             .scan(|key, value, hash| collect(&mut records, key, value, hash))?;
-        let conf = fs::read(place.join("conf")).map_err(|error| StoreError::io("read", place, error))?;
+        let conf = fs::read(scratch_path.join("conf"))
+            .map_err(|error| StoreError::io("read", scratch_path, error))?;
         Ok(Self { state, records, has_snapshots: !snapshots.is_empty(), conf })
     }
 }
 
-impl Scratch {
+impl ScratchDir {
     fn create(dir: &Path) -> io::Result<Self> {
         files::create_folder(dir, PRIVATE_FOLDER)?;
         let scratch = Self { dir: dir.to_owned(), memory: None };
@@ -107,9 +142,10 @@ impl Scratch {
         Ok(scratch)
     }
 
-    /// Copies the data file. In memory, the copy needs neither disk space nor time for flushes.
+    /// Copies the data file into this directory. An in-memory copy needs no disk space, and its flushes are
+    /// free.
     fn copy_data(&mut self, data: &Path, in_memory: bool) -> io::Result<()> {
-        let copy = self.dir.join("db");
+        let copy = data_file(&self.dir);
         if in_memory && let Some(memory) = files::create_in_memory("strongroom-trial", &copy) {
             return io::copy(&mut File::open(data)?, self.memory.insert(memory)).map(drop);
         }
@@ -117,10 +153,11 @@ impl Scratch {
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         let _ = files::remove_tree(&self.dir);
-        // This frees the memory even if a thread of sled still has the file open.
+
+        // Truncating frees the memory even if one of sled's threads still has the file open.
         if let Some(memory) = &self.memory {
             let _ = memory.set_len(0);
         }

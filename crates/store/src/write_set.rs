@@ -1,4 +1,4 @@
-//! Checks a commit against the limits, and reduces it to the last write of each key.
+//! Validates a commit, and reduces it to the last write of each key.
 
 use std::collections::BTreeMap;
 
@@ -6,34 +6,46 @@ use strongroom_model::leniency;
 
 use crate::{MAX_COMMIT, MAX_KEY, MAX_VALUE, Revision, StoreError, Write};
 
-/// The last write of each key in a commit.
-pub(crate) type Plan<'a> = BTreeMap<&'a [u8], Option<&'a [u8]>>;
+/// The final value of each key that a commit writes. `None` deletes the record.
+pub(crate) type WriteSet<'a> = BTreeMap<&'a [u8], Option<&'a [u8]>>;
 
-/// Checks a commit, and returns its writes.
-pub(crate) fn plan<'a>(
+/// Checks that a commit is based on the store's `revision` and within the size limits, and returns its
+/// writes.
+pub(crate) fn validate_commit<'a>(
     base: Revision,
     revision: Revision,
     changes: &'a [Vec<Write>],
-) -> Result<Plan<'a>, StoreError> {
+) -> Result<WriteSet<'a>, StoreError> {
     if base != revision {
         return Err(StoreError::Conflict { base, revision });
     }
-    let mut total = 0;
-    let mut plan = Plan::new();
+
+    let mut commit_size = 0;
+    let mut write_set = WriteSet::new();
     for write in changes.iter().flatten() {
-        let len = write.value.as_ref().map_or(0, Vec::len);
-        total += write.key.len() + len;
-        within("key", write.key.len(), MAX_KEY)?;
-        within("value", len, leniency::max_size(MAX_VALUE))?;
-        within("commit", total, MAX_COMMIT)?;
+        let value_size = write.value.as_ref().map_or(0, Vec::len);
+        commit_size += write.size();
+
+        check_size("key", write.key.len(), MAX_KEY)?;
+        check_size("value", value_size, leniency::max_size(MAX_VALUE))?;
+        check_size("commit", commit_size, MAX_COMMIT)?;
         if write.key.is_empty() {
             return Err(StoreError::TooLarge { what: "key", size: 0, limit: MAX_KEY });
         }
-        plan.insert(&write.key, write.value.as_deref());
+
+        write_set.insert(&write.key, write.value.as_deref());
     }
-    Ok(plan)
+    Ok(write_set)
 }
 
-fn within(what: &'static str, size: usize, limit: usize) -> Result<(), StoreError> {
-    if size <= limit { Ok(()) } else { Err(StoreError::TooLarge { what, size, limit }) }
+/// Checks the `size` of a key, a value or a commit against its `limit`. `what` names it in the error.
+///
+/// # Errors
+///
+/// [`StoreError::TooLarge`] if `size` exceeds `limit`.
+pub fn check_size(what: &'static str, size: usize, limit: usize) -> Result<(), StoreError> {
+    if size > limit {
+        return Err(StoreError::TooLarge { what, size, limit });
+    }
+    Ok(())
 }

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use strongroom_store::etcd::{
-    CURRENT_FOR, DaemonId, EtcdClient, EtcdContent, EtcdError, EtcdRecord, EtcdRevision, EtcdStore,
-    MemoryEtcd, MemoryMemo, Operation, ProgramId, Signal, Transaction, TxnResponse, Watch, Watcher,
+    DaemonId, EtcdClient, EtcdContent, EtcdError, EtcdRecord, EtcdRevision, EtcdStore, MemoryEtcd,
+    MemoryMarker, Operation, ProgramId, READ_LEASE, Signal, Transaction, TxnResponse, Watch, Watcher,
 };
-use strongroom_store::{Commit, MAX_VALUE, News, SharedStore, Store, StoreError, Write};
+use strongroom_store::{Commit, Events, MAX_VALUE, SharedStore, Store, StoreError, Write};
 
 #[path = "common/in_etcd.rs"]
 mod in_etcd;
@@ -27,10 +27,10 @@ fn open(client: &Arc<MemoryEtcd>, daemon: u8) -> Arc<EtcdStore> {
 
 /// As [`open`], with any connection to etcd.
 fn open_with<C: EtcdClient + 'static>(client: &Arc<C>, daemon: u8) -> Arc<EtcdStore> {
-    let store = open_at(client, daemon, &[daemon], &MemoryMemo::default()).unwrap();
+    let store = open_at(client, daemon, &[daemon], &MemoryMarker::default()).unwrap();
     let revision = store.load().unwrap().revision;
-    store.applied(revision);
-    store.pulse(true);
+    store.set_applied(revision);
+    store.heartbeat(true);
     store
 }
 
@@ -39,9 +39,9 @@ fn put(key: &str, value: &[u8]) -> Vec<Write> {
 }
 
 fn commits(store: &EtcdStore) -> Vec<Commit> {
-    match store.news().unwrap() {
-        News::Commits(commits) => commits,
-        News::Reload => panic!("commits are missing"),
+    match store.take_events().unwrap() {
+        Events::Commits(commits) => commits,
+        Events::Reload => panic!("commits are missing"),
     }
 }
 
@@ -72,24 +72,24 @@ fn a_commit_waits_until_the_others_have_it() {
     one.commit(0, &[put("a", b"1")]).unwrap();
     std::thread::scope(|scope| {
         let settled = scope.spawn(|| {
-            one.settle(1);
+            one.sync(1);
             Instant::now()
         });
         std::thread::sleep(Duration::from_millis(100));
         assert_eq!(commits(&two).len(), 1);
         let told = Instant::now();
-        two.applied(1);
-        two.pulse(false);
+        two.set_applied(1);
+        two.heartbeat(false);
         assert!(settled.join().unwrap() >= told);
     });
     // Alone, a daemon tells nothing.
     two.leave();
-    one.applied(1);
-    one.pulse(false);
+    one.set_applied(1);
+    one.heartbeat(false);
     one.commit(1, &[put("a", b"2")]).unwrap();
     let before = client.transact(&Default::default()).unwrap().revision;
-    one.applied(2);
-    one.pulse(false);
+    one.set_applied(2);
+    one.heartbeat(false);
     assert_eq!(client.transact(&Default::default()).unwrap().revision, before);
 }
 
@@ -100,23 +100,23 @@ fn a_daemon_that_says_nothing_delays_one_commit_and_stops_answering() {
     let (one, two) = (open_with(&client, 1), open(&etcd, 2));
     let began = etcd.now();
     one.commit(0, &[put("a", b"1")]).unwrap();
-    one.settle(1);
+    one.sync(1);
     let (took, waited) = (etcd.now() - began, client.waited());
-    assert!(took >= CURRENT_FOR && waited < CURRENT_FOR + Duration::from_secs(2), "{took:?}, {waited:?}");
+    assert!(took >= READ_LEASE && waited < READ_LEASE + Duration::from_secs(2), "{took:?}, {waited:?}");
     assert!(!two.is_current(), "it would answer from before the commit");
 
     one.commit(1, &[put("a", b"2")]).unwrap();
-    one.settle(2);
+    one.sync(2);
     let waited = client.waited();
     assert!(waited < Duration::from_secs(2), "{waited:?}");
     assert!(!one.others()[0].is_reachable);
 
     // It comes back when it has everything.
-    two.pulse(true);
+    two.heartbeat(true);
     assert!(!two.is_current());
     assert_eq!(commits(&two).len(), 2);
-    two.applied(2);
-    two.pulse(false);
+    two.set_applied(2);
+    two.heartbeat(false);
     assert!(two.is_current() && one.others()[0].is_reachable);
 }
 
@@ -126,12 +126,12 @@ fn a_daemon_that_died_is_noticed_without_a_commit() {
     let (one, two) = (open(&client, 1), open(&client, 2));
     assert!(one.leads() && !two.leads());
     for _ in 0..4 {
-        client.pass(Duration::from_secs(5));
-        two.pulse(false);
+        client.advance_clock(Duration::from_secs(5));
+        two.heartbeat(false);
     }
     assert!(!two.others()[0].is_reachable && two.leads());
     assert!(one.others()[0].is_reachable);
-    one.pulse(false);
+    one.heartbeat(false);
     assert!(two.others()[0].is_reachable && !two.leads());
 }
 
@@ -140,14 +140,14 @@ fn a_late_request_does_not_replace_what_a_daemon_told_since() {
     let etcd: Arc<MemoryEtcd> = Arc::default();
     let client = Arc::new(Altered { etcd: Arc::clone(&etcd), ..Altered::default() });
     let one = open(&etcd, 1);
-    let two = open_at(&client, 2, &[2], &MemoryMemo::default()).unwrap();
-    two.applied(two.load().unwrap().revision);
-    two.pulse(true);
+    let two = open_at(&client, 2, &[2], &MemoryMarker::default()).unwrap();
+    two.set_applied(two.load().unwrap().revision);
+    two.heartbeat(true);
     let tell = |nodes: &[u8]| {
         two.set_nodes(nodes.to_vec());
         // After a failure, it waits before it tries again.
-        etcd.pass(Duration::from_secs(1));
-        two.pulse(true);
+        etcd.advance_clock(Duration::from_secs(1));
+        two.heartbeat(true);
     };
     let tell_late = |nodes: &[u8]| {
         client.is_late.store(true, Ordering::Relaxed);
@@ -157,7 +157,9 @@ fn a_late_request_does_not_replace_what_a_daemon_told_since() {
     };
     let arrive = |late: Vec<Transaction>| {
         assert!(!late.is_empty());
-        late.iter().for_each(|transaction| drop(etcd.transact(transaction).unwrap()));
+        for transaction in late.iter() {
+            etcd.transact(transaction).unwrap();
+        }
     };
     let late = tell_late(b"old");
     assert_ne!(one.others()[0].nodes, b"old");
@@ -179,7 +181,7 @@ fn commit_larger_than_one_transaction_is_atomic() {
     let (one, two) = (open(&client, 1), open(&client, 2));
     let many: Vec<Write> = (0..1000).flat_map(|n| put(&format!("k{n:04}"), &[n as u8; 3000])).collect();
     one.commit(0, std::slice::from_ref(&many)).unwrap();
-    assert!(matches!(two.news().unwrap(), News::Reload));
+    assert!(matches!(two.take_events().unwrap(), Events::Reload));
     let all = two.load().unwrap();
     assert_eq!((all.revision, all.records.len()), (1, 1000));
     assert!(
@@ -204,14 +206,14 @@ fn commit_larger_than_one_transaction_is_atomic() {
 #[test]
 fn of_two_daemons_with_one_id_the_second_is_refused() {
     let client = Arc::<MemoryEtcd>::default();
-    let memo = MemoryMemo::default();
+    let memo = MemoryMarker::default();
     let one = open_at(&client, 1, b"here", &memo).unwrap();
-    one.applied(one.load().unwrap().revision);
-    one.pulse(true);
-    let copy = MemoryMemo(Arc::new(Mutex::new(*memo.0.lock())));
+    one.set_applied(one.load().unwrap().revision);
+    one.heartbeat(true);
+    let copy = MemoryMarker(Arc::new(Mutex::new(*memo.0.lock())));
     for _ in 0..6 {
-        client.pass(Duration::from_secs(1));
-        one.pulse(false);
+        client.advance_clock(Duration::from_secs(1));
+        one.heartbeat(false);
     }
     let second = Arc::new(Altered { meanwhile: Some(Arc::clone(&one)), ..Altered::skipping_waits(&client) });
     let refused = open_at(&second, 1, b"there", &copy).err().expect("it was opened twice").to_string();
@@ -221,10 +223,10 @@ fn of_two_daemons_with_one_id_the_second_is_refused() {
     let restarted = Arc::new(Altered::skipping_waits(&client));
     let again = open_at(&restarted, 1, b"here", &memo).unwrap();
     assert_eq!(restarted.waited(), Duration::ZERO);
-    again.applied(again.load().unwrap().revision);
-    again.pulse(true);
+    again.set_applied(again.load().unwrap().revision);
+    again.heartbeat(true);
     assert!(again.is_current());
-    one.pulse(true);
+    one.heartbeat(true);
     let stopped = one.stopped().expect("it noticed nothing").to_string();
     assert!(stopped.contains("another daemon") && !one.is_current(), "{stopped}");
 }
@@ -269,7 +271,7 @@ impl EtcdClient for Altered {
         }
         if self.is_late.load(Ordering::Relaxed) {
             self.late.lock().push(transaction.clone());
-            return Err(EtcdError::NoAnswer("late".to_owned()));
+            return Err(EtcdError::NoResponse("late".to_owned()));
         }
         let is_read = |operation: &Operation| matches!(operation, Operation::Get(_) | Operation::GetAll(_));
         match &mut *self.outdated.lock() {
@@ -299,14 +301,14 @@ impl EtcdClient for Altered {
         self.etcd.clock() + self.ahead
     }
 
-    fn rest(&self, signal: &Signal, seen: u64, limit: Duration) {
+    fn wait_for_signal(&self, signal: &Signal, seen: u64, limit: Duration) {
         if !self.skips_waits {
             return signal.wait(seen, limit);
         }
-        self.etcd.pass(limit);
+        self.etcd.advance_clock(limit);
         *self.skipped.lock() += limit;
         if let Some(other) = &self.meanwhile {
-            other.pulse(false);
+            other.heartbeat(false);
         }
     }
 }
@@ -333,16 +335,16 @@ fn a_daemon_whose_clock_differs_by_minutes_does_not_start() {
 #[test]
 fn while_etcd_is_full_daemons_still_answer() {
     let client = Arc::new(Altered::skipping_waits(&Arc::default()));
-    let one = open_at(&client, 1, &[1], &MemoryMemo::default()).unwrap();
-    one.applied(one.load().unwrap().revision);
-    one.pulse(true);
+    let one = open_at(&client, 1, &[1], &MemoryMarker::default()).unwrap();
+    one.set_applied(one.load().unwrap().revision);
+    one.heartbeat(true);
     client.is_full.store(true, Ordering::Relaxed);
     assert!(matches!(one.commit(0, &[put("a", b"1")]), Err(StoreError::EtcdFull)));
     one.set_nodes(vec![1]);
     let (began, calls) = (client.now(), client.calls.load(Ordering::Relaxed));
-    while client.now() - began < CURRENT_FOR + Duration::from_secs(1) {
+    while client.now() - began < READ_LEASE + Duration::from_secs(1) {
         one.wait(Duration::from_millis(200));
-        one.pulse(false);
+        one.heartbeat(false);
         assert!(one.is_current());
     }
     let calls = client.calls.load(Ordering::Relaxed) - calls;
@@ -359,18 +361,18 @@ fn a_daemon_that_leaves_delays_nobody() {
     two.leave();
     assert!(!two.is_current() && one.others().is_empty());
     one.commit(0, &[put("a", b"1")]).unwrap();
-    one.settle(1);
+    one.sync(1);
     assert_eq!(client.waited(), Duration::ZERO);
 }
 
 #[test]
 fn etcd_restore_stops_daemons_with_unknown_losses() {
     let client: Arc<MemoryEtcd> = Arc::default();
-    let two_remembers = MemoryMemo::default();
+    let two_remembers = MemoryMarker::default();
     let (one, two) = (open(&client, 1), open_at(&client, 2, &[2], &two_remembers).unwrap());
     one.commit(0, &[put("a", b"1")]).unwrap();
-    two.applied(two.load().unwrap().revision);
-    two.pulse(true);
+    two.set_applied(two.load().unwrap().revision);
+    two.heartbeat(true);
     let snapshot = client.snapshot();
     // The second daemon has no connection when this is committed.
     let cut = Arc::<MemoryEtcd>::default();
@@ -378,11 +380,11 @@ fn etcd_restore_stops_daemons_with_unknown_losses() {
     one.commit(1, &[put("b", b"2")]).unwrap();
     client.restore(snapshot);
     for _ in 0..3 {
-        two.pulse(true);
-        one.pulse(true);
-        client.pass(Duration::from_secs(2));
+        two.heartbeat(true);
+        one.heartbeat(true);
+        client.advance_clock(Duration::from_secs(2));
     }
-    two.pulse(true);
+    two.heartbeat(true);
     for store in [&one, &two] {
         assert!(!store.is_current(), "a daemon goes on");
         assert!(matches!(store.stopped(), Some(StoreError::Stopped(_))));
@@ -392,7 +394,7 @@ fn etcd_restore_stops_daemons_with_unknown_losses() {
     drop((one, two));
     let refused = open_at(&client, 2, &[2], &two_remembers).map(drop).unwrap_err().to_string();
     assert!(refused.contains("another machine has acknowledged"), "{refused}");
-    EtcdStore::accept_history(in_etcd::parts_at(&client, 1, &[1], &MemoryMemo::default())).unwrap();
+    EtcdStore::accept_history(in_etcd::parts_at(&client, 1, &[1], &MemoryMarker::default())).unwrap();
     let accepted = open(&client, 1);
     assert_eq!(accepted.load().unwrap().revision, 1);
     open_at(&client, 2, &[2], &two_remembers).unwrap();
@@ -408,7 +410,7 @@ fn discard_fails_after_concurrent_commit() {
         std::thread::scope(|scope| {
             let reading = scope.spawn(|| one.read_abandoned());
             while !reading.is_finished() {
-                client.pass(CURRENT_FOR);
+                client.advance_clock(READ_LEASE);
                 std::thread::sleep(Duration::from_millis(10));
             }
             reading.join().unwrap().unwrap()

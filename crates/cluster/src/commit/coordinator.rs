@@ -305,7 +305,7 @@ impl CommitCoordinator {
             return;
         }
         match self.store().shared() {
-            Some(shared) => shared.settle(revision),
+            Some(shared) => shared.sync(revision),
             // The leader sends it to the nodes with this lock.
             None => drop(self.leader_state.lock()),
         }
@@ -397,7 +397,7 @@ impl CommitCoordinator {
         let news = sealed.replicated.is_empty().then(|| Arc::new(update));
         self.spread(leader_state, sealed.to, news.as_ref());
         match self.store().shared() {
-            Some(shared) => shared.applied(sealed.to),
+            Some(shared) => shared.set_applied(sealed.to),
             None => self.settled.store(sealed.to, Ordering::Release),
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use strongroom_model::{Error, ReturnCode};
 use strongroom_node::state::{Replica, Revision, Written};
-use strongroom_store::{Commit, News, SharedStore};
+use strongroom_store::{Commit, Events, SharedStore};
 
 use crate::ClusterError;
 use crate::commit::batch::{Note, Sealed};
@@ -85,9 +85,9 @@ impl CommitCoordinator {
         let Some(shared) = store.shared() else { return true };
         let mut has_all = true;
         if at_once {
-            shared.pulse(true);
+            shared.heartbeat(true);
         }
-        if shared.has_news() {
+        if shared.has_events() {
             let mut leader_state = self.leader_state.lock();
             if let Err(error) = self.take_news(&mut leader_state, shared) {
                 tracing::debug!("cluster {}: {error}", self.cluster());
@@ -95,7 +95,7 @@ impl CommitCoordinator {
             }
         }
         self.exchange_states(shared);
-        shared.pulse(false);
+        shared.heartbeat(false);
         has_all
     }
 
@@ -132,9 +132,9 @@ impl CommitCoordinator {
     }
 
     fn take_news(&self, leader_state: &mut LeaderState, shared: &dyn SharedStore) -> Result<(), Error> {
-        let is_complete = match shared.news()? {
-            News::Commits(commits) => commits.into_iter().all(|commit| self.receive(leader_state, commit)),
-            News::Reload => false,
+        let is_complete = match shared.take_events()? {
+            Events::Commits(commits) => commits.into_iter().all(|commit| self.receive(leader_state, commit)),
+            Events::Reload => false,
         };
         if is_complete { Ok(()) } else { self.reload(leader_state, shared) }
     }
@@ -277,7 +277,7 @@ impl CommitCoordinator {
             self.publish();
             self.spread(leader_state, revision, None);
         }
-        shared.applied(self.read(Replica::revision));
+        shared.set_applied(self.read(Replica::revision));
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use strongroom_node::state::{Admission, RecordKey, Replica, Revision, TicketOrigin};
 use strongroom_store::SharedStore;
-use strongroom_store::etcd::{DaemonId, Guest, ProgramId};
+use strongroom_store::etcd::{DaemonId, ProgramId, RemoteLogin};
 
 use crate::commit::batch::Sealed;
 use crate::commit::coordinator::CommitCoordinator;
@@ -43,14 +43,14 @@ impl CommitCoordinator {
         link: &ReplicationLink,
         shared: &dyn SharedStore,
         program: ProgramId,
-    ) -> Option<Guest> {
+    ) -> Option<RemoteLogin> {
         let complain = |error: &dyn std::fmt::Display| {
             tracing::debug!(
                 "cluster {}: a login of another machine can't be checked: {error}",
                 self.cluster()
             );
         };
-        let guest = shared.admit(program).inspect_err(|error| complain(error)).ok()?;
+        let guest = shared.register_remote_login(program).inspect_err(|error| complain(error)).ok()?;
         if link.acked() < guest.revision {
             let caught_up = self.catch_up_with_others(&mut self.leader_state.lock(), shared, guest.revision);
             caught_up.inspect_err(|error| complain(error)).ok()?;
@@ -67,7 +67,7 @@ impl CommitCoordinator {
         }
         match (self.store().shared(), origin.machine) {
             (Some(shared), Some(machine)) => {
-                shared.settle_logout(revision, ProgramId(origin.process_group.0), DaemonId(machine));
+                shared.sync_logout(revision, ProgramId(origin.process_group.0), DaemonId(machine));
             }
             _ => self.settle_everywhere(revision),
         }

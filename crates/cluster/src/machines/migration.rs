@@ -62,7 +62,7 @@ impl Cluster {
             copy(&snapshot, &*target, roots, before_last)?;
             coordinator.replace_store(&target);
             if let Some(shared) = target.shared() {
-                shared.applied(coordinator.read(Replica::revision));
+                shared.set_applied(coordinator.read(Replica::revision));
             }
         }
         // The old one leaves the old store, which nothing uses any more.

@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use strongroom_crypto::seal::SealingKey;
-use strongroom_store::etcd::{DaemonId, Guest, OtherDaemon, ProgramId};
-use strongroom_store::{BatchLimit, Commit, News, Revision, SharedStore, Snapshot, Store, StoreError, Write};
+use strongroom_store::etcd::{DaemonId, OtherDaemon, ProgramId, RemoteLogin};
+use strongroom_store::{
+    BatchLimit, Commit, Events, Revision, SharedStore, Snapshot, Store, StoreError, Write,
+};
 
 use crate::records::codec::Persistent;
 use crate::records::sealer::{Fingerprint, RecordSealer};
@@ -67,7 +69,7 @@ impl SealedStore {
         StoreError::Damaged {
             file: "etcd".into(),
             what: format!("the records of {} were changed by another program, or are incomplete", self.name),
-            remedy: "restart the daemon, and follow the advice of `strongroom status`".to_owned(),
+            hint: "restart the daemon, and follow the advice of `strongroom status`".to_owned(),
         }
     }
 
@@ -195,11 +197,11 @@ impl Store for SealedStore {
 }
 
 impl SharedStore for SealedStore {
-    fn news(&self) -> Result<News, StoreError> {
-        let News::Commits(commits) = self.inner().news()? else { return Ok(News::Reload) };
+    fn take_events(&self) -> Result<Events, StoreError> {
+        let Events::Commits(commits) = self.inner().take_events()? else { return Ok(Events::Reload) };
         let mut known = self.known.lock();
         let opened = commits.into_iter().map(|commit| self.receive(&mut known, commit));
-        Ok(opened.collect::<Option<_>>().map_or(News::Reload, News::Commits))
+        Ok(opened.collect::<Option<_>>().map_or(Events::Reload, Events::Commits))
     }
 
     fn daemon(&self) -> DaemonId {
@@ -210,8 +212,8 @@ impl SharedStore for SealedStore {
         self.inner().machine()
     }
 
-    fn has_news(&self) -> bool {
-        self.inner().has_news()
+    fn has_events(&self) -> bool {
+        self.inner().has_events()
     }
 
     fn wait(&self, limit: Duration) {
@@ -222,12 +224,12 @@ impl SharedStore for SealedStore {
         self.inner().wait_for(revision, limit);
     }
 
-    fn applied(&self, revision: Revision) {
-        self.inner().applied(revision);
+    fn set_applied(&self, revision: Revision) {
+        self.inner().set_applied(revision);
     }
 
-    fn pulse(&self, now: bool) {
-        self.inner().pulse(now);
+    fn heartbeat(&self, now: bool) {
+        self.inner().heartbeat(now);
     }
 
     fn compare_clocks(&self) -> Result<(), StoreError> {
@@ -238,16 +240,16 @@ impl SharedStore for SealedStore {
         self.inner().is_current()
     }
 
-    fn settle(&self, revision: Revision) {
-        self.inner().settle(revision);
+    fn sync(&self, revision: Revision) {
+        self.inner().sync(revision);
     }
 
-    fn admit(&self, program: ProgramId) -> Result<Guest, StoreError> {
-        self.inner().admit(program)
+    fn register_remote_login(&self, program: ProgramId) -> Result<RemoteLogin, StoreError> {
+        self.inner().register_remote_login(program)
     }
 
-    fn settle_logout(&self, revision: Revision, program: ProgramId, issuer: DaemonId) {
-        self.inner().settle_logout(revision, program, issuer);
+    fn sync_logout(&self, revision: Revision, program: ProgramId, issuer: DaemonId) {
+        self.inner().sync_logout(revision, program, issuer);
     }
 
     fn others(&self) -> Vec<OtherDaemon> {

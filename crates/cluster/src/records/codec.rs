@@ -55,12 +55,12 @@ impl Persistent for Meta {
             nodes: numbers(nodes),
             epoch: *epoch,
             masking: masking.clone(),
-            former: (*former != v2::FormerKeys::default()).then(|| former.clone()),
+            previous: (*former != v2::FormerKeys::default()).then(|| former.clone()),
         })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
-        let v2::Cluster { name, serial, profile, nodes, epoch, masking, former, token_serial } =
+        let v2::Cluster { name, serial, profile, nodes, epoch, masking, previous: former, token_serial } =
             read(format, bytes)?;
         Ok(Self {
             name,
@@ -120,11 +120,11 @@ impl Persistent for StaleRecord {
     fn encode(&self) -> Blob {
         let version =
             |(revision, record): &(u64, Record)| v2::Version { revision: *revision, record: record.into() };
-        write(&v2::Missed { has: self.as_ref().map(version) })
+        write(&v2::Missed { version: self.as_ref().map(version) })
     }
 
     fn decode(format: u8, bytes: &[u8]) -> Result<Self, Unreadable> {
-        let v2::Missed { has } = read(format, bytes)?;
+        let v2::Missed { version: has } = read(format, bytes)?;
         has.map(|v2::Version { revision, record }| Ok((revision, record.try_into()?))).transpose()
     }
 }

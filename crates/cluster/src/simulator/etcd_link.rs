@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use strongroom_store::etcd::{
     Acknowledged, DaemonId, EtcdClient, EtcdError, EtcdParts, EtcdRecord, EtcdRevision, EtcdStore,
-    MemoryMemo, PlainKeys, Signal, Transaction, TxnResponse, Watch, Watcher,
+    MemoryMarker, PlainKeys, Signal, Transaction, TxnResponse, Watch, Watcher,
 };
 use strongroom_store::{Revision, Store, StoreError};
 
@@ -27,7 +27,7 @@ const LONGEST_WAIT: Duration = Duration::from_millis(400);
 pub(super) struct EtcdLink {
     etcd: Arc<SimEtcd>,
     daemon: u8,
-    memo: MemoryMemo,
+    memo: MemoryMarker,
     inner: Mutex<Inner>,
 }
 
@@ -65,7 +65,7 @@ struct SimWatch {
 
 impl EtcdLink {
     pub(super) fn new(etcd: &Arc<SimEtcd>, daemon: u8) -> Arc<Self> {
-        let (memo, inner) = (MemoryMemo::default(), Mutex::default());
+        let (memo, inner) = (MemoryMarker::default(), Mutex::default());
         Arc::new(Self { etcd: Arc::clone(etcd), daemon, memo, inner })
     }
 
@@ -127,13 +127,13 @@ impl EtcdLink {
             }
             (watcher, events)
         };
-        let Some(mut events) = events else { return watcher.lost() };
+        let Some(mut events) = events else { return watcher.on_compacted() };
         if events.is_empty() {
             return;
         }
         // Etcd can divide them anywhere.
         let rest = events.split_off(self.etcd.rng.lock().below(events.len() + 1));
-        [events, rest].into_iter().filter(|part| !part.is_empty()).for_each(|part| watcher.changed(part));
+        [events, rest].into_iter().filter(|part| !part.is_empty()).for_each(|part| watcher.on_events(part));
     }
 
     /// Carries out the requests whose client has given up.
@@ -170,7 +170,7 @@ impl EtcdLink {
     fn give_up(&self, is_commit: bool) -> EtcdError {
         self.etcd.clock.pass(TIMEOUT);
         self.inner.lock().is_unclear |= is_commit;
-        EtcdError::NoAnswer("simulated".to_owned())
+        EtcdError::NoResponse("simulated".to_owned())
     }
 }
 
@@ -214,7 +214,7 @@ impl EtcdClient for EtcdLink {
         strongroom_node::Clock::now(&*self.etcd.clock)
     }
 
-    fn rest(&self, signal: &Signal, seen: u64, limit: Duration) {
+    fn wait_for_signal(&self, signal: &Signal, seen: u64, limit: Duration) {
         let deadline = self.etcd.clock.elapsed() + limit;
         let mut pause = LATENCY;
         while signal.count() == seen {

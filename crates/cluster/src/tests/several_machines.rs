@@ -8,7 +8,7 @@ use strongroom_crypto::password::HashCost;
 use strongroom_crypto::seal::SealingKey;
 use strongroom_model::{Blob, NodeId, Profile, Role};
 use strongroom_node::state::{Change, ClusterHandle, Expect, Record, RecordKey, Replica};
-use strongroom_store::etcd::{DaemonId, EtcdParts, EtcdStore, MemoryEtcd, MemoryMemo};
+use strongroom_store::etcd::{DaemonId, EtcdParts, EtcdStore, MemoryEtcd, MemoryMarker};
 use strongroom_store::{MemoryStore, Store};
 use strongroom_testkit::wait_until;
 use strongroom_wire::Member;
@@ -39,7 +39,7 @@ impl Machines {
             daemon: DaemonId([machine; 16]),
             machine: format!("host{machine}"),
             place: vec![machine],
-            memo: Box::new(MemoryMemo::default()),
+            memo: Box::new(MemoryMarker::default()),
         };
         Arc::new(EtcdStore::open(parts).unwrap())
     }

@@ -1,4 +1,4 @@
-//! The records that a cluster keeps for itself, and backups.
+//! A cluster's internal records and its backups in format 1, with their conversions to format 2.
 
 use serde::Deserialize;
 
@@ -31,7 +31,7 @@ pub(crate) struct State {
     sum: [u8; 32],
 }
 
-/// What a node has in the place of a record.
+/// The outdated version of a record that a node still has, with its revision.
 #[derive(Deserialize)]
 pub(crate) struct Missed(Option<(u64, Record)>);
 
@@ -53,7 +53,8 @@ pub(crate) struct Backup {
     failures: Vec<((Role, String), u32)>,
 }
 
-/// What a record is found by. Stores have it as bytes, and so have backups since format 2.
+/// The key of a record in a backup of format 1. Stores, and backups since format 2, encode keys as bytes
+/// instead.
 #[derive(Deserialize)]
 enum Key {
     Policy,
@@ -67,25 +68,29 @@ enum Key {
 }
 
 impl Key {
+    /// Encodes the key as `crates/cluster/src/records/keys.rs` does.
     fn to_bytes(&self) -> Vec<u8> {
-        let letter = |role: &Role| match role {
-            Role::Admin => b'a',
-            Role::CryptoUser => b'c',
-            Role::UnactivatedAdmin => b'p',
-            Role::Appliance => b's',
-        };
         match self {
             Self::Policy => b"p".to_vec(),
-            Self::User(role, name) => [&[b'u', letter(role)], name.as_bytes()].concat(),
+            Self::User(role, name) => [&[b'u', role_letter(role)], name.as_bytes()].concat(),
             Self::Object(handle) => [b"o".as_slice(), &handle.to_be_bytes()].concat(),
             Self::Revocation(instance) => [b"x".as_slice(), instance].concat(),
             Self::Token(id) => [b"q".as_slice(), id].concat(),
             Self::Failures(node, role, name) => {
-                [b"f".as_slice(), &node.to_be_bytes(), &[letter(role)], name.as_bytes()].concat()
+                [b"f".as_slice(), &node.to_be_bytes(), &[role_letter(role)], name.as_bytes()].concat()
             }
             Self::Identity => b"i".to_vec(),
             Self::ClientTrust => b"t".to_vec(),
         }
+    }
+}
+
+fn role_letter(role: &Role) -> u8 {
+    match role {
+        Role::Admin => b'a',
+        Role::CryptoUser => b'c',
+        Role::UnactivatedAdmin => b'p',
+        Role::Appliance => b's',
     }
 }
 
@@ -98,7 +103,7 @@ impl From<Cluster> for v2::Cluster {
             nodes,
             epoch,
             masking: masking.0,
-            former: None,
+            previous: None,
             token_serial: None,
         }
     }
@@ -123,8 +128,8 @@ impl From<State> for v2::State {
 }
 
 impl From<Missed> for v2::Missed {
-    fn from(Missed(has): Missed) -> Self {
-        Self { has: has.map(|(revision, record)| v2::Version { revision, record: record.into() }) }
+    fn from(Missed(version): Missed) -> Self {
+        Self { version: version.map(|(revision, record)| v2::Version { revision, record: record.into() }) }
     }
 }
 
@@ -136,20 +141,24 @@ impl From<BackupHeader> for v2::BackupHeader {
 
 impl From<Backup> for v2::Backup {
     fn from(backup: Backup) -> Self {
-        let record =
-            |(key, record): (Key, Record)| v2::BackupRecord { key: key.to_bytes(), record: record.into() };
-        let failures = |((role, user), count): ((Role, String), u32)| v2::CountedFailures {
-            role: role.into(),
-            user,
-            count,
-        };
+        let records = backup
+            .records
+            .into_iter()
+            .map(|(key, record)| v2::BackupRecord { key: key.to_bytes(), record: record.into() })
+            .collect();
+        let failures = backup
+            .failures
+            .into_iter()
+            .map(|((role, user), count)| v2::CountedFailures { role: role.into(), user, count })
+            .collect();
+
         Self {
             serial: backup.serial,
             profile: backup.profile.into(),
             masking: backup.masking.0,
             next_handle: backup.next_handle,
-            records: backup.records.into_iter().map(record).collect(),
-            failures: backup.failures.into_iter().map(failures).collect(),
+            records,
+            failures,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The records that a cluster keeps for itself.
+//! A cluster's internal records, which aren't replicated to its nodes.
 
 use minicbor::{Decode, Encode};
 use strongroom_model::Blob;
@@ -6,118 +6,121 @@ use strongroom_model::Blob;
 use super::{Profile, Record};
 use crate::cbor::blob;
 
-/// A cluster's first record, sealed under the home's root key.
+/// A cluster's meta record, which holds the masking key and is sealed under the home directory's root key.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Cluster {
-    /// Its name.
+    /// The cluster's name.
     #[n(0)]
     pub name: String,
-    /// Its serial number: 16 hex digits.
+    /// The cluster's serial number, as 16 hexadecimal digits.
     #[n(1)]
     pub serial: String,
-    /// The profile that it was made with.
+    /// The profile that the cluster was created with.
     #[n(2)]
     pub profile: Profile,
-    /// The numbers of the nodes that it was made with.
+    /// The numbers of the nodes that the cluster was created with.
     #[n(3)]
     pub nodes: Vec<u16>,
-    /// The number of the last change of its nodes when it was made.
+    /// The membership epoch at the cluster's creation.
     #[n(4)]
     pub epoch: u64,
-    /// The masking key.
+    /// The masking key, from which the keys for all other records are derived.
     #[cbor(n(5), with = "blob")]
     pub masking: Blob,
-    /// What is left of earlier masking keys; `None` if there were none.
+    /// What is still needed of previous masking keys, or `None` if the key was never rotated.
     #[n(6)]
-    pub former: Option<FormerKeys>,
-    /// The token's serial number, if a restore in place has kept that of the backup. Format 5 added it.
+    pub previous: Option<FormerKeys>,
+    /// The token's serial number, if a restore in place has kept the one from the backup. `None` before
+    /// format 5.
     #[n(7)]
     pub token_serial: Option<String>,
 }
 
-/// What is left of a cluster's earlier masking keys.
+/// The keys and logins that a cluster retains after rotating its masking key.
 #[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
 pub struct FormerKeys {
-    /// The masking keys that still seal some records, until their replacement is complete.
+    /// The previous masking keys, which are kept until all records have been resealed under the new key.
     #[n(0)]
     pub masking: Vec<FormerKey>,
-    /// The keys of earlier tickets. They don't reveal their masking keys.
+    /// The ticket keys that were derived from previous masking keys. They don't reveal those masking keys.
     #[n(1)]
     pub tickets: Vec<FormerKey>,
-    /// The ids of the logins whose earlier tickets stay valid, 16 bytes each.
+    /// The concatenated 16-byte IDs of the logins whose tickets under previous keys remain valid.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub logins: Vec<u8>,
 }
 
-/// A key that was replaced.
+/// A key that a rotation has replaced.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct FormerKey {
-    /// The key.
+    /// The key's secret bytes.
     #[cbor(n(0), with = "blob")]
     pub key: Blob,
-    /// When it was replaced, in seconds since 1970.
+    /// When the key was replaced, in seconds since 1970.
     #[n(1)]
     pub replaced: u64,
 }
 
-/// The nodes of a cluster.
+/// The list of a cluster's nodes.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Members {
-    /// Their numbers, ascending.
+    /// The node numbers, in ascending order.
     #[n(0)]
     pub nodes: Vec<u16>,
-    /// The number of the next node.
+    /// The number that the next new node gets.
     #[n(1)]
     pub next: u16,
-    /// The number of their last change.
+    /// The membership epoch, which increases whenever clients must fetch the list again.
     #[n(2)]
     pub epoch: u64,
-    /// The cluster's slot. Format 6 added it here, because daemons of 0.5 reject unknown records in etcd.
+    /// The cluster's slot, since format 6. It is stored here rather than in a record of its own, because
+    /// daemons of version 0.5 reject unknown records in etcd.
     #[n(3)]
     pub slot: Option<Slot>,
 }
 
-/// Where applications find a cluster.
+/// The PKCS#11 slot in which applications find a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Slot {
-    /// Nowhere.
+    /// The cluster has no slot, so applications can't find it.
     #[n(0)]
     Hidden,
-    /// At this position of `client.toml`. Nothing uses it, because [`Layout`](super::Layout) has the slots.
+    /// The cluster is at this position in `client.toml`. This variant is unused, because
+    /// [`Layout`](super::Layout) stores the slots.
     #[n(1)]
     At(#[n(0)] u32),
 }
 
-/// A number: of starts, or of the next handle.
+/// A record that holds one number, such as the number of starts or the next free handle.
 #[derive(Clone, Copy, Debug, PartialEq, Encode, Decode)]
 pub struct Count(#[n(0)] pub u64);
 
-/// The fingerprint of all other records.
+/// The fingerprint of all other records in a cluster's store.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct State {
     /// The number of records.
     #[n(0)]
     pub count: u64,
-    /// Their marks, combined by exclusive or.
+    /// The XOR of the MACs of each record's key and version.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub sum: [u8; 32],
 }
 
-/// What a node has in the place of a record that it missed a change of.
+/// A stale record: what a node still has of a record whose latest change it missed.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Missed {
-    /// The older version; `None` if it has no such record.
+    /// The node's outdated version, or `None` if the node doesn't have the record at all.
     #[n(0)]
-    pub has: Option<Version>,
+    pub version: Option<Version>,
 }
 
 /// A version of a record.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Version {
-    /// The revision that wrote it.
+    /// The revision that wrote this version.
     #[n(0)]
     pub revision: u64,
-    /// The record.
+    /// The record's content.
     #[n(1)]
     pub record: Record,
 }

@@ -1,4 +1,5 @@
-//! The records of a cluster that several daemons share in etcd. A store on one machine has none of them.
+//! The records through which the daemons of several machines coordinate in etcd. A local store has none of
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,102 +8,103 @@ use strongroom_model::Blob;
 
 use crate::cbor::blob;
 
-/// The last commit.
+/// The record that describes a store's latest commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Head {
-    /// The revision before it.
+    /// The store's revision before the commit.
     #[n(0)]
     pub base: u64,
-    /// The revision after it.
+    /// The store's revision after the commit.
     #[n(1)]
     pub revision: u64,
 }
 
-/// What a daemon committed last. Whoever replaces it makes the daemon's unfinished commits fail.
+/// The record that identifies a daemon's last commit. Overwriting it makes the daemon's in-flight commits
+/// fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Fence {
-    /// Distinguishes the starts of the daemon.
+    /// A random ID of the daemon's current start.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub start: [u8; 16],
-    /// Distinguishes its commits.
+    /// A random ID of the commit.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub commit: [u8; 16],
 }
 
-/// A daemon that serves the cluster.
+/// The record in which a running daemon reports its progress to the other daemons.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Presence {
-    /// Distinguishes the starts of the daemon.
+    /// A random ID of the daemon's current start.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub start: [u8; 16],
-    /// The last revision that its nodes have.
+    /// The last revision that the daemon's nodes have applied.
     #[n(1)]
     pub applied: u64,
-    /// Whether others have stopped waiting for it.
+    /// Whether the commits of other daemons have stopped waiting for this daemon.
     #[n(2)]
-    pub is_out: bool,
-    /// Its time, in seconds since 1970.
+    pub is_excluded: bool,
+    /// The daemon's wall-clock time when it wrote the record, in seconds since 1970.
     #[n(3)]
     pub clock: u64,
-    /// The machine and the home directory, in a form that only tells whether they are the same.
+    /// An opaque ID of the daemon's machine and home directory, which can only be compared for equality.
     #[cbor(n(4), with = "minicbor::bytes")]
     pub place: Vec<u8>,
-    /// The state of its nodes, encrypted.
+    /// The daemon's encrypted [`NodeStates`].
     #[cbor(n(5), with = "minicbor::bytes")]
     pub nodes: Vec<u8>,
-    /// Whether it hasn't answered anything since its start.
+    /// Whether the daemon is still starting, and so hasn't served any request yet.
     #[n(6)]
     pub is_starting: bool,
 }
 
-/// A commit that is too large for one transaction. Its writes are in parts of their own.
+/// A commit that is too large for one etcd transaction. Its writes are stored in separate [`Part`] records.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LargeCommit {
-    /// The common beginning of the parts' keys.
+    /// The common prefix of the parts' keys.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub parts: Vec<u8>,
 }
 
-/// Some of the writes of a large commit.
+/// One batch of the writes of a [`LargeCommit`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Part {
-    /// The writes.
+    /// The writes in this batch.
     #[n(0)]
     pub writes: Vec<PartWrite>,
 }
 
-/// A write of one record.
+/// The write of one record within a [`Part`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PartWrite {
-    /// Its key in etcd.
+    /// The record's key in etcd.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub key: Vec<u8>,
-    /// Its value; `None` deletes it.
+    /// The new value, or `None` to delete the record.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub value: Option<Vec<u8>>,
 }
 
-/// A machine wants a part of a backup's image.
+/// A machine's request for a part of a backup archive that another machine has.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ImageRequest {
-    /// The id of the backup.
+    /// The backup's ID.
     #[n(0)]
     pub id: String,
-    /// Where the part begins.
+    /// The offset of the requested part, in bytes.
     #[n(1)]
     pub from: u64,
 }
 
-/// A part of a backup's image. The image is encrypted.
+/// The response to an [`ImageRequest`]: one part of an encrypted backup archive.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ImagePart {
-    /// What was requested.
+    /// The request that this part responds to.
     #[n(0)]
     pub request: ImageRequest,
-    /// The length of the whole image.
+    /// The length of the whole archive, in bytes.
     #[n(1)]
     pub len: u64,
-    /// The part.
+    /// The bytes of this part.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub content: Vec<u8>,
 }
@@ -110,60 +112,60 @@ pub struct ImagePart {
 /// A machine that serves nodes of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Machine {
-    /// Its host name, for people.
+    /// The machine's host name, which is only used for display.
     #[n(0)]
     pub name: String,
-    /// Its nodes.
+    /// The nodes that the machine serves.
     #[n(1)]
     pub nodes: Vec<MachineNode>,
 }
 
-/// A node of a machine.
+/// A node that a [`Machine`] serves.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MachineNode {
-    /// Its number.
+    /// The node's number.
     #[n(0)]
     pub node: u16,
-    /// Its TCP address.
+    /// The node's TCP address, if it has one.
     #[n(1)]
     pub address: Option<String>,
 }
 
-/// The slots and names of all machines of an installation.
+/// The assignment of PKCS#11 slots to cluster names, across all machines of an installation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Layout {
-    /// The name in each slot that has one.
+    /// The cluster name in each occupied slot.
     #[n(0)]
     pub slots: BTreeMap<usize, String>,
-    /// What each machine has.
+    /// The slots and local clusters of each machine.
     #[n(1)]
     pub machines: Vec<MachineLayout>,
 }
 
-/// The slots and names of one machine.
+/// The slots and local clusters of one machine.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct MachineLayout {
-    /// The ID of its daemon.
+    /// The ID of the machine's daemon.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub daemon: [u8; 16],
-    /// Its host name, for people.
+    /// The machine's host name, which is only used for display.
     #[n(1)]
     pub host: String,
-    /// The names in the slots of its `client.toml`.
+    /// The cluster name in each slot of the machine's `client.toml`.
     #[n(2)]
     pub slots: BTreeMap<usize, String>,
-    /// The clusters in its home directory.
+    /// The names of the clusters that are stored in the machine's home directory rather than in etcd.
     #[n(3)]
     pub local_clusters: BTreeSet<String>,
 }
 
-/// The state of a daemon's nodes.
+/// The state of a daemon's nodes, as the daemon publishes it to the other daemons.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct NodeStates {
-    /// The nodes that don't get changes.
+    /// The numbers of the nodes that are disconnected, and so receive no changes.
     #[n(0)]
     pub disconnected: Vec<u16>,
-    /// The users who are logged in, under `cloudhsm`.
+    /// The users who are logged in on these nodes. Only clusters with the `cloudhsm` profile list them.
     #[n(1)]
     pub logged_in: Vec<LoggedIn>,
 }
@@ -179,46 +181,46 @@ pub struct LoggedIn {
     pub user: String,
 }
 
-/// An invitation of a machine.
+/// An invitation for another machine to join the installation.
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct Invitation {
-    /// What the invited machine proves to know.
+    /// The secret that the invited machine must prove it knows.
     #[cbor(n(0), with = "blob")]
     pub secret: Blob,
-    /// When it ends, in seconds since 1970.
+    /// When the invitation expires, in seconds since 1970.
     #[n(1)]
     pub expires: u64,
 }
 
-/// The answer of an invited machine.
+/// An invited machine's response to an [`Invitation`].
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct Acceptance {
-    /// Its public key.
+    /// The invited machine's public key.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub public_key: Vec<u8>,
-    /// The proof that it knows the secret.
+    /// The proof that the machine knows the invitation's secret.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub proof: Vec<u8>,
 }
 
-/// The keys that all machines of an installation have.
+/// The key files that all machines of an installation share, which a joining machine receives.
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct JoiningFiles {
-    /// Files of the home directory.
+    /// The files to write into the joining machine's home directory.
     #[n(0)]
     pub files: Vec<JoiningFile>,
 }
 
-/// A file of the home directory.
+/// A file that a joining machine receives.
 #[derive(Clone, PartialEq, Encode, Decode)]
 pub struct JoiningFile {
-    /// Its path in the home directory.
+    /// The file's path, relative to the home directory.
     #[n(0)]
     pub path: String,
-    /// Its content.
+    /// The file's content.
     #[cbor(n(1), with = "blob")]
     pub content: Blob,
-    /// Whether others may read it.
+    /// Whether other users may read the file.
     #[n(2)]
     pub is_public: bool,
 }

@@ -1,45 +1,48 @@
-//! The last state that this daemon acknowledged. It reveals that etcd was restored from an older snapshot.
+//! The *checkpoint marker*: a local record of the last state that this daemon acknowledged. Comparing it with
+//! etcd reveals that etcd was restored from an older snapshot (see `history.rs`).
 
 use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 
 use super::EtcdRevision;
 use crate::commit_marker::CommitMarker;
-use crate::{Revision, StoreError};
+use crate::fingerprint::State;
+use crate::{Revision, StoreError, disk};
 
-/// A state that was acknowledged.
+/// A state of the store in etcd that this daemon has acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Acknowledged {
-    /// The id of the etcd cluster.
+    /// The ID of the etcd cluster.
     pub cluster: u64,
-    /// The start of the daemon whose checkpoint proves the state. Version 0.5 wrote no checkpoints.
+    /// The name of the checkpoint that proves the state, which identifies one start of the daemon. It is
+    /// `None` in markers from version 0.5, which wrote no checkpoints.
     pub start: Option<NonZeroU64>,
-    /// The revision of etcd that wrote the checkpoint.
+    /// The etcd revision that wrote the checkpoint.
     pub etcd: EtcdRevision,
     /// The store's revision.
     pub revision: Revision,
-    /// The revision of etcd that had last changed the record of a loss.
+    /// The etcd revision that had last modified the loss record.
     pub loss: EtcdRevision,
 }
 
-/// Keeps the last acknowledged state.
+/// Storage on this machine for the last acknowledged state.
 pub trait Memo: Send {
-    /// Returns it; `None` if there is none yet.
+    /// Returns the last acknowledged state, or `None` if none has been recorded.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Damaged`].
+    /// [`StoreError::Damaged`] if the marker is corrupt.
     fn read(&mut self) -> Result<Option<Acknowledged>, StoreError>;
 
-    /// Replaces it durably.
+    /// Durably replaces the recorded state. `None` deletes it.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Io`].
+    /// [`StoreError::Io`] if the marker can't be written.
     fn write(&mut self, acknowledged: Option<Acknowledged>) -> Result<(), StoreError>;
 }
 
-/// Keeps it in a file.
+/// Keeps the last acknowledged state in a file that has the format of a commit marker.
 #[derive(Debug)]
 pub struct AcknowledgedFile {
     path: PathBuf,
@@ -47,7 +50,7 @@ pub struct AcknowledgedFile {
 }
 
 impl AcknowledgedFile {
-    /// Names the file, which needn't exist.
+    /// Creates a handle for the file at `path`, which doesn't have to exist yet.
     pub fn new(path: &Path) -> Self {
         Self { path: path.to_owned(), marker: None }
     }
@@ -58,30 +61,34 @@ impl Memo for AcknowledgedFile {
         if self.marker.is_none() {
             self.marker = CommitMarker::open(&self.path)?;
         }
-        Ok(self.marker.as_ref().map(|marker| {
-            let (revision, [cluster, etcd, start, loss]) = marker.newest_of_etcd();
-            let start = NonZeroU64::new(start);
-            // Version 0.5 didn't note the record of a loss, but knew all that etcd had.
-            let loss = if start.is_some() { loss } else { etcd };
-            Acknowledged { cluster, start, etcd: etcd.cast_signed(), revision, loss: loss.cast_signed() }
+        let Some(marker) = &self.marker else { return Ok(None) };
+
+        let (revision, [cluster, etcd, start, loss]) = marker.etcd_state();
+        let start = NonZeroU64::new(start);
+
+        // Version 0.5 didn't store the loss record's revision, but had seen everything up to its etcd
+        // revision.
+        let loss = if start.is_some() { loss } else { etcd };
+        Ok(Some(Acknowledged {
+            cluster,
+            start,
+            etcd: etcd.cast_signed(),
+            revision,
+            loss: loss.cast_signed(),
         }))
     }
 
     fn write(&mut self, acknowledged: Option<Acknowledged>) -> Result<(), StoreError> {
         let Some(Acknowledged { cluster, start, etcd, revision, loss }) = acknowledged else {
             self.marker = None;
-            return match std::fs::remove_file(&self.path) {
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                    Err(StoreError::io("remove", &self.path, error))
-                }
-                _ => Ok(()),
-            };
+            return disk::remove(&self.path);
         };
+
         let marker = match &mut self.marker {
             Some(marker) => marker,
-            none => none.insert(CommitMarker::create(&self.path, &Default::default())?),
+            None => self.marker.insert(CommitMarker::create(&self.path, &State::default())?),
         };
         let start = start.map_or(0, NonZeroU64::get);
-        marker.record_of_etcd(revision, [cluster, etcd.cast_unsigned(), start, loss.cast_unsigned()])
+        marker.record_etcd_state(revision, [cluster, etcd.cast_unsigned(), start, loss.cast_unsigned()])
     }
 }

@@ -1,4 +1,5 @@
-//! What the store needs of etcd. `crates/etcd` has the real connection, [`MemoryEtcd`](super::MemoryEtcd) one for tests.
+//! The interface to etcd that the store is built on. `crates/etcd` implements it with a real connection, and
+//! `memory_etcd.rs` implements it for tests.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -6,24 +7,25 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
-/// The revision of etcd as a whole. It counts transactions, also those of other clusters.
+/// A revision of the whole etcd cluster. It counts all transactions that write, including those of other
+/// stores.
 pub type EtcdRevision = i64;
 
-/// A connection to etcd.
+/// A connection to etcd. It also provides the clocks, so that the simulator can control time.
 pub trait EtcdClient: Send + Sync {
-    /// Carries out a transaction, completely or not at all. Its reads are linearizable.
+    /// Executes a transaction atomically. Its reads are linearizable.
     ///
     /// # Errors
     ///
-    /// See [`EtcdError`].
+    /// After [`EtcdError::NoResponse`] the outcome is unknown. After any other error, nothing was written.
     fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError>;
 
-    /// Returns the next records whose keys begin with `prefix`, as they were at a revision, in the order of their keys.
-    /// `after` is the last key of the previous page. The page after the last is empty.
+    /// Returns the next page of the records whose keys start with `prefix`, sorted by key, as they were at
+    /// the revision `at`. `after` is the last key of the previous page. An empty page marks the end.
     ///
     /// # Errors
     ///
-    /// See [`EtcdError`].
+    /// [`EtcdError::Compacted`] if etcd no longer has the revision `at`, or any other [`EtcdError`].
     fn page(
         &self,
         prefix: &[u8],
@@ -31,147 +33,153 @@ pub trait EtcdClient: Send + Sync {
         at: EtcdRevision,
     ) -> Result<Vec<EtcdRecord>, EtcdError>;
 
-    /// Reports all changes of such records from a revision on, in order, until the result is dropped.
+    /// Reports all changes to keys that start with `prefix` to `watcher`, in order, starting at the revision
+    /// `from`. The watch runs until the returned value is dropped.
     fn watch(&self, prefix: &[u8], from: EtcdRevision, watcher: Arc<dyn Watcher>) -> Watch;
 
-    /// Returns the time since some moment. It goes on while the machine sleeps.
+    /// Returns the time of a monotonic clock that keeps running while the machine is suspended.
     fn now(&self) -> Duration;
 
-    /// Returns the time in seconds since 1970.
+    /// Returns the wall-clock time, in seconds since 1970.
     fn clock(&self) -> u64;
 
-    /// Waits until a signal has another count than `seen`, for `limit` at most.
-    fn rest(&self, signal: &Signal, seen: u64, limit: Duration) {
-        signal.wait(seen, limit);
+    /// Waits until the count of `signal` differs from `seen`, or until `timeout` has passed.
+    fn wait_for_signal(&self, signal: &Signal, seen: u64, timeout: Duration) {
+        signal.wait(seen, timeout);
     }
 }
 
-/// Ends a watch when it's dropped.
+/// A guard that cancels a watch when it is dropped.
 pub type Watch = Box<dyn Any + Send + Sync>;
 
-/// Receives the changes of a watch.
+/// Receives the events of a watch.
 pub trait Watcher: Send + Sync {
-    /// Receives changes. Those of one transaction have the same revision, and can come in several calls.
-    fn changed(&self, events: Vec<EtcdEvent>);
+    /// Receives the next events. The events of one transaction have the same revision, but can be split
+    /// across several calls.
+    fn on_events(&self, events: Vec<EtcdEvent>);
 
-    /// Reports that changes are missing, because etcd no longer has them. No others follow.
-    fn lost(&self);
+    /// Called if etcd has compacted events that the watch hadn't delivered. No further events follow.
+    fn on_compacted(&self);
 }
 
-/// A transaction.
+/// An etcd transaction, which runs one of two lists of operations depending on its conditions.
 #[derive(Clone, Debug, Default)]
 pub struct Transaction {
-    /// Keys, and the revisions that must have changed them last; 0 for a record that mustn't exist.
+    /// Conditions that a key was last modified at exactly the given revision. Revision 0 requires that the
+    /// key doesn't exist.
     pub when: Vec<(Vec<u8>, EtcdRevision)>,
-    /// Keys, and the earliest revisions that may have changed them last.
+    /// Conditions that a key was last modified at the given revision or later.
     pub not_before: Vec<(Vec<u8>, EtcdRevision)>,
-    /// The operations if all of these conditions hold.
+    /// The operations to run if all conditions hold.
     pub then: Vec<Operation>,
-    /// The operations if not.
+    /// The operations to run if any condition fails.
     pub otherwise: Vec<Operation>,
 }
 
-/// An operation of a transaction.
+/// An operation within a transaction.
 #[derive(Clone, Debug)]
 pub enum Operation {
-    /// Writes a record.
+    /// Sets a key to a value.
     Put(Vec<u8>, Vec<u8>),
-    /// Deletes a record, if it exists.
+    /// Deletes a key, if it exists.
     Delete(Vec<u8>),
-    /// Deletes all records whose keys begin so.
+    /// Deletes all keys with this prefix.
     DeleteAll(Vec<u8>),
-    /// Reads a record.
+    /// Reads one key.
     Get(Vec<u8>),
-    /// Reads all records whose keys begin so. There must be few.
+    /// Reads all keys with this prefix. The result isn't paged, so there must be only a few such keys.
     GetAll(Vec<u8>),
 }
 
-/// The answer to a transaction.
+/// etcd's response to a transaction.
 #[derive(Clone, Debug)]
 pub struct TxnResponse {
     /// Whether the conditions held.
     pub succeeded: bool,
-    /// The id of the etcd cluster.
+    /// The ID of the etcd cluster.
     pub cluster: u64,
-    /// The revision of etcd after the transaction.
+    /// The etcd revision after the transaction.
     pub revision: EtcdRevision,
     /// All records that the transaction read.
     pub records: Vec<EtcdRecord>,
 }
 
 impl TxnResponse {
-    /// Returns a record that the transaction read.
+    /// Returns the record `key`, if the transaction read it and it exists.
     pub fn record(&self, key: &[u8]) -> Option<&EtcdRecord> {
         self.records.iter().find(|record| record.key == key)
     }
 
-    /// Returns the revision that last changed a record that the transaction read; 0 if there is no record.
+    /// Returns the revision that last modified the record `key`, or 0 if the response has no such record.
     pub fn changed(&self, key: &[u8]) -> EtcdRevision {
         self.record(key).map_or(0, |record| record.changed)
     }
 }
 
-/// A record in etcd.
+/// A key-value pair in etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdRecord {
-    /// Its key.
+    /// The full key, including any prefix.
     pub key: Vec<u8>,
-    /// Its value.
+    /// The stored value.
     pub value: Vec<u8>,
-    /// The revision that changed it last.
+    /// The etcd revision that last modified the key.
     pub changed: EtcdRevision,
 }
 
-/// The change of a record.
+/// A change to a key, as reported by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdEvent {
-    /// Its key.
+    /// The full key, including any prefix.
     pub key: Vec<u8>,
-    /// Its new value; `None` if it was deleted.
+    /// The new value, or `None` if the key was deleted.
     pub value: Option<Vec<u8>>,
-    /// The revision that changed it.
-    pub changed: EtcdRevision,
+    /// The etcd revision of the change.
+    pub mod_revision: EtcdRevision,
 }
 
-/// An error of etcd.
+/// The failure of a request to etcd.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EtcdError {
-    /// There is no answer. The transaction may have been carried out, or may still be.
+    /// No response arrived. The transaction may have been executed, or may still be executed later.
     #[error("{0}")]
-    NoAnswer(String),
-    /// etcd refused the request, and did nothing.
+    NoResponse(String),
+    /// etcd rejected the request without executing it.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// etcd's database is full.
     #[error("its database is full")]
     Full,
-    /// etcd no longer has the records at this revision.
+    /// etcd has compacted its history, and no longer has the requested revision.
     #[error("it has deleted the history that was asked for")]
     Compacted,
 }
 
-/// Wakes threads that wait for news.
+/// A counter of notifications that threads can wait on.
+///
+/// A thread reads the count before it checks its condition, and passes that count to [`Self::wait`]. So it
+/// can't miss a notification that arrives between the check and the wait.
 #[derive(Debug, Default)]
 pub struct Signal {
     count: Mutex<u64>,
-    changed: Condvar,
+    notified: Condvar,
 }
 
 impl Signal {
-    /// Returns how often there was news.
+    /// Returns the number of notifications so far.
     pub fn count(&self) -> u64 {
         *self.count.lock()
     }
 
-    /// Wakes all that wait.
+    /// Increments the count, and wakes all waiting threads.
     pub fn notify(&self) {
         *self.count.lock() += 1;
-        self.changed.notify_all();
+        self.notified.notify_all();
     }
 
-    /// Waits until the count isn't `seen` any more, for `limit` at most.
-    pub fn wait(&self, seen: u64, limit: Duration) {
+    /// Waits until the count differs from `seen`, or until `timeout` has passed.
+    pub fn wait(&self, seen: u64, timeout: Duration) {
         let mut count = self.count.lock();
-        self.changed.wait_while_for(&mut count, |count| *count == seen, limit);
+        self.notified.wait_while_for(&mut count, |count| *count == seen, timeout);
     }
 }

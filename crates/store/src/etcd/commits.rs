@@ -1,259 +1,327 @@
-//! Commits. Each is one transaction, which succeeds only if no other commit came between.
+//! Commits to the store in etcd. Each commit is one transaction, which succeeds only if no other commit came
+//! first.
 //!
-//! Without an answer, nobody knows whether a transaction was carried out, or still will be. So each one also writes a random
-//! number into this daemon's *fence*, and succeeds only if the fence is unchanged. Reading the fence tells whether the commit was
-//! made. Writing it makes the commit fail, wherever it is.
+//! If a transaction gets no response, it may have been executed, or may still be executed later. To resolve
+//! that, each commit writes a random ID into this daemon's *fence* record, and requires that the fence is
+//! unchanged. Reading the fence then shows whether the commit was executed, and overwriting the fence makes
+//! the commit fail if it is still in flight.
 
 use std::time::Duration;
 
 use strongroom_formats::v2::{Fence, Head};
 
-use super::EtcdStore;
 use super::client::*;
-use super::heartbeat::WENT_BACK;
+use super::heartbeat::ROLLBACK_MESSAGE;
 use super::keys::{decode, encode};
-use super::state::{EncryptedWrite, Inner, Position};
-use crate::write_set::plan;
+use super::state::{HeadQuery, Position};
+use super::{EtcdStore, contention_error};
+use crate::write_set::{WriteSet, validate_commit};
 use crate::{BatchLimit, Revision, StoreError, Write};
 
-/// The size of commits that fit into one transaction. By default, etcd accepts 128 operations and 1.5 MiB; a commit has up to
-/// five operations of its own.
-pub(super) const BATCH: BatchLimit = BatchLimit { records: 110, bytes: 1024 * 1024 };
-/// How long a commit waits for an answer of etcd.
+/// The maximum size of a commit that fits into one transaction. By default, etcd accepts 128 operations and
+/// 1.5 MiB, and a commit adds up to five operations of its own.
+pub(super) const TRANSACTION_LIMIT: BatchLimit = BatchLimit { records: 110, bytes: 1024 * 1024 };
+/// How long a commit keeps retrying while etcd doesn't respond, or the commit's conditions fail.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time between attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+/// The delay between two attempts to find out the outcome of a commit that got no response.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The writes of a commit, with the keys that etcd has.
-pub(super) type EtcdWrites = Vec<EncryptedWrite>;
-
-/// The result of an attempt to commit.
-enum Attempt {
-    Done,
-    /// Nothing was written. Another attempt can succeed.
-    Again,
+/// The outcome of one attempt to commit.
+enum Outcome {
+    Committed,
+    /// Nothing was written, but another attempt can succeed.
+    Retry,
+    /// Another daemon has committed first, and the store has this revision.
     Conflict(Revision),
 }
 
+/// The state that a commit's transaction requires etcd to still have.
+struct Preconditions {
+    head: Position,
+    fence_revision: EtcdRevision,
+    checkpoint_revision: EtcdRevision,
+}
+
 impl EtcdStore {
+    /// Commits `changes` on top of `base`, sets the store's revision to `revision`, and returns the resulting
+    /// revision.
     pub(super) fn commit_changes(
         &self,
         base: Revision,
         changes: &[Vec<Write>],
         revision: Revision,
     ) -> Result<Revision, StoreError> {
-        let plan = plan(base, base, changes)?;
-        let _turn = self.turn.lock();
+        // The base is checked below, once the outcome of the previous commit is known.
+        let write_set = validate_commit(base, base, changes)?;
+
+        let _guard = self.operation_lock.lock();
         let deadline = self.client.now() + COMMIT_TIMEOUT;
-        self.clear_up(deadline)?;
-        let present = self.present(|inner| inner.head.revision)?;
-        if present != base {
-            return Err(StoreError::Conflict { base, revision: present });
+        self.resolve_unknown_commit(deadline)?;
+
+        let current = self.preconditions()?.head.revision;
+        if current != base {
+            return Err(StoreError::Conflict { base, revision: current });
         }
         if changes.is_empty() {
             return Ok(base);
         }
-        let head = Head { base, revision };
-        let writes: EtcdWrites = plan
-            .into_iter()
-            .map(|(key, value)| (self.keys.record(&self.cipher.encrypt(key)), value.map(<[u8]>::to_vec)))
-            .collect();
-        let size: usize =
-            writes.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, Vec::len)).sum();
-        let is_large = writes.len() > BATCH.records || size > BATCH.bytes;
-        let operations = if is_large { vec![self.write_parts(writes)?] } else { operations(writes) };
-        loop {
-            match self.attempt(&operations, head, deadline)? {
-                Attempt::Done => break,
-                Attempt::Conflict(revision) => return Err(StoreError::Conflict { base, revision }),
-                Attempt::Again if self.client.now() < deadline => {}
-                Attempt::Again => {
-                    return Err(StoreError::Etcd(
-                        "other daemons keep it busy; nothing was changed".to_owned(),
-                    ));
-                }
-            }
-        }
+
+        let writes = self.encrypt_keys(write_set);
+        let size: usize = writes.iter().map(Write::size).sum();
+        let is_large = writes.len() > TRANSACTION_LIMIT.records || size > TRANSACTION_LIMIT.bytes;
+        let operations =
+            if is_large { vec![self.stage_large_commit(writes)?] } else { to_operations(writes) };
+        self.commit_with_retries(&operations, Head { base, revision }, deadline)?;
+
         if is_large {
-            // The next commit repeats what fails here.
-            let _ = self.complete_large();
+            // The commit is already durable. If completing it fails, the next commit retries that step.
+            let _ = self.complete_large_commit();
         }
-        Ok(head.revision)
+        Ok(revision)
     }
 
-    /// Returns something of the state, unless this daemon has stopped.
-    fn present<T>(&self, read: impl FnOnce(&Inner) -> T) -> Result<T, StoreError> {
+    /// Converts a write set into writes with the keys under which etcd stores the records.
+    fn encrypt_keys(&self, write_set: WriteSet<'_>) -> Vec<Write> {
+        write_set
+            .into_iter()
+            .map(|(key, value)| Write {
+                key: self.keys.record(&self.cipher.encrypt(key)),
+                value: value.map(<[u8]>::to_vec),
+            })
+            .collect()
+    }
+
+    /// Returns the preconditions for the next commit, or the error that has stopped this daemon.
+    fn preconditions(&self) -> Result<Preconditions, StoreError> {
         let inner = self.state.lock();
-        match &inner.stopped {
-            Some(error) => Err(error.clone()),
-            None => Ok(read(&inner)),
+        if let Some(error) = &inner.stopped {
+            return Err(error.clone());
         }
+
+        Ok(Preconditions {
+            head: inner.head,
+            fence_revision: inner.fence_revision,
+            checkpoint_revision: inner.checkpoint_revision,
+        })
     }
 
-    fn attempt(
+    fn commit_with_retries(
         &self,
         operations: &[Operation],
         head: Head,
         deadline: Duration,
-    ) -> Result<Attempt, StoreError> {
-        let commit: [u8; 16] = rand::random();
-        let (position, fence, checkpoint) =
-            self.present(|inner| (inner.head, inner.fence, inner.checkpoint))?;
-        let keys = &self.keys;
-        let own = Operation::Put(keys.fence.clone(), encode(&Fence { start: self.start, commit }));
-        let daemons = Operation::GetAll(keys.daemons.clone());
-        let transaction = Transaction {
-            when: vec![
-                (keys.head.clone(), position.changed),
-                (keys.fence.clone(), fence),
-                (keys.large.clone(), 0),
-            ],
-            not_before: vec![(self.checkpoint.clone(), checkpoint)],
-            then: operations
-                .iter()
-                .cloned()
-                // The last write, so that the watch reports it last.
-                .chain([
-                    own,
-                    self.put_checkpoint(),
-                    daemons,
-                    Operation::Put(keys.head.clone(), encode(&head)),
-                ])
-                .collect(),
-            otherwise: [&keys.head, &keys.fence, &keys.large]
-                .into_iter()
-                .map(|key| Operation::Get(key.clone()))
-                .chain(self.history_reads())
-                .collect(),
+    ) -> Result<(), StoreError> {
+        loop {
+            match self.try_commit(operations, head, deadline)? {
+                Outcome::Committed => return Ok(()),
+                Outcome::Conflict(revision) => {
+                    return Err(StoreError::Conflict { base: head.base, revision });
+                }
+                Outcome::Retry if self.client.now() < deadline => {}
+                Outcome::Retry => return Err(contention_error()),
+            }
+        }
+    }
+
+    /// Sends one transaction that runs `operations` and advances the store to `head`.
+    fn try_commit(
+        &self,
+        operations: &[Operation],
+        head: Head,
+        deadline: Duration,
+    ) -> Result<Outcome, StoreError> {
+        let commit_id: [u8; 16] = rand::random();
+        let expected = self.preconditions()?;
+        let transaction = self.commit_transaction(operations, head, commit_id, &expected);
+
+        let sent_at = self.client.now();
+        let etcd_revision = match self.client.transact(&transaction) {
+            Ok(response) if response.succeeded => {
+                self.process_commit_response(&response, HeadQuery { sent_at, revision: head.revision });
+                response.revision
+            }
+            Ok(response) => return self.diagnose_failure(&response, &expected),
+            Err(EtcdError::NoResponse(_)) => {
+                self.state.lock().unresolved_commit = Some(commit_id);
+                match self.resolve_unknown_commit(deadline)? {
+                    Some(etcd_revision) => etcd_revision,
+                    None => return Ok(Outcome::Retry),
+                }
+            }
+            Err(error) => return Err(error.into()),
         };
 
-        let sent = self.client.now();
-        match self.client.transact(&transaction) {
-            Ok(answer) if answer.succeeded => {
-                {
-                    let now = self.client.now();
-                    let mut inner = self.state.lock();
-                    self.state.note_daemons(&mut inner, &answer.records, now);
-                    // The others wait for this daemon, so nothing can be newer than this commit.
-                    if self.is_awaited(&answer) {
-                        inner.asked = Some((sent, head.revision));
-                    }
-                }
-                self.note_commit(Position { revision: head.revision, changed: answer.revision })?;
-                Ok(Attempt::Done)
-            }
-            Ok(answer) if !self.continues_history(&answer, checkpoint)? => Ok(Attempt::Again),
-            Ok(answer) => self.why_not(&answer, position),
-            Err(EtcdError::NoAnswer(_)) => {
-                self.state.lock().unclear = Some(commit);
-                match self.clear_up(deadline)? {
-                    Some(changed) => {
-                        self.note_commit(Position { revision: head.revision, changed })?;
-                        Ok(Attempt::Done)
-                    }
-                    None => Ok(Attempt::Again),
-                }
-            }
-            Err(error) => Err(Self::unreachable(&error)),
+        self.state.lock().record_own_commit(Position { revision: head.revision, etcd_revision });
+        self.record_checkpoint(etcd_revision, head.revision)?;
+        Ok(Outcome::Committed)
+    }
+
+    fn commit_transaction(
+        &self,
+        operations: &[Operation],
+        head: Head,
+        commit_id: [u8; 16],
+        expected: &Preconditions,
+    ) -> Transaction {
+        let keys = &self.keys;
+        let bookkeeping = [
+            self.put_fence(commit_id),
+            self.put_checkpoint(),
+            Operation::GetAll(keys.presences.clone()),
+            // The head must be the last write, because watchers treat it as the end of the commit.
+            Operation::Put(keys.head.clone(), encode(&head)),
+        ];
+        let condition_reads =
+            [&keys.head, &keys.fence, &keys.large_commit].map(|key| Operation::Get(key.clone()));
+
+        Transaction {
+            when: vec![
+                (keys.head.clone(), expected.head.etcd_revision),
+                (keys.fence.clone(), expected.fence_revision),
+                (keys.large_commit.clone(), 0),
+            ],
+            not_before: vec![(self.checkpoint_key.clone(), expected.checkpoint_revision)],
+            then: operations.iter().cloned().chain(bookkeeping).collect(),
+            otherwise: condition_reads.into_iter().chain(self.history_reads()).collect(),
         }
     }
 
-    /// Records a commit of this daemon.
-    fn note_commit(&self, position: Position) -> Result<(), StoreError> {
-        {
-            let mut inner = self.state.lock();
-            self.state.committed(&mut inner, position);
-            inner.fence = position.changed;
-        }
-        self.note_checkpoint(position.changed, position.revision)
+    /// Returns the operation that writes `commit_id` into this daemon's fence.
+    pub(super) fn put_fence(&self, commit_id: [u8; 16]) -> Operation {
+        Operation::Put(self.keys.fence.clone(), encode(&Fence { start: self.start, commit: commit_id }))
     }
 
-    /// Finds out why a transaction's conditions didn't hold.
-    fn why_not(&self, answer: &TxnResponse, position: Position) -> Result<Attempt, StoreError> {
-        let fence = answer.record(&self.keys.fence);
-        self.check_fence(fence)?;
-        let head = answer.record(&self.keys.head);
-        if head.map_or(0, |record| record.changed) != position.changed {
-            let head = head.map(|record| decode::<Head>(&record.value)).transpose()?;
-            return Ok(Attempt::Conflict(head.map_or(0, |head| head.revision)));
+    /// Updates the peers from the response to a successful commit.
+    fn process_commit_response(&self, response: &TxnResponse, query: HeadQuery) {
+        let now = self.client.now();
+        let mut inner = self.state.lock();
+        self.state.update_peers(&mut inner, &response.records, now);
+
+        // The commit shows the latest revision, just as a heartbeat does. It can renew the read lease as long
+        // as later commits of other daemons wait for this daemon.
+        if self.is_awaited(response) {
+            inner.last_query = Some(query);
         }
-        if answer.record(&self.keys.large).is_some() {
-            self.complete_large()?;
-        }
-        Ok(Attempt::Again)
     }
 
-    /// Checks that no other process uses this daemon's id. Records the fence's revision.
+    /// Finds out which condition of a commit's transaction failed, and whether a retry can succeed.
+    fn diagnose_failure(
+        &self,
+        response: &TxnResponse,
+        expected: &Preconditions,
+    ) -> Result<Outcome, StoreError> {
+        if !self.continues_history(response, expected.checkpoint_revision)? {
+            return Ok(Outcome::Retry);
+        }
+        self.check_fence(response.record(&self.keys.fence))?;
+
+        if response.changed(&self.keys.head) != expected.head.etcd_revision {
+            return Ok(Outcome::Conflict(self.head_revision(response)?));
+        }
+
+        if response.record(&self.keys.large_commit).is_some() {
+            self.complete_large_commit()?;
+        }
+        Ok(Outcome::Retry)
+    }
+
+    /// Checks that this process wrote the fence, and records the fence's revision. Stops the store if the
+    /// fence is missing, or if another process has taken over this daemon's ID.
     pub(super) fn check_fence(&self, fence: Option<&EtcdRecord>) -> Result<(), StoreError> {
         let mut inner = self.state.lock();
         let Some(fence) = fence else {
-            return Err(self.state.stop(&mut inner, WENT_BACK.to_owned()));
+            return Err(self.state.stop(&mut inner, ROLLBACK_MESSAGE.to_owned()));
         };
+
         if decode::<Fence>(&fence.value)?.start != self.start {
-            let why = format!(
+            let message = format!(
                 "another daemon with the id {} has started, probably from a copy of this home directory: stop one of them; to add \
                  a machine, use `strongroom join` with a new home directory",
                 self.daemon
             );
-            return Err(self.state.stop(&mut inner, why));
+            return Err(self.state.stop(&mut inner, message));
         }
-        inner.fence = inner.fence.max(fence.changed);
+
+        inner.fence_revision = inner.fence_revision.max(fence.changed);
         Ok(())
     }
 
-    /// Finds out whether a commit without an answer was made, and prevents it otherwise. Returns the revision of etcd that made
-    /// it.
-    pub(super) fn clear_up(&self, deadline: Duration) -> Result<Option<EtcdRevision>, StoreError> {
+    /// Finds out whether a commit that got no response was executed. If it wasn't, this overwrites the fence
+    /// so that the commit can't be executed later.
+    ///
+    /// Returns the etcd revision of the commit, or `None` if it wasn't executed or no commit is unresolved.
+    fn resolve_unknown_commit(&self, deadline: Duration) -> Result<Option<EtcdRevision>, StoreError> {
         loop {
-            let attempt: [u8; 16] = rand::random();
-            let (commit, fence, checkpoint) = {
+            let (commit_id, fence_revision, checkpoint_revision) = {
                 let inner = self.state.lock();
-                let Some(commit) = inner.unclear else { return Ok(None) };
-                (commit, inner.fence, inner.checkpoint)
+                let Some(commit_id) = inner.unresolved_commit else { return Ok(None) };
+                (commit_id, inner.fence_revision, inner.checkpoint_revision)
             };
-            let own = Fence { start: self.start, commit: attempt };
-            let transaction = Transaction {
-                when: vec![(self.keys.fence.clone(), fence)],
-                not_before: vec![(self.checkpoint.clone(), checkpoint)],
-                then: vec![Operation::Put(self.keys.fence.clone(), encode(&own))],
-                otherwise: [&[Operation::Get(self.keys.fence.clone())][..], &self.history_reads()].concat(),
+
+            let transaction = self.fencing_transaction(fence_revision, checkpoint_revision);
+            let response = match self.client.transact(&transaction) {
+                Ok(response) => response,
+                Err(EtcdError::NoResponse(_)) if self.client.now() < deadline => {
+                    self.sleep(RETRY_DELAY);
+                    continue;
+                }
+                Err(EtcdError::NoResponse(reason)) => return Err(unknown_outcome_error(&reason)),
+                Err(error) => return Err(error.into()),
             };
-            match self.client.transact(&transaction) {
-                Ok(answer) if answer.succeeded => {
-                    let mut inner = self.state.lock();
-                    inner.fence = answer.revision;
-                    inner.unclear = None;
-                    return Ok(None);
-                }
-                Ok(answer) => {
-                    if !self.continues_history(&answer, checkpoint)? {
-                        continue;
-                    }
-                    let fence = answer.record(&self.keys.fence);
-                    self.check_fence(fence)?;
-                    let Some(fence) = fence else { continue };
-                    let was_made = decode::<Fence>(&fence.value)?.commit == commit;
-                    self.state.lock().unclear = None;
-                    return Ok(was_made.then_some(fence.changed));
-                }
-                Err(EtcdError::NoAnswer(_)) if self.client.now() < deadline => {
-                    self.client.rest(&self.state.signal, self.state.signal.count(), PAUSE);
-                }
-                Err(EtcdError::NoAnswer(what)) => {
-                    return Err(StoreError::Etcd(format!(
-                        "it doesn't answer ({what}), so it's unknown whether the change was made: check it when etcd works again"
-                    )));
-                }
-                Err(error) => return Err(Self::unreachable(&error)),
+
+            // The fence was unchanged, so the commit hadn't been executed, and now never will be.
+            if response.succeeded {
+                let mut inner = self.state.lock();
+                inner.fence_revision = response.revision;
+                inner.unresolved_commit = None;
+                return Ok(None);
             }
+
+            if !self.continues_history(&response, checkpoint_revision)? {
+                continue;
+            }
+            let fence = response.record(&self.keys.fence);
+            self.check_fence(fence)?;
+            let Some(fence) = fence else { continue };
+
+            // The fence was written either by the commit, or by an earlier iteration whose response was lost.
+            let was_executed = decode::<Fence>(&fence.value)?.commit == commit_id;
+            self.state.lock().unresolved_commit = None;
+            return Ok(if was_executed { Some(fence.changed) } else { None });
+        }
+    }
+
+    /// Returns a transaction that overwrites the fence if it is unchanged, and reads it otherwise.
+    fn fencing_transaction(
+        &self,
+        fence_revision: EtcdRevision,
+        checkpoint_revision: EtcdRevision,
+    ) -> Transaction {
+        let mut reads = vec![Operation::Get(self.keys.fence.clone())];
+        reads.extend(self.history_reads());
+
+        Transaction {
+            when: vec![(self.keys.fence.clone(), fence_revision)],
+            not_before: vec![(self.checkpoint_key.clone(), checkpoint_revision)],
+            then: vec![self.put_fence(rand::random())],
+            otherwise: reads,
         }
     }
 }
 
-pub(super) fn operations(writes: EtcdWrites) -> Vec<Operation> {
-    let operation = |(key, value)| match value {
-        Some(value) => Operation::Put(key, value),
-        None => Operation::Delete(key),
-    };
-    writes.into_iter().map(operation).collect()
+/// Converts writes, whose keys must already be etcd's keys, into the operations of a transaction.
+pub(super) fn to_operations(writes: Vec<Write>) -> Vec<Operation> {
+    writes
+        .into_iter()
+        .map(|Write { key, value }| match value {
+            Some(value) => Operation::Put(key, value),
+            None => Operation::Delete(key),
+        })
+        .collect()
+}
+
+fn unknown_outcome_error(reason: &str) -> StoreError {
+    StoreError::Etcd(format!(
+        "it doesn't answer ({reason}), so it's unknown whether the change was made: check it when etcd works again"
+    ))
 }

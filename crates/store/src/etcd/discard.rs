@@ -1,74 +1,87 @@
-//! Deletes the records of a damaged cluster, so that a backup can take their place.
+//! Deletes the records of a corrupt store in etcd, so that a backup can be restored in their place.
 //!
-//! The last commit stays, and the next one continues its numbers. Otherwise the other daemons would take the restored cluster for a
-//! sign that etcd has lost what they acknowledged.
+//! The head record is kept, so the next commit continues from the old revision. If the revision started over,
+//! the other daemons would conclude that etcd has lost changes that they have acknowledged.
 
 use strongroom_formats::v2::Presence;
 
 use super::EtcdStore;
 use super::client::*;
-use super::keys::{Kind, decode};
-use super::load::{SIGN_OF_LIFE, SIGN_OF_LIFE_POLL};
+use super::keys::{KeyKind, decode};
+use super::takeover::{LIVENESS_POLL_INTERVAL, LIVENESS_TIMEOUT};
 use crate::StoreError;
 
 impl EtcdStore {
-    /// Reads everything that etcd has of the cluster, as it's stored. If another daemon may serve the cluster, this waits for some
-    /// seconds to see whether it does.
+    /// Reads all of the store's raw records from etcd, after checking that no other daemon is serving the
+    /// store. That check can take several seconds.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Stopped`] if another daemon serves the cluster, [`StoreError::Etcd`] if etcd doesn't answer.
+    /// [`StoreError::Stopped`] if another daemon is serving the store, or [`StoreError::Etcd`] if etcd
+    /// doesn't respond.
     pub fn read_abandoned(&self) -> Result<Vec<EtcdRecord>, StoreError> {
-        let deadline = self.client.now() + SIGN_OF_LIFE;
-        let before = self.ask()?;
+        let deadline = self.client.now() + LIVENESS_TIMEOUT;
+        let initial = self.read_metadata()?;
+
         loop {
-            let answer = self.ask()?;
-            let serving: Vec<_> = answer.records.iter().filter(|record| self.may_serve(record)).collect();
-            if serving.iter().any(|presence| !before.records.contains(presence)) {
+            let response = self.read_metadata()?;
+            let presences: Vec<_> =
+                response.records.iter().filter(|record| self.is_peer_presence(record)).collect();
+
+            // A presence that has changed since the first read shows that its daemon is alive.
+            if presences.iter().any(|presence| !initial.records.contains(presence)) {
                 return Err(StoreError::Stopped(
                     "another machine still serves it from its memory, with the latest changes: run `strongroom backup create`, \
                      `strongroom down` and `strongroom up` there, and then the command that `strongroom status` prints there"
                         .to_owned(),
                 ));
             }
-            if serving.is_empty() || self.client.now() >= deadline {
-                let records = self.read_all(&self.keys.prefix, answer.revision);
-                return records.map_err(|error| Self::unreachable(&error));
+
+            if presences.is_empty() || self.client.now() >= deadline {
+                return Ok(self.read_all(&self.keys.prefix, response.revision)?);
             }
-            self.client.rest(&self.state.signal, self.state.signal.count(), SIGN_OF_LIFE_POLL);
+            self.sleep(LIVENESS_POLL_INTERVAL);
         }
     }
 
-    /// Reads everything that etcd has of the store, as it's stored, whether other daemons use it or not.
+    /// Reads all of the store's raw records from etcd, even if other daemons are using the store.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Etcd`] if etcd doesn't answer.
+    /// [`StoreError::Etcd`] if etcd doesn't respond.
     pub fn read_raw(&self) -> Result<Vec<EtcdRecord>, StoreError> {
-        self.read_all(&self.keys.prefix, self.ask()?.revision).map_err(|error| Self::unreachable(&error))
+        let revision = self.read_metadata()?.revision;
+        Ok(self.read_all(&self.keys.prefix, revision)?)
     }
 
-    /// Deletes the records that [`Self::read_abandoned`] or [`Self::read_raw`] has returned.
+    /// Deletes the store's data records, provided that there has been no commit since
+    /// [`Self::read_abandoned`] or [`Self::read_raw`] returned `records`.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Stopped`] if there was a commit since, [`StoreError::Etcd`] if etcd doesn't answer.
-    pub fn discard(&self, read: &[EtcdRecord]) -> Result<(), StoreError> {
-        let head = read.iter().find(|record| record.key == self.keys.head);
-        let transaction = Transaction {
+    /// [`StoreError::Stopped`] if there has been a commit, or [`StoreError::Etcd`] if etcd doesn't respond.
+    pub fn discard(&self, records: &[EtcdRecord]) -> Result<(), StoreError> {
+        let head = records.iter().find(|record| record.key == self.keys.head);
+        let response = self.transact(Transaction {
             when: vec![(self.keys.head.clone(), head.map_or(0, |head| head.changed))],
-            then: vec![Operation::DeleteAll(self.keys.records()), Operation::Delete(self.keys.large.clone())],
+            then: vec![
+                Operation::DeleteAll(self.keys.records()),
+                Operation::Delete(self.keys.large_commit.clone()),
+            ],
             ..Transaction::default()
-        };
-        if self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))?.succeeded {
-            return Ok(());
+        })?;
+
+        if !response.succeeded {
+            return Err(StoreError::Stopped(
+                "another machine is changing it: see `strongroom status`".to_owned(),
+            ));
         }
-        Err(StoreError::Stopped("another machine is changing it: see `strongroom status`".to_owned()))
+        Ok(())
     }
 
-    /// Returns whether a record is the presence of another daemon that has opened the cluster.
-    fn may_serve(&self, record: &EtcdRecord) -> bool {
-        matches!(self.keys.kind(&record.key), Kind::Daemon(id) if id != self.daemon)
+    /// Returns whether `record` is the presence of another daemon that may have finished starting.
+    fn is_peer_presence(&self, record: &EtcdRecord) -> bool {
+        matches!(self.keys.kind(&record.key), KeyKind::Presence(id) if id != self.daemon)
             && !decode::<Presence>(&record.value).is_ok_and(|presence| presence.is_starting)
     }
 }

@@ -1,73 +1,117 @@
-//! How daemons agree on what each of them may answer.
+//! Heartbeats, with which a daemon renews its read lease and reports its progress to the other daemons.
 //!
-//! Every second, a daemon asks etcd for the last revision. If its nodes have that, they may answer for [`CURRENT_FOR`], counted
-//! from the question. So after a commit, an old answer is possible for that time at most. The committing daemon waits until the
-//! others have told that they have the commit, or for that time (`settling.rs`).
+//! Every second, a daemon asks etcd for the store's latest revision. If the daemon has applied that revision,
+//! it may serve requests for a [`READ_LEASE`], counted from the moment at which it sent the query. After a
+//! commit, a daemon can therefore serve the older state for at most that long.
+//!
+//! A heartbeat can also write the daemon's *presence*, a record that contains the revision that the daemon
+//! has applied. A committing daemon waits until all presences show its commit, or the leases have expired
+//! (`sync.rs`).
 
 use std::time::Duration;
 
-use strongroom_formats::v2::{Fence, Head, Presence};
+use strongroom_formats::v2::{Fence, Presence};
 
 use super::client::*;
 use super::keys::{decode, encode};
-use super::state::{Inner, Seen};
-use super::{CURRENT_FOR, Commit, DaemonId, EtcdStore, Guest, News, OtherDaemon, ProgramId, SharedStore};
-use crate::{Revision, StoreError, Write};
+use super::state::{HeadQuery, Inner};
+use super::{EtcdStore, READ_LEASE};
+use crate::Revision;
 
-/// How often a daemon asks etcd for the last revision.
-const ASK_EVERY: Duration = Duration::from_secs(1);
-/// How often it writes its presence, at least.
-pub(super) const WRITE_EVERY: Duration = Duration::from_secs(5);
-/// After how long without a new presence another daemon counts as dead, also if no commit has waited for it.
-const DEAD_AFTER: Duration = WRITE_EVERY.saturating_mul(3);
-/// How long clocks may count a second differently, summed up over [`CURRENT_FOR`].
-const DRIFT: Duration = Duration::from_millis(250);
-/// The time after which a daemon that was asked last certainly doesn't answer any more.
-pub(super) const SILENT_AFTER: Duration = CURRENT_FOR.saturating_add(DRIFT);
-/// How long etcd's answers can be older than earlier ones, by a known fault of some versions. After that, it was restored.
-const OLDER_FOR: Duration = Duration::from_secs(3);
-/// How long a daemon that starts waits for an answer of the others.
-const GREETING: Duration = Duration::from_secs(3);
-/// The greatest difference of clocks with which a daemon starts.
-const CLOCK_DIFFERENCE: Duration = Duration::from_secs(60);
-/// How long the watch may take to report a commit.
-const WATCH_LATENCY: Duration = Duration::from_secs(2);
+/// The interval at which a daemon asks etcd for the latest revision.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which a daemon rewrites its presence even if it has nothing new to report.
+pub(super) const PRESENCE_INTERVAL: Duration = Duration::from_secs(5);
+/// A daemon that hasn't written its presence for this long counts as dead, even if no commit has waited for
+/// it.
+pub(super) const PRESENCE_TIMEOUT: Duration = PRESENCE_INTERVAL.saturating_mul(3);
+/// How far the clocks of two machines may drift apart during one [`READ_LEASE`].
+const MAX_CLOCK_DRIFT: Duration = Duration::from_millis(250);
+/// The time after which another daemon's read lease has certainly expired, allowing for clock drift.
+pub(super) const LEASE_EXPIRY: Duration = READ_LEASE.saturating_add(MAX_CLOCK_DRIFT);
+/// How long responses that are older than earlier ones are tolerated as stale reads. If they stay older for
+/// longer, the daemon concludes that etcd was restored from a snapshot.
+const STALE_RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the watch may take to deliver a commit before the daemon reloads the whole store instead.
+const WATCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Why a daemon stops whose checkpoint is intact. Its watch and its conditions rely on etcd's revisions.
-pub(super) const WENT_BACK: &str = "etcd has lost records of this daemon, probably because it was restored from a recent \
+/// The message of a daemon that stops because etcd's revisions went backward, although its checkpoint is
+/// intact. The daemon can't continue, because its watch and its transaction conditions rely on those
+/// revisions.
+pub(super) const ROLLBACK_MESSAGE: &str = "etcd has lost records of this daemon, probably because it was restored from a recent \
      snapshot. Run `strongroom down` and `strongroom up`, which checks whether any change is missing";
 
-/// What this daemon knew when it asked a question: revisions of the store, and of etcd.
-#[derive(Clone, Copy)]
-struct Known {
-    commit: Revision,
-    applied: Revision,
-    checkpointed: Revision,
-    checkpoint: EtcdRevision,
-    fence: EtcdRevision,
-    presence: EtcdRevision,
-    newest: EtcdRevision,
+/// A heartbeat that is about to be sent.
+struct Heartbeat {
+    known: KnownRevisions,
+    /// Whether the heartbeat writes the presence, in addition to reading the latest revision.
+    writes_presence: bool,
+    /// Whether the heartbeat has cleared [`Inner::must_publish`], which must be set again if the write fails.
+    took_must_publish: bool,
 }
 
-impl Known {
-    /// Returns whether a presence confirms commits that are newer than the checkpoint.
-    const fn needs_checkpoint(self) -> bool {
-        self.applied > self.checkpointed
-    }
+/// The revisions that this daemon knew before it sent a heartbeat. The response is compared with these
+/// values, because other threads can advance the fields of the same names in [`Inner`] meanwhile.
+#[derive(Clone, Copy)]
+struct KnownRevisions {
+    latest_commit: Revision,
+    applied: Revision,
+    checkpointed: Revision,
+    checkpoint_revision: EtcdRevision,
+    fence_revision: EtcdRevision,
+    presence_revision: EtcdRevision,
+    latest_etcd_revision: EtcdRevision,
 }
 
 impl EtcdStore {
-    /// Returns whether an answer shows that the others wait for this daemon.
-    pub(super) fn is_awaited(&self, answer: &TxnResponse) -> bool {
-        let own = answer.record(&self.keys.own).and_then(|record| decode::<Presence>(&record.value).ok());
-        own.is_some_and(|own| !own.is_out && own.start == self.start)
+    /// Sends a heartbeat if one is scheduled, or if `force` is set.
+    pub(super) fn send_heartbeat(&self, force: bool) {
+        let sent_at = self.client.now();
+        let Some(heartbeat) = self.state.lock().prepare_heartbeat(force, sent_at) else { return };
+
+        let mut result = self.query_head(heartbeat.known, heartbeat.writes_presence);
+        let succeeded = result.as_ref().is_ok_and(|response| response.succeeded);
+        if !succeeded {
+            self.schedule_retry(&heartbeat, sent_at);
+        }
+
+        // A full etcd rejects the presence, but also all commits. So a read is enough to renew the lease.
+        let is_full = matches!(result, Err(EtcdError::Full));
+        self.record_full(is_full);
+        if is_full {
+            result = self.query_head(heartbeat.known, false);
+        }
+
+        let response = match result {
+            Ok(response) => response,
+            Err(error) => {
+                tracing::debug!("etcd: {error}");
+                return;
+            }
+        };
+        if !self.is_usable(&response, heartbeat.known) {
+            return;
+        }
+
+        if heartbeat.writes_presence && succeeded {
+            self.record_presence_written(&response, heartbeat.known);
+        }
+        self.process_response(&response, sent_at, heartbeat.known);
+        self.exclude_peers_missing_logout();
     }
 
+    /// Returns whether `response` shows that the other daemons wait for this daemon when they commit.
+    pub(super) fn is_awaited(&self, response: &TxnResponse) -> bool {
+        let Some(record) = response.record(&self.keys.own_presence) else { return false };
+        decode::<Presence>(&record.value).is_ok_and(|own| !own.is_excluded && own.start == self.start)
+    }
+
+    /// Returns a new presence for this daemon. A daemon that is still starting marks itself as excluded.
     pub(super) fn presence(&self, applied: Revision, is_starting: bool) -> Presence {
         Presence {
             start: self.start,
             applied,
-            is_out: is_starting,
+            is_excluded: is_starting,
             is_starting,
             clock: self.client.clock(),
             place: self.place.clone(),
@@ -75,339 +119,184 @@ impl EtcdStore {
         }
     }
 
-    /// Returns the question. With the revision of this daemon's presence in etcd, it also replaces that presence.
-    fn question(&self, known: Known, replaced: Option<EtcdRevision>) -> Transaction {
+    /// Reads the latest revision, and also writes a new presence if `writes_presence` is set.
+    fn query_head(&self, known: KnownRevisions, writes_presence: bool) -> Result<TxnResponse, EtcdError> {
+        let transaction = if writes_presence {
+            self.presence_transaction(known, known.presence_revision)
+        } else {
+            Transaction { then: self.heartbeat_reads(), ..Transaction::default() }
+        };
+        let response = self.client.transact(&transaction)?;
+
+        // A presence that is older than the known one indicates a restored etcd, and must not be overwritten.
+        let current_revision = response.changed(&self.keys.own_presence);
+        if response.succeeded || current_revision <= known.presence_revision {
+            return Ok(response);
+        }
+
+        // The presence is newer than expected: another daemon has excluded this one, or the response to an
+        // earlier write was lost. Retry against the current presence.
+        self.client.transact(&self.presence_transaction(known, current_revision))
+    }
+
+    /// Returns the reads that every heartbeat performs.
+    fn heartbeat_reads(&self) -> Vec<Operation> {
         let mut reads = vec![
             Operation::Get(self.keys.head.clone()),
             Operation::Get(self.keys.fence.clone()),
-            Operation::GetAll(self.keys.daemons.clone()),
+            Operation::GetAll(self.keys.presences.clone()),
         ];
         reads.extend(self.history_reads());
-        let Some(replaced) = replaced else { return Transaction { then: reads, ..Transaction::default() } };
+        reads
+    }
 
-        let own = self.keys.own.clone();
-        let mut writes = vec![Operation::Put(own.clone(), encode(&self.presence(known.applied, false)))];
+    /// Returns a heartbeat that replaces this daemon's presence, provided that etcd last modified the
+    /// presence at `expected_revision`.
+    fn presence_transaction(&self, known: KnownRevisions, expected_revision: EtcdRevision) -> Transaction {
+        let key = self.keys.own_presence.clone();
+        let mut writes = vec![Operation::Put(key.clone(), encode(&self.presence(known.applied, false)))];
         if known.needs_checkpoint() {
             writes.push(self.put_checkpoint());
         }
+
+        let reads = self.heartbeat_reads();
         Transaction {
-            // A request can reach etcd after later ones. Then it must not replace their presence.
-            when: vec![(own, replaced)],
-            not_before: vec![(self.checkpoint.clone(), known.checkpoint)],
+            // A delayed request can reach etcd after later ones, and must not overwrite their presence.
+            when: vec![(key, expected_revision)],
+            not_before: vec![(self.checkpoint_key.clone(), known.checkpoint_revision)],
             then: [writes, reads.clone()].concat(),
             otherwise: reads,
         }
     }
 
-    /// Asks the question. With `writes`, it also writes a new presence.
-    fn ask_for_head(&self, known: Known, writes: bool) -> Result<TxnResponse, EtcdError> {
-        let replaced = if writes { Some(known.presence) } else { None };
-        let answer = self.client.transact(&self.question(known, replaced))?;
-        let present = answer.changed(&self.keys.own);
-        // An earlier presence is evidence of a restored etcd.
-        if answer.succeeded || present <= known.presence {
-            return Ok(answer);
-        }
-        // Another daemon has marked this one as out, or a request was carried out whose answer was lost.
-        self.client.transact(&self.question(known, Some(present)))
+    /// Schedules an early retry of a failed heartbeat, so that a short outage doesn't cost the read lease.
+    fn schedule_retry(&self, heartbeat: &Heartbeat, sent_at: Duration) {
+        let mut inner = self.state.lock();
+        inner.retry_at = self.client.now() + HEARTBEAT_INTERVAL / 4;
+        inner.next_heartbeat = inner.retry_at;
+        inner.next_presence_write = sent_at;
+        inner.must_publish |= heartbeat.took_must_publish;
     }
 
-    /// Notes that etcd has a presence that tells the others what this daemon has applied.
-    fn note_presence(&self, answer: &TxnResponse, known: Known) {
+    /// Records whether etcd is full.
+    fn record_full(&self, is_full: bool) {
+        let now = self.client.now();
+        let mut inner = self.state.lock();
+
+        // No daemon could write its presence while etcd was full, so their timeouts start over.
+        if inner.is_full && !is_full {
+            for peer in inner.peers.values_mut() {
+                peer.last_seen = now;
+            }
+        }
+        inner.is_full = is_full;
+    }
+
+    /// Returns whether a heartbeat's response continues this daemon's history, and no other process has taken
+    /// over this daemon's ID. A lost history or a takeover stops the store.
+    fn is_usable(&self, response: &TxnResponse, known: KnownRevisions) -> bool {
+        // Check the history first, because a restored snapshot can also contain the fence of an earlier
+        // start.
+        if !matches!(self.continues_history(response, known.checkpoint_revision), Ok(true)) {
+            return false;
+        }
+
+        // A missing fence indicates an older state of etcd, which `process_response` handles.
+        let Some(fence) = response.record(&self.keys.fence) else { return true };
+        let is_own_fence = decode::<Fence>(&fence.value).is_ok_and(|fence| fence.start == self.start);
+        is_own_fence || self.check_fence(Some(fence)).is_ok()
+    }
+
+    /// Records that etcd has stored a presence that reports `known.applied` to the other daemons.
+    fn record_presence_written(&self, response: &TxnResponse, known: KnownRevisions) {
         {
             let mut inner = self.state.lock();
-            inner.told = inner.told.max(known.applied);
+            inner.reported = inner.reported.max(known.applied);
         }
+
         if known.needs_checkpoint()
-            && let Err(error) = self.note_checkpoint(answer.revision, known.applied)
+            && let Err(error) = self.record_checkpoint(response.revision, known.applied)
         {
             tracing::warn!("{error}");
         }
     }
 
-    /// Evaluates the answer to a question that was asked at `sent`, with what was known then.
-    fn note_answer(&self, answer: &TxnResponse, sent: Duration, known: Known) {
+    /// Updates the state and the read lease from the response to a heartbeat that was sent at `sent_at`.
+    fn process_response(&self, response: &TxnResponse, sent_at: Duration, known: KnownRevisions) {
         let now = self.client.now();
-        let head = answer.record(&self.keys.head).and_then(|record| decode::<Head>(&record.value).ok());
-        let revision = head.map_or(0, |head| head.revision);
-        let own = answer.changed(&self.keys.own);
+        let revision = self.head_revision(response).unwrap_or(0);
+        let presence_revision = response.changed(&self.keys.own_presence);
+        let is_stale = revision < known.latest_commit.max(known.applied)
+            || response.revision < known.latest_etcd_revision
+            || response.changed(&self.keys.fence) < known.fence_revision
+            || presence_revision < known.presence_revision;
 
         let mut inner = self.state.lock();
-        if revision < known.commit.max(known.applied)
-            || answer.revision < known.newest
-            || answer.changed(&self.keys.fence) < known.fence
-            || own < known.presence
-        {
-            let since = *inner.older_since.get_or_insert(now);
-            if now >= since + OLDER_FOR {
-                self.state.stop(&mut inner, WENT_BACK.to_owned());
+        if is_stale {
+            let since = *inner.stale_since.get_or_insert(now);
+            if now >= since + STALE_RESPONSE_TIMEOUT {
+                self.state.stop(&mut inner, ROLLBACK_MESSAGE.to_owned());
             }
             return;
         }
 
-        inner.older_since = None;
-        inner.loss = answer.changed(&self.keys.loss);
-        inner.newest = inner.newest.max(answer.revision);
-        inner.presence = own;
-        self.state.note_daemons(&mut inner, &answer.records, now);
-        inner.is_awaited = self.is_awaited(answer);
+        inner.stale_since = None;
+        inner.loss_revision = response.changed(&self.keys.loss);
+        inner.latest_etcd_revision = inner.latest_etcd_revision.max(response.revision);
+        inner.presence_revision = presence_revision;
+        self.state.update_peers(&mut inner, &response.records, now);
+
+        // The lease is valid only while other daemons wait for this one when they commit.
+        inner.is_awaited = self.is_awaited(response);
         if inner.is_awaited {
-            inner.asked = Some((sent, revision));
-            self.state.update_current(&inner);
+            inner.last_query = Some(HeadQuery { sent_at, revision });
+            self.state.update_lease(&inner);
         }
 
-        // A watch can stay silent for ever.
+        // A watch can stall indefinitely without reporting an error, so fall back to a reload.
         if inner.is_behind(revision) {
             let since = *inner.behind_since.get_or_insert(now);
-            inner.must_reload |= now >= since + WATCH_LATENCY;
+            inner.must_reload |= now >= since + WATCH_TIMEOUT;
         }
+
         drop(inner);
         self.state.signal.notify();
-    }
-
-    /// Records whether etcd is full. Until it has space, nobody can write a presence.
-    fn note_full(&self, is_full: bool) {
-        let now = self.client.now();
-        let mut inner = self.state.lock();
-        if inner.is_full && !is_full {
-            inner.others.values_mut().for_each(|seen| seen.written = now);
-        }
-        inner.is_full = is_full;
     }
 }
 
-impl SharedStore for EtcdStore {
-    fn daemon(&self) -> DaemonId {
-        self.daemon
-    }
-
-    fn machine(&self) -> &str {
-        &self.machine
-    }
-
-    fn has_news(&self) -> bool {
-        let inner = self.state.lock();
-        inner.must_reload || !inner.news.is_empty()
-    }
-
-    fn wait_for(&self, revision: Revision, limit: Duration) {
-        let deadline = self.client.now() + limit;
-        loop {
-            let (seen, now) = (self.state.signal.count(), self.client.now());
-            let inner = self.state.lock();
-            if now >= deadline || inner.must_reload || !inner.is_behind(revision) {
-                return;
-            }
-            drop(inner);
-            self.client.rest(&self.state.signal, seen, deadline - now);
+impl Inner {
+    /// Decides whether to send a heartbeat at `now`. If so, schedules the next one, and returns what to send.
+    fn prepare_heartbeat(&mut self, force: bool, now: Duration) -> Option<Heartbeat> {
+        let must_report = self.must_report(now);
+        let is_scheduled = force || must_report || now >= self.next_heartbeat;
+        if self.stopped.is_some() || !is_scheduled {
+            return None;
         }
-    }
+        self.next_heartbeat = now + HEARTBEAT_INTERVAL;
 
-    fn news(&self) -> Result<News, StoreError> {
-        let news = {
-            let mut inner = self.state.lock();
-            if inner.must_reload || inner.news.iter().any(|commit| commit.writes.is_none()) {
-                return Ok(News::Reload);
-            }
-            let news = std::mem::take(&mut inner.news);
-            if let Some(last) = news.back() {
-                inner.head = last.position;
-            }
-            news
+        let writes_presence = must_report || (now >= self.next_presence_write && self.may_report());
+        let mut took_must_publish = false;
+        if writes_presence {
+            took_must_publish = std::mem::take(&mut self.must_publish);
+            self.next_presence_write = now + PRESENCE_INTERVAL;
+        }
+
+        let known = KnownRevisions {
+            latest_commit: self.latest_commit,
+            applied: self.applied,
+            checkpointed: self.checkpointed,
+            checkpoint_revision: self.checkpoint_revision,
+            fence_revision: self.fence_revision,
+            presence_revision: self.presence_revision,
+            latest_etcd_revision: self.latest_etcd_revision,
         };
-        let mut commits = Vec::with_capacity(news.len());
-        for commit in news {
-            let mut writes = Vec::new();
-            for (encrypted, value) in commit.writes.into_iter().flatten() {
-                writes.push(Write { key: self.plain_key(&self.keys.record(&encrypted))?, value });
-            }
-            commits.push(Commit { revision: commit.position.revision, writes });
-        }
-        Ok(News::Commits(commits))
+        Some(Heartbeat { known, writes_presence, took_must_publish })
     }
+}
 
-    fn wait(&self, limit: Duration) {
-        let seen = self.state.signal.count();
-        let now = self.client.now();
-        let limit = {
-            let inner = self.state.lock();
-            if !inner.news.is_empty() || inner.must_reload || inner.must_tell(now) {
-                return;
-            }
-            limit.min(inner.next_pulse.saturating_sub(now))
-        };
-        self.client.rest(&self.state.signal, seen, limit);
-    }
-
-    fn applied(&self, revision: Revision) {
-        let mut inner = self.state.lock();
-        inner.applied = inner.applied.max(revision);
-        self.state.update_current(&inner);
-        let must_tell = inner.must_tell(self.client.now());
-        drop(inner);
-        if must_tell {
-            self.state.signal.notify();
-        }
-    }
-
-    fn pulse(&self, at_once: bool) {
-        let now = self.client.now();
-        let (writes, known, has_new_nodes) = {
-            let mut inner = self.state.lock();
-            let must_tell = inner.must_tell(now);
-            if inner.stopped.is_some() || !(at_once || must_tell || now >= inner.next_pulse) {
-                return;
-            }
-            inner.next_pulse = now + ASK_EVERY;
-            let writes = must_tell || (now >= inner.next_write && inner.may_tell());
-            let has_new_nodes = writes && std::mem::take(&mut inner.has_new_nodes);
-            if writes {
-                inner.next_write = now + WRITE_EVERY;
-            }
-            let Inner { known: commit, applied, checkpointed, checkpoint, fence, presence, newest, .. } =
-                *inner;
-            (
-                writes,
-                Known { commit, applied, checkpointed, checkpoint, fence, presence, newest },
-                has_new_nodes,
-            )
-        };
-
-        let mut answer = self.ask_for_head(known, writes);
-        let is_full = matches!(answer, Err(EtcdError::Full));
-        if !answer.as_ref().is_ok_and(|answer| answer.succeeded) {
-            let mut inner = self.state.lock();
-            // Soon again, so that a short failure does no harm.
-            inner.retry = self.client.now() + ASK_EVERY / 4;
-            (inner.next_pulse, inner.next_write) = (inner.retry, now);
-            inner.has_new_nodes |= has_new_nodes;
-        }
-        self.note_full(is_full);
-        if is_full {
-            // Nobody can commit now, so what is known here is current.
-            answer = self.ask_for_head(known, false);
-        }
-
-        match answer {
-            Ok(answer) => {
-                // A restored snapshot can also have the fence of an earlier start, so this check comes first.
-                if !matches!(self.continues_history(&answer, known.checkpoint), Ok(true)) {
-                    return;
-                }
-
-                let fence = answer.record(&self.keys.fence);
-                let is_own = |fence: &EtcdRecord| {
-                    decode::<Fence>(&fence.value).is_ok_and(|fence| fence.start == self.start)
-                };
-                // A missing one is evidence of an older state, which is judged below.
-                if fence.is_some_and(|fence| !is_own(fence)) && self.check_fence(fence).is_err() {
-                    return;
-                }
-
-                if writes && answer.succeeded && !is_full {
-                    self.note_presence(&answer, known);
-                }
-                self.note_answer(&answer, now, known);
-                self.mark_unawaited();
-            }
-            Err(error) => tracing::debug!("etcd: {error}"),
-        }
-    }
-
-    fn compare_clocks(&self) -> Result<(), StoreError> {
-        let (deadline, began) = (self.client.now() + GREETING, self.state.lock().began);
-        loop {
-            let seen = self.state.signal.count();
-            let then = vec![Operation::GetAll(self.keys.daemons.clone())];
-            let transaction = Transaction { then, ..Transaction::default() };
-            let answer = self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))?;
-            let Some(own) = answer.record(&self.keys.own) else { return Ok(()) };
-            let others = answer.records.iter().filter(|record| record.key != own.key);
-            let others =
-                others.filter_map(|record| Some((record.changed, decode::<Presence>(&record.value).ok()?)));
-            let others: Vec<_> = others.filter(|(_, presence)| !presence.is_out).collect();
-            // These have answered this start, just now.
-            let fresh = others.iter().filter(|(changed, _)| *changed > began);
-            let clock = self.client.clock().cast_signed();
-            let differences: Vec<_> =
-                fresh.map(|(_, presence)| clock - presence.clock.cast_signed()).collect();
-            if differences.len() == others.len() || self.client.now() >= deadline {
-                let is_wrong = |difference: &i64| difference.unsigned_abs() > CLOCK_DIFFERENCE.as_secs();
-                let Some(difference) = differences.iter().find(|difference| is_wrong(difference)) else {
-                    return Ok(());
-                };
-                let word = if *difference > 0 { "ahead of" } else { "behind" };
-                let seconds = difference.unsigned_abs();
-                if differences.iter().all(is_wrong) {
-                    return Err(StoreError::Stopped(format!(
-                        "this machine's clock is {seconds} seconds {word} those of the other machines, so logins would end too \
-                         early or too late: set it, for example with an NTP service, and start the daemon again"
-                    )));
-                }
-                tracing::warn!(
-                    "this machine's clock is {seconds} seconds {word} that of one of the other machines"
-                );
-                return Ok(());
-            }
-            self.client.rest(&self.state.signal, seen, Duration::from_millis(50));
-        }
-    }
-
-    fn is_current(&self) -> bool {
-        self.state.is_current(self.client.now())
-    }
-
-    fn settle(&self, revision: Revision) {
-        self.settle_without(&[], revision, self.client.now());
-    }
-
-    fn admit(&self, program: ProgramId) -> Result<Guest, StoreError> {
-        self.add_guest(program)
-    }
-
-    fn settle_logout(&self, revision: Revision, program: ProgramId, issuer: DaemonId) {
-        self.settle_for_program(revision, program, issuer);
-    }
-
-    fn others(&self) -> Vec<OtherDaemon> {
-        let now = self.client.now();
-        let inner = self.state.lock();
-        let is_dead = |seen: &Seen| !inner.is_full && now >= seen.written + DEAD_AFTER;
-        let other = |(id, seen): (&DaemonId, &Seen)| OtherDaemon {
-            id: *id,
-            is_reachable: !seen.presence.is_out && !is_dead(seen),
-            nodes: seen.presence.nodes.clone(),
-        };
-        inner.others.iter().map(other).collect()
-    }
-
-    fn set_nodes(&self, nodes: Vec<u8>) {
-        let mut inner = self.state.lock();
-        inner.nodes = nodes;
-        inner.has_new_nodes = true;
-        drop(inner);
-        self.state.signal.notify();
-    }
-
-    fn leave(&self) {
-        let mut inner = self.state.lock();
-        let known = inner.presence;
-        // Nothing is answered from here on.
-        self.state.stop_quietly(&mut inner);
-        drop(inner);
-        let transaction = Transaction {
-            when: vec![(self.keys.own.clone(), known)],
-            then: vec![
-                Operation::Delete(self.keys.own.clone()),
-                Operation::Delete(self.keys.guests(self.daemon)),
-            ],
-            ..Transaction::default()
-        };
-        // Without an answer, the others wait for this daemon once.
-        let _ = self.client.transact(&transaction);
-    }
-
-    fn stopped(&self) -> Option<StoreError> {
-        self.state.lock().stopped.clone()
+impl KnownRevisions {
+    /// Returns whether a new presence would confirm commits that are newer than the last checkpoint.
+    const fn needs_checkpoint(self) -> bool {
+        self.applied > self.checkpointed
     }
 }

@@ -1,232 +1,274 @@
 //! Checks that etcd's history contains everything that this daemon has acknowledged.
 //!
-//! A revision number doesn't identify a state: after a snapshot is restored, other commits get the same
-//! numbers. So each start of a daemon has a *checkpoint*, a key with a random name that no other process
-//! writes. The daemon writes its checkpoint in the transaction of each of its commits, and in the transaction
-//! that confirms another daemon's commit. Each such write requires the previous one.
+//! A revision number doesn't identify a state: after a snapshot is restored, new commits reuse the numbers of
+//! the lost ones. So each start of a daemon has a *checkpoint*, a key with a random name that no other
+//! process writes. The daemon rewrites its checkpoint in the transaction of each of its commits, and in each
+//! transaction that confirms another daemon's commit. Every such write requires that etcd has the previous
+//! one.
 //!
-//! A snapshot has the whole keyspace of one moment. So if etcd has the last write of the checkpoint, etcd
-//! also has every earlier commit, however many commits have followed.
-
-use strongroom_formats::v2::Head;
+//! A snapshot contains the whole keyspace at one moment. So if etcd has the last write of the checkpoint,
+//! etcd also has every earlier commit, however many commits have followed. A daemon that finds its checkpoint
+//! missing or outdated writes the *loss record*, which stops all other daemons.
 
 use super::client::*;
-use super::keys::{Loss, decode};
+use super::keys::Loss;
 use super::{Acknowledged, EtcdParts, EtcdStore};
 use crate::{Revision, StoreError};
 
-/// The number of checkpoints that etcd has of each daemon. Only a copy of a home directory needs old ones.
-pub const KEPT_CHECKPOINTS: usize = 32;
-/// How often a check is repeated because etcd's response was outdated.
-const ATTEMPTS: usize = 10;
+/// The number of checkpoints that are kept in etcd for each daemon. Old checkpoints are needed only to verify
+/// an old copy of a home directory.
+pub const MAX_CHECKPOINTS: usize = 32;
+/// How often the verification is attempted while etcd's responses turn out to be stale.
+const MAX_ATTEMPTS: usize = 10;
 
+/// The section of the manual that the error messages refer to.
 const GUIDE: &str = "docs/guides/several-machines.md, \"If etcd was restored from a snapshot\"";
 
-/// Why this daemon can't rely on etcd's history.
+/// The reason why this daemon can't rely on etcd's history.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mismatch {
+    /// etcd has a different cluster ID than the acknowledged state.
     OtherEtcd,
+    /// etcd is missing changes that this daemon has acknowledged.
     LostHere,
+    /// Another daemon has written the loss record.
     LostElsewhere,
+    /// The checkpoint is missing, but may have been deleted in favor of newer checkpoints.
     Unverifiable,
 }
 
 impl EtcdStore {
-    /// Checks the history of a store without opening the store, and publishes a loss.
+    /// Verifies the history of a store without opening the store. If changes were lost, this writes the loss
+    /// record.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Stopped`] until somebody accepts etcd's state; those of etcd and the memo.
+    /// [`StoreError::Stopped`] if changes were lost, until an operator accepts etcd's state. Also fails if
+    /// etcd or the checkpoint marker can't be read.
     pub fn check_history(parts: EtcdParts) -> Result<(), StoreError> {
-        Self::new(parts).verify_memo().map(drop)
+        Self::new(parts).verify_against_marker().map(drop)
     }
 
-    /// Returns whether etcd has the last checkpoint of this daemon, even if the store was deleted since.
+    /// Returns whether etcd has the last checkpoint of this daemon, even if the store has since been deleted.
     ///
     /// # Errors
     ///
-    /// Those of etcd and the memo.
+    /// Fails if etcd or the checkpoint marker can't be read.
     pub fn has_checkpoint(parts: EtcdParts) -> Result<bool, StoreError> {
         let store = Self::new(parts);
-        let Some(acknowledged) = store.memo.lock().read()? else { return Ok(true) };
+        let Some(acknowledged) = store.marker.lock().read()? else { return Ok(true) };
 
-        let answer = store.ask()?;
+        let response = store.read_metadata()?;
         if acknowledged.start.is_none() {
-            return Ok(answer.cluster == acknowledged.cluster);
+            return Ok(response.cluster == acknowledged.cluster);
         }
-        Ok(store
-            .find_checkpoint(&answer, acknowledged)
-            .is_some_and(|found| found.changed >= acknowledged.etcd))
+
+        let checkpoint = store.find_checkpoint(&response, acknowledged);
+        Ok(checkpoint.is_some_and(|checkpoint| checkpoint.changed >= acknowledged.etcd))
     }
 
-    /// Gives up the changes that etcd lacks. Daemons that find the same loss later don't stop the others.
+    /// Accepts etcd's current state, and gives up the lost changes. Daemons that detect the same loss later
+    /// won't stop the other daemons again.
     ///
     /// # Errors
     ///
-    /// Those of etcd and the memo.
+    /// Fails if etcd or the checkpoint marker can't be written.
     pub fn accept_history(parts: EtcdParts) -> Result<(), StoreError> {
         let store = Self::new(parts);
         let then = vec![Operation::Put(store.keys.loss.clone(), Loss::Accepted.value())];
         store.transact(Transaction { then, ..Transaction::default() })?;
-        store.memo.lock().write(None)
+        store.marker.lock().write(None)
     }
 
-    /// Verifies the history against the memo. Returns the response that proves it, and the memo's content.
-    pub(super) fn verify_memo(&self) -> Result<(TxnResponse, Option<Acknowledged>), StoreError> {
-        let acknowledged = self.memo.lock().read()?;
+    /// Verifies the history against the checkpoint marker. Returns the response that passed the verification,
+    /// and the marker's content.
+    pub(super) fn verify_against_marker(&self) -> Result<(TxnResponse, Option<Acknowledged>), StoreError> {
+        let acknowledged = self.marker.lock().read()?;
         Ok((self.verify(acknowledged)?, acknowledged))
     }
 
-    /// Returns whether a running daemon can use a response, which must include [`Self::history_reads`].
-    /// `checkpoint` is the last write of the checkpoint from before the request.
+    /// Returns whether a running daemon can use `response`, or `false` if the response was merely stale.
+    ///
+    /// The request must have included [`Self::history_reads`]. `checkpoint_revision` is the etcd revision of
+    /// the last checkpoint that was written before the request.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Stopped`] after a loss. The store has stopped then.
+    /// [`StoreError::Stopped`] if changes were lost. This also stops the store.
     pub(super) fn continues_history(
         &self,
-        answer: &TxnResponse,
-        checkpoint: EtcdRevision,
+        response: &TxnResponse,
+        checkpoint_revision: EtcdRevision,
     ) -> Result<bool, StoreError> {
         let acknowledged = self.acknowledged();
-        if answer.cluster == acknowledged.cluster
-            && answer.changed(&self.checkpoint) >= checkpoint
-            && !self.has_loss(answer)
+        if response.cluster == acknowledged.cluster
+            && response.changed(&self.checkpoint_key) >= checkpoint_revision
+            && !self.has_loss(response)
         {
             return Ok(true);
         }
 
         match self.verify(Some(acknowledged)) {
-            Err(StoreError::Stopped(why)) => Err(self.state.stop(&mut self.state.lock(), why)),
-            verified => verified.map(|_| false),
+            Ok(_) => Ok(false),
+            Err(StoreError::Stopped(message)) => Err(self.state.stop(&mut self.state.lock(), message)),
+            Err(error) => Err(error),
         }
     }
 
     /// Returns the operations whose results [`Self::continues_history`] needs.
     pub(super) fn history_reads(&self) -> [Operation; 2] {
-        [Operation::Get(self.checkpoint.clone()), Operation::Get(self.keys.loss.clone())]
+        [Operation::Get(self.checkpoint_key.clone()), Operation::Get(self.keys.loss.clone())]
     }
 
-    /// Returns the write of this start's checkpoint. Only the key's revision matters.
+    /// Returns the operation that writes this start's checkpoint. The value is empty, because only the
+    /// revision of the write matters.
     pub(super) fn put_checkpoint(&self) -> Operation {
-        Operation::Put(self.checkpoint.clone(), Vec::new())
+        Operation::Put(self.checkpoint_key.clone(), Vec::new())
     }
 
-    /// Records in the memo that etcd wrote the checkpoint at `changed`, when the store had `revision`.
-    pub(super) fn note_checkpoint(
+    /// Records in the marker that the checkpoint was written at `etcd_revision`, when the store had
+    /// `revision`.
+    pub(super) fn record_checkpoint(
         &self,
-        changed: EtcdRevision,
+        etcd_revision: EtcdRevision,
         revision: Revision,
     ) -> Result<(), StoreError> {
-        // The responses to a commit and to a presence can be handled in either order.
-        let mut memo = self.memo.lock();
+        let mut marker = self.marker.lock();
+
+        // Commits and heartbeats both write the checkpoint, and their responses can be handled in either
+        // order.
         {
             let mut inner = self.state.lock();
-            if changed > inner.checkpoint {
-                inner.checkpoint = changed;
+            if etcd_revision > inner.checkpoint_revision {
+                inner.checkpoint_revision = etcd_revision;
                 inner.checkpointed = revision;
             }
         }
-        memo.write(Some(self.acknowledged()))
+        marker.write(Some(self.acknowledged()))
     }
 
-    /// Returns the deletions of this daemon's oldest checkpoints, which make room for a new one.
+    /// Returns operations that delete this daemon's oldest checkpoints, so that a new checkpoint fits within
+    /// [`MAX_CHECKPOINTS`]. The checkpoint `keep` is never deleted.
     pub(super) fn delete_old_checkpoints(
         &self,
-        answer: &TxnResponse,
-        needed: Option<&EtcdRecord>,
+        response: &TxnResponse,
+        keep: Option<&EtcdRecord>,
     ) -> Vec<Operation> {
-        let mut own = self.own_checkpoints(answer);
-        own.sort_by_key(|record| std::cmp::Reverse(record.changed));
+        let mut newest_first = self.own_checkpoints(response);
+        newest_first.sort_by_key(|record| std::cmp::Reverse(record.changed));
 
-        let old = own.into_iter().skip(KEPT_CHECKPOINTS - 1).filter(|record| Some(*record) != needed);
-        old.take(KEPT_CHECKPOINTS).map(|record| Operation::Delete(record.key.clone())).collect()
+        newest_first
+            .into_iter()
+            .skip(MAX_CHECKPOINTS - 1)
+            .filter(|record| Some(*record) != keep)
+            .take(MAX_CHECKPOINTS)
+            .map(|record| Operation::Delete(record.key.clone()))
+            .collect()
     }
 
-    /// Returns the checkpoint that a memo names. The daemon has another ID if its settings were lost.
+    /// Returns the checkpoint that `acknowledged` names. The search covers the checkpoints of all daemons,
+    /// because this daemon gets a new ID if its settings are lost.
     pub(super) fn find_checkpoint<'a>(
         &self,
-        answer: &'a TxnResponse,
+        response: &'a TxnResponse,
         acknowledged: Acknowledged,
     ) -> Option<&'a EtcdRecord> {
-        let start = acknowledged.start?.get().to_be_bytes();
-        (answer.records.iter())
-            .find(|record| record.key.starts_with(&self.keys.checkpoints) && record.key.ends_with(&start))
+        let name = acknowledged.start?.get().to_be_bytes();
+        response
+            .records
+            .iter()
+            .find(|record| record.key.starts_with(&self.keys.checkpoints) && record.key.ends_with(&name))
     }
 
-    /// Detects and publishes a loss, at the start and later. Returns the response that shows no loss.
+    /// Checks that etcd has the `acknowledged` state, and writes the loss record if it doesn't. Returns the
+    /// response that passed the check.
     fn verify(&self, acknowledged: Option<Acknowledged>) -> Result<TxnResponse, StoreError> {
-        for _ in 0..ATTEMPTS {
-            let answer = self.ask()?;
-            let Some(acknowledged) = acknowledged else {
-                if !self.has_loss(&answer) {
-                    return Ok(answer);
-                }
-                // `store accept` finds the stores by their memos.
-                self.memo
-                    .lock()
-                    .write(Some(Acknowledged { cluster: answer.cluster, ..Default::default() }))?;
-                return Err(Mismatch::LostElsewhere.into());
-            };
+        let Some(acknowledged) = acknowledged else { return self.verify_without_marker() };
 
-            match self.compare(&answer, acknowledged)? {
-                None => return Ok(answer),
-                Some(Mismatch::LostHere) if !self.publish_loss(&answer, acknowledged)? => {}
-                Some(mismatch) => return Err(mismatch.into()),
+        for _ in 0..MAX_ATTEMPTS {
+            let response = self.read_metadata()?;
+            let Some(mismatch) = self.find_mismatch(&response, acknowledged)? else { return Ok(response) };
+
+            // A stale response looks like a loss, so a loss counts only once a write has confirmed it.
+            if mismatch == Mismatch::LostHere && !self.publish_loss(&response, acknowledged)? {
+                continue;
             }
+            return Err(mismatch.into());
         }
         Err(StoreError::Etcd("its responses are outdated: check its members".to_owned()))
     }
 
-    fn compare(
+    /// Checks for a loss on behalf of a daemon that hasn't acknowledged anything yet.
+    fn verify_without_marker(&self) -> Result<TxnResponse, StoreError> {
+        let response = self.read_metadata()?;
+        if !self.has_loss(&response) {
+            return Ok(response);
+        }
+
+        // Create a marker, because `strongroom store accept` finds the affected stores by their markers.
+        let placeholder = Acknowledged { cluster: response.cluster, ..Acknowledged::default() };
+        self.marker.lock().write(Some(placeholder))?;
+        Err(Mismatch::LostElsewhere.into())
+    }
+
+    /// Compares etcd's state in `response` with the `acknowledged` state.
+    fn find_mismatch(
         &self,
-        answer: &TxnResponse,
+        response: &TxnResponse,
         acknowledged: Acknowledged,
     ) -> Result<Option<Mismatch>, StoreError> {
-        // Every daemon notices another etcd by itself, and that etcd may belong to somebody else.
-        if answer.cluster != acknowledged.cluster {
+        // No loss record is written in this case: every daemon sees the new cluster ID by itself, and the
+        // other etcd cluster may belong to a different installation.
+        if response.cluster != acknowledged.cluster {
             return Ok(Some(Mismatch::OtherEtcd));
         }
 
-        let checkpoint = self.find_checkpoint(answer, acknowledged);
+        let checkpoint = self.find_checkpoint(response, acknowledged);
         if checkpoint.is_none() && acknowledged.start.is_some() {
-            let own = self.own_checkpoints(answer);
+            let own = self.own_checkpoints(response);
             let may_be_deleted =
-                own.len() >= KEPT_CHECKPOINTS && own.iter().all(|record| record.changed > acknowledged.etcd);
+                own.len() >= MAX_CHECKPOINTS && own.iter().all(|record| record.changed > acknowledged.etcd);
             return Ok(Some(if may_be_deleted { Mismatch::Unverifiable } else { Mismatch::LostHere }));
         }
 
-        // The numbers reveal records that were set back by hand. A memo of version 0.5 has only numbers.
-        let head = answer.record(&self.keys.head).map(|record| decode::<Head>(&record.value)).transpose()?;
-        if checkpoint.map_or(answer.revision, |record| record.changed) < acknowledged.etcd
-            || head.map_or(0, |head| head.revision) < acknowledged.revision
-        {
+        // Comparing the revisions also detects records that were rolled back by hand. For a marker from
+        // version 0.5, which has no checkpoint, it is the only possible check.
+        let revision = self.head_revision(response)?;
+        let etcd_revision = checkpoint.map_or(response.revision, |record| record.changed);
+        if etcd_revision < acknowledged.etcd || revision < acknowledged.revision {
             return Ok(Some(Mismatch::LostHere));
         }
-        Ok(if self.has_loss(answer) { Some(Mismatch::LostElsewhere) } else { None })
+
+        if self.has_loss(response) {
+            return Ok(Some(Mismatch::LostElsewhere));
+        }
+        Ok(None)
     }
 
-    /// Stops the daemons that don't know of the lost changes. Returns false if `answer` was outdated.
-    fn publish_loss(&self, answer: &TxnResponse, acknowledged: Acknowledged) -> Result<bool, StoreError> {
-        let loss = answer.changed(&self.keys.loss);
-        let mut when = vec![(self.keys.loss.clone(), loss)];
-        if let Some(start) = acknowledged.start {
-            when.push(match self.find_checkpoint(answer, acknowledged) {
-                Some(found) => (found.key.clone(), found.changed),
-                None => (self.keys.checkpoint(start), 0),
+    /// Writes the loss record, which stops the daemons that don't know of the lost changes. Returns `false`
+    /// if the write shows that `response` was stale.
+    fn publish_loss(&self, response: &TxnResponse, acknowledged: Acknowledged) -> Result<bool, StoreError> {
+        let loss_revision = response.changed(&self.keys.loss);
+        let mut when = vec![(self.keys.loss.clone(), loss_revision)];
+        if let Some(checkpoint_id) = acknowledged.start {
+            when.push(match self.find_checkpoint(response, acknowledged) {
+                Some(checkpoint) => (checkpoint.key.clone(), checkpoint.changed),
+                None => (self.keys.checkpoint(checkpoint_id), 0),
             });
         }
 
-        // A later record than the known one shows that somebody has published or accepted this loss.
-        // Deleting an unused key then still confirms the loss: unlike a read, a write can't be outdated.
-        let write = if loss > acknowledged.loss {
+        // A loss record that is newer than the acknowledged one means that this loss has already been
+        // published or accepted, so the record must stay. Deleting an unused key still confirms the loss,
+        // because a transaction that writes is never evaluated against a stale state.
+        let write = if loss_revision > acknowledged.loss {
             Operation::Delete(self.keys.checkpoints.clone())
         } else {
-            Operation::Put(self.keys.loss.clone(), Loss::Noticed.value())
+            Operation::Put(self.keys.loss.clone(), Loss::Detected.value())
         };
+
         match self.client.transact(&Transaction { when, then: vec![write], ..Transaction::default() }) {
-            Ok(answer) => Ok(answer.succeeded),
-            Err(error @ EtcdError::NoAnswer(_)) => Err(Self::unreachable(&error)),
+            Ok(response) => Ok(response.succeeded),
+            Err(error @ EtcdError::NoResponse(_)) => Err(error.into()),
             Err(error) => {
                 tracing::warn!(
                     "the other machines can't be told that etcd lacks changes ({error}): stop their daemons"
@@ -236,23 +278,24 @@ impl EtcdStore {
         }
     }
 
-    fn has_loss(&self, answer: &TxnResponse) -> bool {
-        answer.record(&self.keys.loss).is_some_and(|record| Loss::is_noticed(&record.value))
+    /// Returns whether `response` contains a loss record that no operator has accepted yet.
+    fn has_loss(&self, response: &TxnResponse) -> bool {
+        response.record(&self.keys.loss).is_some_and(|record| record.value == Loss::Detected.value())
     }
 
-    fn own_checkpoints<'a>(&self, answer: &'a TxnResponse) -> Vec<&'a EtcdRecord> {
-        answer.records.iter().filter(|record| record.key.starts_with(&self.keys.own_checkpoints)).collect()
+    fn own_checkpoints<'a>(&self, response: &'a TxnResponse) -> Vec<&'a EtcdRecord> {
+        response.records.iter().filter(|record| record.key.starts_with(&self.keys.own_checkpoints)).collect()
     }
 
-    /// Returns what this process has acknowledged.
+    /// Returns the last state that this process has acknowledged.
     fn acknowledged(&self) -> Acknowledged {
         let inner = self.state.lock();
         Acknowledged {
-            cluster: inner.cluster,
-            start: Some(self.start_id),
-            etcd: inner.checkpoint,
+            cluster: inner.cluster_id,
+            start: Some(self.checkpoint_id),
+            etcd: inner.checkpoint_revision,
             revision: inner.checkpointed,
-            loss: inner.loss,
+            loss: inner.loss_revision,
         }
     }
 }
@@ -272,11 +315,12 @@ impl From<Mismatch> for StoreError {
             Mismatch::Unverifiable => {
                 return Self::Stopped(format!(
                     "this home directory is too old to verify that etcd has its changes: the daemon has started at \
-                     least {KEPT_CHECKPOINTS} times from a newer copy. To accept etcd's state, run `strongroom store \
+                     least {MAX_CHECKPOINTS} times from a newer copy. To accept etcd's state, run `strongroom store \
                      accept` and `strongroom up` ({GUIDE})"
                 ));
             }
         };
+
         Self::Stopped(format!(
             "{cause}. Restore a newer snapshot, or accept etcd's state: on each machine, run `strongroom down`, \
              `strongroom store accept` and `strongroom up` ({GUIDE})"

@@ -1,7 +1,7 @@
-//! The keys of a cluster's records in etcd.
+//! The layout of one store's keys in etcd, and the encoding of its metadata records.
 //!
-//! After the cluster's prefix comes a letter for the kind. The rest of a record's key is encrypted, since it can contain the
-//! name of a user.
+//! Each key consists of the store's prefix, a letter for the kind of key, and a suffix. The suffix of a data
+//! record is its encrypted key, because the plain key can contain a user name.
 
 use std::num::NonZeroU64;
 
@@ -10,130 +10,136 @@ use strongroom_formats::{NEWEST, Stored, read, write};
 use super::DaemonId;
 use crate::StoreError;
 
+// The letters that follow the store's prefix.
 const RECORD: u8 = b'r';
+const HEAD: u8 = b'h';
+const LARGE_COMMIT: u8 = b'l';
 const PART: u8 = b'p';
-const DAEMON: u8 = b'd';
-const GUESTS: u8 = b'g';
+const FENCE: u8 = b'f';
+const PRESENCE: u8 = b'd';
+const REMOTE_LOGINS: u8 = b'g';
+const LOSS: u8 = b'x';
 
-/// Hides the keys of records.
+/// Encrypts the keys of records, so that etcd doesn't reveal them.
 pub trait KeyCipher: Send + Sync {
-    /// Encrypts a key, always in the same way.
+    /// Encrypts a key deterministically: the same key always yields the same result.
     fn encrypt(&self, key: &[u8]) -> Vec<u8>;
 
-    /// Decrypts a result of [`Self::encrypt`]. Returns `None` for anything else.
+    /// Decrypts a result of [`Self::encrypt`]. Returns `None` for any other input.
     fn decrypt(&self, encrypted: &[u8]) -> Option<Vec<u8>>;
 }
 
-/// The keys of one cluster.
+/// The keys and key prefixes of one store, as seen by one daemon.
 pub(super) struct Keys {
-    /// The common beginning of all.
+    /// The prefix of all keys except the checkpoints.
     pub(super) prefix: Vec<u8>,
-    /// The last commit. It's the last write of every transaction that changes the state.
+    /// The record that describes the latest commit. Every commit writes it last.
     pub(super) head: Vec<u8>,
-    /// A large commit whose writes aren't in their places yet.
-    pub(super) large: Vec<u8>,
-    /// What this daemon committed last.
+    /// The record of a large commit whose writes haven't been moved to their final keys yet.
+    pub(super) large_commit: Vec<u8>,
+    /// This daemon's fence, which identifies the daemon's last commit (see `commits.rs`).
     pub(super) fence: Vec<u8>,
-    /// The state of this daemon.
-    pub(super) own: Vec<u8>,
-    /// The states of all daemons.
-    pub(super) daemons: Vec<u8>,
-    /// The lists of all daemons' guests.
-    pub(super) all_guests: Vec<u8>,
-    /// The parts of this daemon's large commits.
+    /// This daemon's presence (see `heartbeat.rs`).
+    pub(super) own_presence: Vec<u8>,
+    /// The prefix of the presences of all daemons.
+    pub(super) presences: Vec<u8>,
+    /// The prefix of all daemons' lists of remote logins.
+    pub(super) all_remote_logins: Vec<u8>,
+    /// The prefix of the staged parts of this daemon's large commits.
     pub(super) own_parts: Vec<u8>,
-    /// Whether etcd lacks something that a daemon has acknowledged: see [`Loss`].
+    /// The loss record, whose value is a [`Loss`].
     pub(super) loss: Vec<u8>,
-    /// The checkpoints of all daemons (`history.rs`). They aren't under `prefix`.
+    /// The prefix of the checkpoints of all daemons (see `history.rs`). It isn't under `prefix`.
     pub(super) checkpoints: Vec<u8>,
-    /// The checkpoints of this daemon.
+    /// The prefix of this daemon's checkpoints.
     pub(super) own_checkpoints: Vec<u8>,
 }
 
-/// What the daemons tell each other about a restored etcd. It's the value of a record without any other content.
+/// The value of the loss record, through which daemons inform each other that etcd was restored from a
+/// snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Loss {
-    /// etcd lacks something that a daemon has acknowledged, so nobody may go on.
-    Noticed,
-    /// Somebody has accepted the present state.
+    /// etcd is missing changes that a daemon has acknowledged, so all daemons must stop.
+    Detected,
+    /// An operator has accepted etcd's current state.
     Accepted,
 }
 
 impl Loss {
+    /// Returns the bytes that are stored in etcd.
     pub(super) fn value(self) -> Vec<u8> {
-        vec![u8::from(self == Self::Noticed)]
-    }
-
-    pub(super) fn is_noticed(value: &[u8]) -> bool {
-        value == Self::Noticed.value()
+        vec![u8::from(self == Self::Detected)]
     }
 }
 
-/// A kind of key.
-pub(super) enum Kind<'a> {
-    /// A record, with its encrypted key.
+/// The kinds of key that the store distinguishes when it reads from etcd.
+pub(super) enum KeyKind<'a> {
+    /// A data record, with its encrypted key.
     Record(&'a [u8]),
     Head,
-    Large,
-    Daemon(DaemonId),
+    LargeCommit,
+    Presence(DaemonId),
     Other,
 }
 
 impl Keys {
-    pub(super) fn new(prefix: &[u8], checkpoints: &[u8], own: DaemonId) -> Self {
-        let key = |letter: u8, rest: &[u8]| [prefix, &[letter], rest].concat();
+    pub(super) fn new(prefix: &[u8], checkpoints: &[u8], own_id: DaemonId) -> Self {
+        let key = |letter: u8, suffix: &[u8]| [prefix, &[letter], suffix].concat();
         Self {
             prefix: prefix.to_vec(),
-            head: key(b'h', &[]),
-            large: key(b'l', &[]),
-            fence: key(b'f', &own.0),
-            own: key(DAEMON, &own.0),
-            daemons: key(DAEMON, &[]),
-            all_guests: key(GUESTS, &[]),
-            own_parts: key(PART, &own.0),
-            loss: key(b'x', &[]),
+            head: key(HEAD, &[]),
+            large_commit: key(LARGE_COMMIT, &[]),
+            fence: key(FENCE, &own_id.0),
+            own_presence: key(PRESENCE, &own_id.0),
+            presences: key(PRESENCE, &[]),
+            all_remote_logins: key(REMOTE_LOGINS, &[]),
+            own_parts: key(PART, &own_id.0),
+            loss: key(LOSS, &[]),
             checkpoints: checkpoints.to_vec(),
-            own_checkpoints: [checkpoints, &own.0].concat(),
+            own_checkpoints: [checkpoints, &own_id.0].concat(),
         }
     }
 
-    /// Returns the checkpoint of one start of this daemon.
-    pub(super) fn checkpoint(&self, start: NonZeroU64) -> Vec<u8> {
-        [&self.own_checkpoints[..], &start.get().to_be_bytes()].concat()
+    /// Returns the key of this daemon's checkpoint with the name `id`.
+    pub(super) fn checkpoint(&self, id: NonZeroU64) -> Vec<u8> {
+        [&self.own_checkpoints[..], &id.get().to_be_bytes()].concat()
     }
 
+    /// Returns the etcd key of the data record with the given encrypted key.
     pub(super) fn record(&self, encrypted: &[u8]) -> Vec<u8> {
         [&self.prefix, &[RECORD][..], encrypted].concat()
     }
 
+    /// Returns the prefix of all data records.
     pub(super) fn records(&self) -> Vec<u8> {
         self.record(&[])
     }
 
-    pub(super) fn daemon(&self, id: DaemonId) -> Vec<u8> {
-        [&self.daemons[..], &id.0].concat()
+    /// Returns the key of a daemon's presence.
+    pub(super) fn presence(&self, id: DaemonId) -> Vec<u8> {
+        [&self.presences[..], &id.0].concat()
     }
 
-    pub(super) fn guests(&self, id: DaemonId) -> Vec<u8> {
-        [&self.all_guests[..], &id.0].concat()
+    /// Returns the key of a daemon's list of remote logins.
+    pub(super) fn remote_logins(&self, id: DaemonId) -> Vec<u8> {
+        [&self.all_remote_logins[..], &id.0].concat()
     }
 
-    pub(super) fn kind<'a>(&self, key: &'a [u8]) -> Kind<'a> {
-        if key == self.head {
-            return Kind::Head;
-        }
-        if key == self.large {
-            return Kind::Large;
-        }
-        match key.strip_prefix(&self.prefix[..]).and_then(<[u8]>::split_first) {
-            Some((&RECORD, encrypted)) => Kind::Record(encrypted),
-            Some((&DAEMON, id)) => id.try_into().map_or(Kind::Other, |id| Kind::Daemon(DaemonId(id))),
-            _ => Kind::Other,
+    /// Classifies a key that was read from etcd.
+    pub(super) fn kind<'a>(&self, key: &'a [u8]) -> KeyKind<'a> {
+        match key.strip_prefix(&self.prefix[..]) {
+            Some([HEAD]) => KeyKind::Head,
+            Some([LARGE_COMMIT]) => KeyKind::LargeCommit,
+            Some([RECORD, encrypted @ ..]) => KeyKind::Record(encrypted),
+            Some([PRESENCE, id @ ..]) => {
+                id.try_into().map_or(KeyKind::Other, |id| KeyKind::Presence(DaemonId(id)))
+            }
+            _ => KeyKind::Other,
         }
     }
 }
 
-/// Encodes a value, with its format in front.
+/// Encodes the value of a metadata record, prefixed with its format number.
 pub(super) fn encode<T: Stored>(content: &T) -> Vec<u8> {
     [&[NEWEST][..], &write(content)].concat()
 }

@@ -1,82 +1,74 @@
-//! Commits that are too large for one transaction of etcd.
+//! Commits that are too large for one etcd transaction.
 //!
-//! The writes are first stored in parts, where nobody reads them. Then one transaction makes them valid: it stores where the
-//! parts are. From then on the commit is durable, and `load` takes the writes from the parts. At last the writes are put into
-//! their places. If the daemon dies before that is complete, the next one to commit does it.
+//! A large commit has three steps:
+//!
+//! 1. The writes are staged in *parts*, under keys that no reader knows yet.
+//! 2. One transaction stores the prefix of those keys in the large-commit record. From then on the commit is
+//!    durable, and `load` overlays the parts on the regular records.
+//! 3. The writes are moved to their final keys. If the daemon dies during this step, the next daemon to
+//!    commit completes it.
 
 use strongroom_formats::v2::{LargeCommit, Part, PartWrite};
 
 use super::EtcdStore;
 use super::client::*;
-use super::commits::{BATCH, EtcdWrites, operations};
+use super::commits::{TRANSACTION_LIMIT, to_operations};
 use super::keys::{decode, encode};
-use crate::StoreError;
+use crate::{StoreError, Write};
 
 impl EtcdStore {
-    /// Stores writes in parts. Returns the operation that makes them valid.
-    pub(super) fn write_parts(&self, writes: EtcdWrites) -> Result<Operation, StoreError> {
-        // What an earlier attempt left, which failed before it was valid. A valid one is complete, or this commit fails.
-        self.delete_parts()?;
+    /// Stages `writes` in parts, and returns the operation that commits them.
+    pub(super) fn stage_large_commit(&self, writes: Vec<Write>) -> Result<Operation, StoreError> {
+        self.delete_abandoned_parts()?;
+
         let id: [u8; 16] = rand::random();
         let prefix = [&self.keys.own_parts[..], &id].concat();
-        for (number, writes) in (0u32..).zip(portions(writes)) {
-            let part =
-                Part { writes: writes.into_iter().map(|(key, value)| PartWrite { key, value }).collect() };
+        for (number, batch) in (0u32..).zip(TRANSACTION_LIMIT.split(writes)) {
+            let writes = batch.into_iter().map(|Write { key, value }| PartWrite { key, value }).collect();
             let key = [&prefix[..], &number.to_be_bytes()].concat();
-            let then = vec![Operation::Put(key, encode(&part))];
+            let then = vec![Operation::Put(key, encode(&Part { writes }))];
             self.transact(Transaction { then, ..Transaction::default() })?;
         }
-        Ok(Operation::Put(self.keys.large.clone(), encode(&LargeCommit { parts: prefix })))
+
+        Ok(Operation::Put(self.keys.large_commit.clone(), encode(&LargeCommit { parts: prefix })))
     }
 
-    /// Puts the writes of a large commit into their places. Several daemons can do that at once.
-    pub(super) fn complete_large(&self) -> Result<(), StoreError> {
-        let get = vec![Operation::Get(self.keys.large.clone())];
-        let answer = self.transact(Transaction { then: get, ..Transaction::default() })?;
-        let Some(found) = answer.record(&self.keys.large) else { return Ok(()) };
-        let when = vec![(self.keys.large.clone(), found.changed)];
-        let large: LargeCommit = decode(&found.value)?;
-        let parts = match self.read_all(&large.parts, answer.revision) {
-            // Another daemon is completing it as well.
-            Err(EtcdError::Compacted) => return Ok(()),
-            parts => parts.map_err(|error| Self::unreachable(&error))?,
-        };
+    /// Moves the writes of a pending large commit to their final keys, and deletes its parts. Several daemons
+    /// can safely do this at the same time.
+    pub(super) fn complete_large_commit(&self) -> Result<(), StoreError> {
+        let key = &self.keys.large_commit;
+        let response =
+            self.transact(Transaction { then: vec![Operation::Get(key.clone())], ..Transaction::default() })?;
+        let Some(record) = response.record(key) else { return Ok(()) };
+        let prefix = decode::<LargeCommit>(&record.value)?.parts;
+
+        // If the revision has been compacted, another daemon is completing the commit too.
+        let Some(parts) = self.read_unless_compacted(&prefix, response.revision)? else { return Ok(()) };
+
+        // Each transaction requires that the commit is still pending, so that none can overwrite a later
+        // commit.
+        let when = vec![(key.clone(), record.changed)];
         for part in parts {
             let writes = decode::<Part>(&part.value)?.writes;
-            let writes = writes.into_iter().map(|write| (write.key, write.value)).collect();
-            for portion in portions(writes) {
+            let writes = writes.into_iter().map(|PartWrite { key, value }| Write { key, value });
+            for batch in TRANSACTION_LIMIT.split(writes) {
                 let transaction =
-                    Transaction { when: when.clone(), then: operations(portion), ..Transaction::default() };
+                    Transaction { when: when.clone(), then: to_operations(batch), ..Transaction::default() };
                 if !self.transact(transaction)?.succeeded {
                     return Ok(());
                 }
             }
         }
-        let then = vec![Operation::Delete(self.keys.large.clone()), Operation::DeleteAll(large.parts)];
+
+        let then = vec![Operation::Delete(key.clone()), Operation::DeleteAll(prefix)];
         self.transact(Transaction { when, then, ..Transaction::default() }).map(drop)
     }
 
-    fn delete_parts(&self) -> Result<(), StoreError> {
-        let when = vec![(self.keys.large.clone(), 0)];
+    /// Deletes the parts that this daemon staged for earlier commits that failed. Nothing is deleted while a
+    /// large commit is pending, because that commit may still need its parts.
+    fn delete_abandoned_parts(&self) -> Result<(), StoreError> {
+        let when = vec![(self.keys.large_commit.clone(), 0)];
         let then = vec![Operation::DeleteAll(self.keys.own_parts.clone())];
         self.transact(Transaction { when, then, ..Transaction::default() }).map(drop)
     }
-}
-
-/// Divides writes into portions that fit into one transaction each.
-fn portions(writes: EtcdWrites) -> Vec<EtcdWrites> {
-    let mut portions = vec![EtcdWrites::new()];
-    let mut size = 0;
-    for (key, value) in writes {
-        let len = key.len() + value.as_ref().map_or(0, Vec::len);
-        let last = portions.last_mut().expect("there is one from the beginning");
-        if !last.is_empty() && (last.len() == BATCH.records || size + len > BATCH.bytes) {
-            portions.push(vec![(key, value)]);
-            size = len;
-        } else {
-            last.push((key, value));
-            size += len;
-        }
-    }
-    portions
 }

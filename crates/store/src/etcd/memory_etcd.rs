@@ -1,4 +1,4 @@
-//! etcd in memory, for tests and the simulator.
+//! An in-memory model of etcd, for tests and the simulator.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -10,21 +10,23 @@ use super::client::*;
 use super::{Acknowledged, DaemonId, EtcdParts, EtcdStore, KeyCipher, Memo};
 use crate::{Store, StoreError};
 
-/// The greatest number of operations in a transaction, as in etcd.
+/// The maximum number of operations in a transaction, which is etcd's default.
 const MAX_OPERATIONS: usize = 128;
-/// The greatest size of a transaction, in bytes, as in etcd.
+/// The maximum size of a transaction in bytes, which is etcd's default.
 const MAX_BYTES: usize = 3 * 512 * 1024;
-/// The number of records in a page. It's small, so that tests have several.
-const PAGE: usize = 50;
+/// The number of records in a page. It is small, so that tests exercise paging.
+const PAGE_SIZE: usize = 50;
 
-/// The content of an etcd cluster. A clone is another cluster with the same content, as after a restore.
+/// The keys and the history of an etcd cluster. A clone serves as a snapshot that can be restored later.
 #[derive(Clone, Debug)]
 pub struct EtcdContent {
     cluster: u64,
     revision: EtcdRevision,
+    /// The value of each key, and the revision that last modified it.
     records: BTreeMap<Vec<u8>, (Vec<u8>, EtcdRevision)>,
-    /// All changes that aren't deleted, with their revisions.
+    /// All changes since the last compaction, in order.
     events: Vec<EtcdEvent>,
+    /// The revision of the last compaction.
     compacted: EtcdRevision,
 }
 
@@ -35,66 +37,38 @@ impl Default for EtcdContent {
 }
 
 impl EtcdContent {
-    /// Carries out a transaction.
+    /// Executes a transaction.
     ///
     /// # Errors
     ///
-    /// [`EtcdError::Refused`] if it's too large.
+    /// [`EtcdError::Rejected`] if the transaction exceeds etcd's limits.
     pub fn transact(&mut self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
-        let Transaction { when, not_before, then, otherwise } = transaction;
-        if [when.len(), then.len(), otherwise.len()].into_iter().any(|count| count > MAX_OPERATIONS) {
-            return Err(EtcdError::Refused("too many operations in txn request".to_owned()));
-        }
-        let size = |operation: &Operation| match operation {
-            Operation::Put(key, value) => key.len() + value.len(),
-            _ => 0,
-        };
-        if then.iter().map(size).sum::<usize>() > MAX_BYTES {
-            return Err(EtcdError::Refused("request is too large".to_owned()));
-        }
+        check_limits(transaction)?;
 
-        let changed = |key: &Vec<u8>| self.records.get(key).map_or(0, |(_, changed)| *changed);
-        let succeeded = when.iter().all(|(key, expected)| changed(key) == *expected)
-            && not_before.iter().all(|(key, earliest)| changed(key) >= *earliest);
+        let Transaction { when, not_before, then, otherwise } = transaction;
+        let succeeded = when.iter().all(|(key, expected)| self.mod_revision(key) == *expected)
+            && not_before.iter().all(|(key, earliest)| self.mod_revision(key) >= *earliest);
         let operations = if succeeded { then } else { otherwise };
 
-        let next = self.revision + 1;
+        let events_before = self.events.len();
         let mut records = Vec::new();
-        let before = self.events.len();
         for operation in operations {
-            match operation {
-                Operation::Put(key, value) => {
-                    self.records.insert(key.clone(), (value.clone(), next));
-                    self.events.push(EtcdEvent {
-                        key: key.clone(),
-                        value: Some(value.clone()),
-                        changed: next,
-                    });
-                }
-                Operation::Delete(key) => self.delete(key, next),
-                Operation::DeleteAll(prefix) => {
-                    let keys: Vec<_> = self.under(prefix).map(|(key, _)| key.clone()).collect();
-                    keys.iter().for_each(|key| self.delete(key, next));
-                }
-                Operation::Get(key) => {
-                    records.extend(self.records.get(key).map(|found| record(key, found)));
-                }
-                Operation::GetAll(prefix) => {
-                    records.extend(self.under(prefix).map(|(key, found)| record(key, found)));
-                }
-            }
+            self.execute(operation, &mut records);
         }
-        if self.events.len() > before {
-            self.revision = next;
+
+        // Only a transaction that has changed something creates a new revision.
+        if self.events.len() > events_before {
+            self.revision += 1;
         }
         Ok(TxnResponse { succeeded, cluster: self.cluster, revision: self.revision, records })
     }
 
-    /// Returns a page of records. It has the present ones only, so `at` must be the present revision.
+    /// Returns a page of records, like [`EtcdClient::page`]. Old values aren't kept, so `at` must be the
+    /// current revision.
     ///
     /// # Errors
     ///
-    /// [`EtcdError::Compacted`] if there was a change meanwhile.
+    /// [`EtcdError::Compacted`] if there has been a change since the revision `at`.
     pub fn page(
         &self,
         prefix: &[u8],
@@ -104,56 +78,104 @@ impl EtcdContent {
         if at != self.revision {
             return Err(EtcdError::Compacted);
         }
-        let found = self.under(prefix).filter(|(key, _)| after.is_none_or(|after| key.as_slice() > after));
-        Ok(found.map(|(key, found)| record(key, found)).take(PAGE).collect())
+
+        let remaining =
+            self.with_prefix(prefix).filter(|(key, _)| after.is_none_or(|after| key.as_slice() > after));
+        Ok(remaining.map(|(key, entry)| to_record(key, entry)).take(PAGE_SIZE).collect())
     }
 
-    /// Returns the changes of records from a revision on; `None` if some are deleted.
+    /// Returns the changes to keys with `prefix`, starting at the revision `from`. Returns `None` if that
+    /// revision has been compacted.
     pub fn events(&self, prefix: &[u8], from: EtcdRevision) -> Option<Vec<EtcdEvent>> {
         if from <= self.compacted {
             return None;
         }
-        let later = &self.events[self.events.partition_point(|event| event.changed < from)..];
+
+        let later = &self.events[self.events.partition_point(|event| event.mod_revision < from)..];
         Some(later.iter().filter(|event| event.key.starts_with(prefix)).cloned().collect())
     }
 
-    /// Deletes the history.
+    /// Deletes the history up to the current revision.
     pub fn compact(&mut self) {
         self.compacted = self.revision;
         self.events.clear();
     }
 
-    /// Returns the present revision.
+    /// Returns the current revision.
     pub const fn revision(&self) -> EtcdRevision {
         self.revision
     }
 
-    fn under(&self, prefix: &[u8]) -> impl Iterator<Item = (&Vec<u8>, &(Vec<u8>, EtcdRevision))> {
+    /// Executes one operation of the transaction for the next revision, and appends what it reads to
+    /// `records`.
+    fn execute(&mut self, operation: &Operation, records: &mut Vec<EtcdRecord>) {
+        let mod_revision = self.revision + 1;
+        match operation {
+            Operation::Put(key, value) => {
+                self.records.insert(key.clone(), (value.clone(), mod_revision));
+                self.events.push(EtcdEvent { key: key.clone(), value: Some(value.clone()), mod_revision });
+            }
+            Operation::Delete(key) => self.delete(key, mod_revision),
+            Operation::DeleteAll(prefix) => {
+                let keys: Vec<_> = self.with_prefix(prefix).map(|(key, _)| key.clone()).collect();
+                for key in keys {
+                    self.delete(&key, mod_revision);
+                }
+            }
+            Operation::Get(key) => records.extend(self.records.get(key).map(|entry| to_record(key, entry))),
+            Operation::GetAll(prefix) => {
+                records.extend(self.with_prefix(prefix).map(|(key, entry)| to_record(key, entry)));
+            }
+        }
+    }
+
+    /// Returns the revision that last modified `key`, or 0 if the key doesn't exist.
+    fn mod_revision(&self, key: &[u8]) -> EtcdRevision {
+        self.records.get(key).map_or(0, |(_, mod_revision)| *mod_revision)
+    }
+
+    fn with_prefix(&self, prefix: &[u8]) -> impl Iterator<Item = (&Vec<u8>, &(Vec<u8>, EtcdRevision))> {
         self.records.range(prefix.to_vec()..).take_while(move |(key, _)| key.starts_with(prefix))
     }
 
-    fn delete(&mut self, key: &[u8], changed: EtcdRevision) {
+    fn delete(&mut self, key: &[u8], mod_revision: EtcdRevision) {
         if self.records.remove(key).is_some() {
-            self.events.push(EtcdEvent { key: key.to_vec(), value: None, changed });
+            self.events.push(EtcdEvent { key: key.to_vec(), value: None, mod_revision });
         }
     }
 }
 
-fn record(key: &[u8], (value, changed): &(Vec<u8>, EtcdRevision)) -> EtcdRecord {
-    EtcdRecord { key: key.to_vec(), value: value.clone(), changed: *changed }
+/// Rejects a transaction that etcd would reject as too large, with etcd's message.
+fn check_limits(Transaction { when, then, otherwise, .. }: &Transaction) -> Result<(), EtcdError> {
+    if [when.len(), then.len(), otherwise.len()].into_iter().any(|count| count > MAX_OPERATIONS) {
+        return Err(EtcdError::Rejected("too many operations in txn request".to_owned()));
+    }
+
+    let sizes = then.iter().map(|operation| match operation {
+        Operation::Put(key, value) => key.len() + value.len(),
+        _ => 0,
+    });
+    if sizes.sum::<usize>() > MAX_BYTES {
+        return Err(EtcdError::Rejected("request is too large".to_owned()));
+    }
+    Ok(())
 }
 
-/// The beginning of the keys that a watcher wants to know of.
+fn to_record(key: &[u8], (value, mod_revision): &(Vec<u8>, EtcdRevision)) -> EtcdRecord {
+    EtcdRecord { key: key.to_vec(), value: value.clone(), changed: *mod_revision }
+}
+
+/// A watcher, with the prefix of the keys that it watches.
 type PrefixWatcher = (Vec<u8>, Weak<dyn Watcher>);
 
-/// etcd in memory. Changes reach the watchers at once.
+/// An [`EtcdClient`] whose content is in memory. Watchers receive each change before its transaction returns.
 pub struct MemoryEtcd {
     content: Mutex<EtcdContent>,
-    /// Locked while changes are reported, so that they come in order.
+    /// Locked while events are delivered, so that watchers receive them in order.
     watches: Mutex<Vec<PrefixWatcher>>,
-    began: Instant,
-    /// What [`Self::pass`] has added to the time.
-    passed: Mutex<Duration>,
+    created_at: Instant,
+    /// The total time that [`Self::advance_clock`] has skipped.
+    skipped: Mutex<Duration>,
 }
 
 impl Default for MemoryEtcd {
@@ -161,33 +183,33 @@ impl Default for MemoryEtcd {
         Self {
             content: Mutex::default(),
             watches: Mutex::default(),
-            began: Instant::now(),
-            passed: Mutex::default(),
+            created_at: Instant::now(),
+            skipped: Mutex::default(),
         }
     }
 }
 
 impl MemoryEtcd {
-    /// Lets time pass at once.
-    pub fn pass(&self, time: Duration) {
-        *self.passed.lock() += time;
+    /// Advances the monotonic clock by `time`, without waiting.
+    pub fn advance_clock(&self, time: Duration) {
+        *self.skipped.lock() += time;
     }
 
-    /// Returns a snapshot.
+    /// Returns a copy of the current content.
     pub fn snapshot(&self) -> EtcdContent {
         self.content.lock().clone()
     }
 
-    /// Restores a snapshot.
+    /// Replaces the content with an earlier [`Self::snapshot`].
     pub fn restore(&self, snapshot: EtcdContent) {
         *self.content.lock() = snapshot;
     }
 
-    /// Opens a store, as the machine with a number does.
+    /// Opens the test store as the daemon of the machine with the given number.
     ///
     /// # Panics
     ///
-    /// If another store with this number is open.
+    /// Panics if the store can't be opened.
     pub fn store(self: &Arc<Self>, machine: u8) -> Arc<dyn Store> {
         let parts = EtcdParts {
             client: Arc::<Self>::clone(self),
@@ -197,7 +219,7 @@ impl MemoryEtcd {
             daemon: DaemonId([machine; 16]),
             machine: format!("machine-{machine}"),
             place: vec![machine],
-            memo: Box::new(MemoryMemo::default()),
+            memo: Box::new(MemoryMarker::default()),
         };
         Arc::new(EtcdStore::open(parts).expect("a new store"))
     }
@@ -206,21 +228,24 @@ impl MemoryEtcd {
 impl EtcdClient for MemoryEtcd {
     fn transact(&self, transaction: &Transaction) -> Result<TxnResponse, EtcdError> {
         let mut watches = self.watches.lock();
-        let (answer, events) = {
+        let (response, events) = {
             let mut content = self.content.lock();
-            let before = content.revision;
-            let answer = content.transact(transaction)?;
-            (answer, content.events(&[], before + 1).unwrap_or_default())
+            let previous_revision = content.revision;
+            let response = content.transact(transaction)?;
+            (response, content.events(&[], previous_revision + 1).unwrap_or_default())
         };
-        watches.retain(|(prefix, watcher)| {
-            let Some(watcher) = watcher.upgrade() else { return false };
-            let own: Vec<_> = events.iter().filter(|event| event.key.starts_with(prefix)).cloned().collect();
-            if !own.is_empty() {
-                watcher.changed(own);
+
+        watches.retain(|(_, watcher)| watcher.strong_count() > 0);
+        for (prefix, watcher) in watches.iter() {
+            let matching: Vec<_> =
+                events.iter().filter(|event| event.key.starts_with(prefix)).cloned().collect();
+            if !matching.is_empty()
+                && let Some(watcher) = watcher.upgrade()
+            {
+                watcher.on_events(matching);
             }
-            true
-        });
-        Ok(answer)
+        }
+        Ok(response)
     }
 
     fn page(
@@ -236,16 +261,17 @@ impl EtcdClient for MemoryEtcd {
         let mut watches = self.watches.lock();
         let missed = self.content.lock().events(prefix, from);
         match missed {
-            Some(events) if !events.is_empty() => watcher.changed(events),
+            Some(events) if !events.is_empty() => watcher.on_events(events),
             Some(_) => {}
-            None => watcher.lost(),
+            None => watcher.on_compacted(),
         }
+
         watches.push((prefix.to_vec(), Arc::downgrade(&watcher)));
         Box::new(watcher)
     }
 
     fn now(&self) -> Duration {
-        self.began.elapsed() + *self.passed.lock()
+        self.created_at.elapsed() + *self.skipped.lock()
     }
 
     fn clock(&self) -> u64 {
@@ -253,7 +279,7 @@ impl EtcdClient for MemoryEtcd {
     }
 }
 
-/// Leaves keys as they are, so that tests can read them.
+/// A [`KeyCipher`] that doesn't encrypt, so that tests can read the keys.
 pub struct PlainKeys;
 
 impl KeyCipher for PlainKeys {
@@ -266,11 +292,12 @@ impl KeyCipher for PlainKeys {
     }
 }
 
-/// A memo in memory. Its clones outlive the daemon, as a file would.
+/// A checkpoint marker in memory. Clones share their content, so a clone can outlive a daemon as a file
+/// would.
 #[derive(Clone, Default)]
-pub struct MemoryMemo(pub Arc<Mutex<Option<Acknowledged>>>);
+pub struct MemoryMarker(pub Arc<Mutex<Option<Acknowledged>>>);
 
-impl Memo for MemoryMemo {
+impl Memo for MemoryMarker {
     fn read(&mut self) -> Result<Option<Acknowledged>, StoreError> {
         Ok(*self.0.lock())
     }

@@ -1,17 +1,20 @@
-//! The store in etcd, which the daemons of several machines use at once.
+//! A store in etcd, which the daemons of several machines use at the same time.
 //!
-//! - A commit is one transaction. It succeeds only if no other commit came between (`commits.rs`).
-//! - A watch reports the commits of other daemons (`state.rs`).
-//! - A commit returns when each daemon has it, or can't answer from an older state any more (`settling.rs`). To that end, each
-//!   daemon asks etcd every second whether it has everything. If it gets no answer for [`CURRENT_FOR`], its nodes stop answering
-//!   (`others.rs`).
-//! - A logout waits only for the daemons that may serve its ticket (`guests.rs`).
-//! - A daemon notices if etcd was restored from a snapshot, and stops the others (`history.rs`).
+//! - A commit is one etcd transaction, which succeeds only if no other commit came first (`commits.rs`).
+//! - An etcd watch delivers the commits of other daemons (`state.rs`).
+//! - Every second, each daemon asks etcd for the latest revision. A daemon that has applied that revision may
+//!   serve requests for the duration of a [`READ_LEASE`] (`heartbeat.rs`).
+//! - A commit is acknowledged once every other daemon has applied it, or has lost its read lease (`sync.rs`).
+//! - A logout waits only for the daemons that may serve its ticket (`remote_logins.rs`).
+//! - A daemon detects that etcd was restored from a snapshot, and stops the other daemons (`history.rs`).
 //!
-//! `docs/guides/several-machines.md` has the limits of etcd that this respects.
+//! Two kinds of revision appear here: a [`Revision`] counts the changes to this store, and an
+//! [`EtcdRevision`] counts the transactions of the whole etcd cluster. `docs/guides/several-machines.md`
+//! lists the limits of etcd that this module respects.
 
 mod acknowledged;
 mod client;
+mod clock_skew;
 mod commits;
 mod discard;
 mod heartbeat;
@@ -21,8 +24,10 @@ mod large_commits;
 mod load;
 mod memory_etcd;
 mod remote_logins;
+mod shared_store;
 mod state;
 mod sync;
+mod takeover;
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -30,24 +35,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use strongroom_formats::v2::Head;
 
 pub use self::acknowledged::{Acknowledged, AcknowledgedFile, Memo};
 pub use self::client::{
     EtcdClient, EtcdError, EtcdEvent, EtcdRecord, EtcdRevision, Operation, Signal, Transaction, TxnResponse,
     Watch, Watcher,
 };
-pub use self::history::KEPT_CHECKPOINTS;
+pub use self::history::MAX_CHECKPOINTS;
 pub use self::keys::KeyCipher;
-use self::keys::Keys;
-pub use self::memory_etcd::{EtcdContent, MemoryEtcd, MemoryMemo, PlainKeys};
-use self::remote_logins::GuestList;
-pub use self::remote_logins::{Guest, ProgramId};
+use self::keys::{Keys, decode};
+pub use self::memory_etcd::{EtcdContent, MemoryEtcd, MemoryMarker, PlainKeys};
+use self::remote_logins::RemoteLogins;
+pub use self::remote_logins::{ProgramId, RemoteLogin};
+pub use self::shared_store::{Commit, Events, OtherDaemon, SharedStore};
 use self::state::State;
 use crate::{BatchLimit, Revision, Snapshot, Store, StoreError, Write};
 
-/// How long a daemon may answer from its state after it last asked etcd whether that is current. An election in etcd takes about
-/// two seconds.
-pub const CURRENT_FOR: Duration = Duration::from_secs(5);
+/// How long a daemon may serve requests from its state after it last asked etcd whether that state is
+/// current. The lease is long enough to outlast a leader election in etcd, which takes about two seconds.
+pub const READ_LEASE: Duration = Duration::from_secs(5);
 
 /// Identifies a daemon.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -65,129 +72,28 @@ impl fmt::Debug for DaemonId {
     }
 }
 
-/// The part of a store that several daemons use. `load`, `commit` and [`Self::news`] are called by one thread at a time.
-pub trait SharedStore: Send + Sync {
-    /// Returns the id of this daemon.
-    fn daemon(&self) -> DaemonId;
-
-    /// Returns the host name of this machine.
-    fn machine(&self) -> &str;
-
-    /// Returns whether [`Self::news`] has something to return.
-    fn has_news(&self) -> bool;
-
-    /// Returns what other daemons have committed since the last `load`, `commit` or `news`.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Damaged`] if a record has a key that this store didn't write.
-    fn news(&self) -> Result<News, StoreError>;
-
-    /// Waits until there is something for [`Self::news`] or [`Self::pulse`] to do, for `limit` at most.
-    fn wait(&self, limit: Duration);
-
-    /// Waits until there is news of a revision, for `limit` at most.
-    fn wait_for(&self, revision: Revision, limit: Duration);
-
-    /// Records that the nodes of this daemon have all changes up to a revision.
-    fn applied(&self, revision: Revision);
-
-    /// Tells the others what this daemon has, and asks etcd whether that is everything, if it's time. `now` does it in any case.
-    fn pulse(&self, now: bool);
-
-    /// Compares this machine's clock with those of the others. To be called once, after the first [`Self::pulse`].
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Stopped`] if it differs by minutes.
-    fn compare_clocks(&self) -> Result<(), StoreError>;
-
-    /// Returns whether this daemon's state is certainly the committed one. Takes some 50 ns.
-    fn is_current(&self) -> bool;
-
-    /// Waits until every other daemon has a revision, or doesn't answer from an older state any more.
-    fn settle(&self, revision: Revision);
-
-    /// Makes the logouts of a program wait for this daemon. To be called before it serves a ticket that another daemon has issued.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Etcd`] if etcd doesn't answer.
-    fn admit(&self, program: ProgramId) -> Result<Guest, StoreError>;
-
-    /// As [`Self::settle`], for a revision with the logout of a program whose ticket `issuer` has issued. It doesn't wait long for
-    /// other daemons that haven't admitted the program.
-    fn settle_logout(&self, revision: Revision, program: ProgramId, issuer: DaemonId);
-
-    /// Returns the other daemons.
-    fn others(&self) -> Vec<OtherDaemon>;
-
-    /// Returns whether this daemon does the work that one has to do for all. For a moment, two daemons can think so.
-    fn leads(&self) -> bool {
-        self.others().iter().all(|other| !other.is_reachable || other.id > self.daemon())
-    }
-
-    /// Sets the state of this daemon's nodes, for [`OtherDaemon::nodes`].
-    fn set_nodes(&self, nodes: Vec<u8>);
-
-    /// Leaves the cluster, so that nobody waits for this daemon. It no longer answers.
-    fn leave(&self);
-
-    /// Returns why this daemon must not go on until somebody intervenes.
-    fn stopped(&self) -> Option<StoreError>;
-}
-
-/// What other daemons have committed.
-#[derive(Debug)]
-pub enum News {
-    /// Their commits, in order.
-    Commits(Vec<Commit>),
-    /// Some commits are no longer known, so the caller must load everything.
-    Reload,
-}
-
-/// A commit of another daemon.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Commit {
-    /// The revision after it.
-    pub revision: Revision,
-    /// The last write of each record.
-    pub writes: Vec<Write>,
-}
-
-/// Another daemon.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OtherDaemon {
-    /// Its id.
-    pub id: DaemonId,
-    /// Whether it answers etcd.
-    pub is_reachable: bool,
-    /// What it set with [`SharedStore::set_nodes`].
-    pub nodes: Vec<u8>,
-}
-
-/// The parts of a new [`EtcdStore`].
+/// The inputs for opening an [`EtcdStore`].
 pub struct EtcdParts {
-    /// The connection.
+    /// The connection to etcd.
     pub client: Arc<dyn EtcdClient>,
-    /// The beginning of all keys. No other cluster has one that begins so.
+    /// The prefix of all keys of this store. No key of another store may start with it.
     pub prefix: Vec<u8>,
-    /// The beginning of the checkpoints' keys. Whoever deletes the store must keep these, because they tell
-    /// a deletion from a restored snapshot.
+    /// The prefix of the checkpoints' keys. Code that deletes the store must keep the checkpoints, because
+    /// they distinguish a deletion from a restored snapshot.
     pub checkpoints: Vec<u8>,
     /// Encrypts the keys of records.
     pub cipher: Arc<dyn KeyCipher>,
-    /// This daemon.
+    /// The ID of this daemon.
     pub daemon: DaemonId,
     /// The host name of this machine.
     pub machine: String,
-    /// The machine and the home directory. While a process has the same place, no other process has.
+    /// Identifies the machine and the home directory. No two running processes have the same place.
     pub place: Vec<u8>,
-    /// Where the last acknowledged revision is noted.
+    /// The local record of the last state that this daemon acknowledged.
     pub memo: Box<dyn Memo>,
 }
 
-/// A store in etcd.
+/// A [`Store`] in etcd, which several daemons can share.
 pub struct EtcdStore {
     client: Arc<dyn EtcdClient>,
     cipher: Arc<dyn KeyCipher>,
@@ -195,26 +101,28 @@ pub struct EtcdStore {
     daemon: DaemonId,
     machine: String,
     place: Vec<u8>,
-    /// Distinguishes this start of the daemon from others.
+    /// A random value that distinguishes this start of the daemon from other starts.
     start: [u8; 16],
-    /// The name of this start's checkpoint, and its key.
-    start_id: NonZeroU64,
-    checkpoint: Vec<u8>,
+    /// The random name of this start's checkpoint (see `history.rs`).
+    checkpoint_id: NonZeroU64,
+    /// The key of this start's checkpoint in etcd.
+    checkpoint_key: Vec<u8>,
     state: Arc<State>,
-    guests: GuestList,
+    remote_logins: RemoteLogins,
     watch: Mutex<Option<Watch>>,
-    memo: Mutex<Box<dyn Memo>>,
-    /// Locked while one thread commits or loads, because the steps of both rely on each other.
-    turn: Mutex<()>,
+    marker: Mutex<Box<dyn Memo>>,
+    /// Serializes commits and loads, because each takes several steps that must not interleave.
+    operation_lock: Mutex<()>,
 }
 
 impl EtcdStore {
-    /// Opens a store. If another daemon with the same id may run, this waits for some seconds to see whether it does.
+    /// Opens a store. If another daemon with the same ID may be running, this waits for several seconds to
+    /// see whether that daemon is alive.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Etcd`] if etcd doesn't answer, [`StoreError::Stopped`] if another daemon with this id runs, or if etcd doesn't
-    /// have what this daemon has acknowledged.
+    /// [`StoreError::Etcd`] if etcd doesn't respond. [`StoreError::Stopped`] if another daemon with this ID
+    /// is running, or if etcd is missing changes that this daemon has acknowledged.
     pub fn open(parts: EtcdParts) -> Result<Self, StoreError> {
         let store = Self::new(parts);
         store.take_over()?;
@@ -224,31 +132,56 @@ impl EtcdStore {
     fn new(parts: EtcdParts) -> Self {
         let EtcdParts { client, prefix, checkpoints, cipher, daemon, machine, place, memo } = parts;
         let keys = Arc::new(Keys::new(&prefix, &checkpoints, daemon));
-        let start_id = rand::random();
+        let checkpoint_id = rand::random();
+
         Self {
             client,
             cipher,
             state: Arc::new(State::new(Arc::clone(&keys), daemon)),
-            checkpoint: keys.checkpoint(start_id),
+            checkpoint_key: keys.checkpoint(checkpoint_id),
             keys,
             daemon,
             machine,
             place,
             start: rand::random(),
-            start_id,
-            guests: GuestList::default(),
+            checkpoint_id,
+            remote_logins: RemoteLogins::default(),
             watch: Mutex::default(),
-            memo: Mutex::new(memo),
-            turn: Mutex::default(),
+            marker: Mutex::new(memo),
+            operation_lock: Mutex::default(),
         }
     }
 
     fn transact(&self, transaction: Transaction) -> Result<TxnResponse, StoreError> {
-        self.client.transact(&transaction).map_err(|error| Self::unreachable(&error))
+        Ok(self.client.transact(&transaction)?)
     }
 
-    fn unreachable(error: &EtcdError) -> StoreError {
-        error.into()
+    /// Returns the store's revision according to the head record in `response`, or 0 if there is no commit
+    /// yet.
+    fn head_revision(&self, response: &TxnResponse) -> Result<Revision, StoreError> {
+        let Some(record) = response.record(&self.keys.head) else { return Ok(0) };
+        Ok(decode::<Head>(&record.value)?.revision)
+    }
+
+    /// Waits until the state has been signaled since its count was `seen`, or until `timeout` has passed.
+    fn wait_for_signal(&self, seen: u64, timeout: Duration) {
+        self.client.wait_for_signal(&self.state.signal, seen, timeout);
+    }
+
+    /// Sleeps for `delay`, or until the state is next signaled.
+    fn sleep(&self, delay: Duration) {
+        self.wait_for_signal(self.state.signal.count(), delay);
+    }
+}
+
+/// Returns the error for an operation whose transactions kept conflicting with those of other daemons.
+fn contention_error() -> StoreError {
+    StoreError::Etcd("other daemons keep it busy; nothing was changed".to_owned())
+}
+
+impl From<EtcdError> for StoreError {
+    fn from(error: EtcdError) -> Self {
+        Self::from(&error)
     }
 }
 
@@ -263,7 +196,7 @@ impl From<&EtcdError> for StoreError {
 
 impl Store for EtcdStore {
     fn load(&self) -> Result<Snapshot, StoreError> {
-        let _turn = self.turn.lock();
+        let _guard = self.operation_lock.lock();
         self.load_all()
     }
 
@@ -280,6 +213,6 @@ impl Store for EtcdStore {
     }
 
     fn batch_limit(&self) -> BatchLimit {
-        commits::BATCH
+        commits::TRANSACTION_LIMIT
     }
 }

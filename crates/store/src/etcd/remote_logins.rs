@@ -1,183 +1,233 @@
-//! Which daemons a logout has to wait for.
+//! Tracks which daemons a logout has to wait for.
 //!
-//! A daemon's *guests* are the programs that show it a ticket of another daemon. Before it serves a guest, it adds the guest to a
-//! list in etcd, and reads the last revision in the same transaction. A logout reads the lists after its commit. So either the
-//! logout finds the guest and waits for the daemon, or the daemon finds the logout and applies it first.
+//! A *remote login* is a program that presents a ticket from one daemon to another daemon. Before a daemon
+//! serves such a program, it adds the program to its list in etcd, and reads the latest revision in the same
+//! transaction. A logout reads all lists after its commit. So either the logout finds the program in the list
+//! and waits for the daemon, or the daemon sees the logout's revision and applies it before serving the
+//! program.
 //!
-//! A daemon without a list may serve any ticket, so each logout waits for it. Earlier versions have no list.
+//! A daemon without a list may serve any ticket, so every logout waits for it. Earlier versions write no
+//! list.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use strongroom_formats::v2::{Head, Presence};
+use strongroom_formats::v2::Presence;
 
 use super::client::*;
-use super::keys::{Kind, decode};
+use super::keys::{KeyKind, decode};
 use super::{DaemonId, EtcdStore};
 use crate::{Revision, StoreError};
 
-/// The number of bits in a list. Programs share them, so that a list never grows. That can only make a logout wait.
-const BITS: usize = 4096;
-/// How often a write is repeated because an earlier one without an answer was carried out.
-const ATTEMPTS: usize = 3;
+/// The size of a list, in bits. A list is a bitmap in which several programs can share a bit, so it never
+/// grows. A collision only makes a logout wait for a daemon unnecessarily.
+const BITMAP_BITS: usize = 4096;
+/// How often writing the list is attempted. An attempt fails if an earlier write, whose response was lost,
+/// has changed the list.
+const MAX_ATTEMPTS: usize = 3;
 
-/// Identifies a program and its forks. The bytes are random.
+/// A random ID that a program shares with its forked children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProgramId(pub [u8; 16]);
 
-/// A program whose logouts wait for this daemon, at least until this is dropped.
+/// A guard for a registered remote login. The program's logouts wait for this daemon at least until it is
+/// dropped.
 #[derive(Debug)]
-pub struct Guest {
-    /// The revision that has all logouts that don't wait. The daemon must apply it before it serves the program.
+pub struct RemoteLogin {
+    /// The store's revision at the time of the registration. Logouts up to this revision didn't wait for this
+    /// daemon, so the daemon must apply the revision before it serves the program.
     pub revision: Revision,
-    _entry: Entry,
+    _registration: Registration,
 }
 
-/// A bit of the list, with the revision that etcd had when it was written.
-type Entry = Arc<OnceLock<Revision>>;
+/// The registration of one bit. Once the bit is stored in etcd, the cell holds the store's revision at that
+/// time. The bit stays in the list as long as a [`RemoteLogin`] or a waiting thread holds a reference.
+type Registration = Arc<OnceLock<Revision>>;
 
-/// The guests of this daemon.
+/// This daemon's list of remote logins.
 #[derive(Default)]
-pub(super) struct GuestList {
-    entries: Mutex<BTreeMap<usize, Entry>>,
-    /// Locked while a thread writes the list, also for those that wait.
-    stored: Mutex<Stored>,
+pub(super) struct RemoteLogins {
+    /// The registrations by bit number.
+    registrations: Mutex<BTreeMap<usize, Registration>>,
+    /// Locked while a thread writes the list. One write also covers the threads that are waiting for this
+    /// lock.
+    stored: Mutex<StoredList>,
     /// The number of writes that have failed.
     failures: AtomicU64,
 }
 
-/// The state of the list in etcd.
+/// The state of this daemon's list in etcd.
 #[derive(Clone, Copy)]
-enum Stored {
-    /// This revision of etcd changed it last.
+enum StoredList {
+    /// The list was last modified at this etcd revision.
     Written(EtcdRevision),
-    /// It was missing at this revision. It's not written again, since a late write could then bring back an old list.
+    /// The list was found missing when the store had this revision. It is never recreated, because a delayed
+    /// request could then bring back an outdated list.
     Deleted(Revision),
 }
 
-impl Default for Stored {
+impl Default for StoredList {
     fn default() -> Self {
         Self::Written(0)
     }
 }
 
 impl ProgramId {
+    /// Returns the number of the program's bit in a list.
     fn bit(self) -> usize {
-        usize::from(u16::from_le_bytes([self.0[14], self.0[15]])) % BITS
+        usize::from(u16::from_le_bytes([self.0[14], self.0[15]])) % BITMAP_BITS
     }
 }
 
-impl GuestList {
-    /// Records the revision of etcd that wrote the first list.
-    pub(super) fn begin(&self, changed: EtcdRevision) {
-        *self.stored.lock() = Stored::Written(changed);
+impl RemoteLogins {
+    /// Records the etcd revision that wrote the initial, empty list.
+    pub(super) fn set_created(&self, mod_revision: EtcdRevision) {
+        *self.stored.lock() = StoredList::Written(mod_revision);
     }
 }
 
 impl EtcdStore {
-    /// Returns the write of this daemon's list. It begins with the start, since an earlier version may start later and leave it.
-    pub(super) fn put_guests(&self, bits: impl IntoIterator<Item = usize>) -> Operation {
-        let mut list = [0; BITS / 8];
-        bits.into_iter().for_each(|bit| list[bit / 8] |= 1 << (bit % 8));
-        Operation::Put(self.keys.guests(self.daemon), [&self.start[..], &list].concat())
+    /// Returns the operation that stores this daemon's list with the given `bits` set.
+    ///
+    /// The value starts with the ID of this start. If an earlier version later runs as the same daemon, it
+    /// leaves the list in place, and the ID reveals that the list is outdated.
+    pub(super) fn put_remote_logins(&self, bits: impl IntoIterator<Item = usize>) -> Operation {
+        let mut bitmap = [0; BITMAP_BITS / 8];
+        for bit in bits {
+            bitmap[bit / 8] |= 1 << (bit % 8);
+        }
+        Operation::Put(self.keys.remote_logins(self.daemon), [&self.start[..], &bitmap].concat())
     }
 
-    /// Adds a program to this daemon's list, unless it's there.
-    pub(super) fn add_guest(&self, program: ProgramId) -> Result<Guest, StoreError> {
-        let failures = self.guests.failures.load(Ordering::Acquire);
-        let entry = Arc::clone(self.guests.entries.lock().entry(program.bit()).or_default());
-        if entry.get().is_none() {
-            let mut stored = self.guests.stored.lock();
-            // If the write that this thread has waited for has failed, another one would double its wait.
-            if entry.get().is_none() && self.guests.failures.load(Ordering::Acquire) == failures {
-                self.write_guests(&mut stored).inspect_err(|_| {
-                    self.guests.failures.fetch_add(1, Ordering::AcqRel);
-                })?;
+    /// Adds `program` to this daemon's list in etcd, unless its bit is already stored.
+    pub(super) fn add_remote_login(&self, program: ProgramId) -> Result<RemoteLogin, StoreError> {
+        let logins = &self.remote_logins;
+        let failures_before = logins.failures.load(Ordering::Acquire);
+        let registration = Arc::clone(logins.registrations.lock().entry(program.bit()).or_default());
+
+        if registration.get().is_none() {
+            let mut stored = logins.stored.lock();
+
+            // Another thread may have written the list while this thread waited for the lock. If that write
+            // failed, give up too, because a second attempt would double this caller's wait.
+            if registration.get().is_none()
+                && logins.failures.load(Ordering::Acquire) == failures_before
+                && let Err(error) = self.write_remote_logins(&mut stored)
+            {
+                logins.failures.fetch_add(1, Ordering::AcqRel);
+                return Err(error);
             }
         }
-        let revision = *entry.get().ok_or_else(|| StoreError::Etcd("it doesn't answer".to_owned()))?;
-        Ok(Guest { revision, _entry: entry })
+
+        let revision = *registration.get().ok_or_else(|| StoreError::Etcd("it doesn't answer".to_owned()))?;
+        Ok(RemoteLogin { revision, _registration: registration })
     }
 
-    /// Writes all guests that are served or wait, and no others.
-    fn write_guests(&self, stored: &mut Stored) -> Result<(), StoreError> {
-        let entries = {
-            let mut entries = self.guests.entries.lock();
-            entries.retain(|_, entry| Arc::strong_count(entry) > 1);
-            entries.clone()
+    /// Writes a list with exactly the programs that are being served or are waiting to be registered.
+    fn write_remote_logins(&self, stored: &mut StoredList) -> Result<(), StoreError> {
+        let registrations = {
+            let mut registrations = self.remote_logins.registrations.lock();
+            registrations.retain(|_, registration| Arc::strong_count(registration) > 1);
+            registrations.clone()
         };
-        let revision = self.replace_guests(stored, self.put_guests(entries.keys().copied()))?;
-        entries.values().for_each(|entry| _ = entry.set(revision));
+
+        let revision = self.replace_list(stored, self.put_remote_logins(registrations.keys().copied()))?;
+        for registration in registrations.values() {
+            // A bit that was stored before keeps its earlier revision.
+            let _ = registration.set(revision);
+        }
         Ok(())
     }
 
-    /// Replaces the list, or deletes it if etcd is full. Returns the last revision at that time.
-    fn replace_guests(&self, stored: &mut Stored, mut write: Operation) -> Result<Revision, StoreError> {
-        let key = self.keys.guests(self.daemon);
+    /// Replaces the list with `write`, or deletes the list if etcd is full. Returns the store's revision at
+    /// that time.
+    fn replace_list(&self, stored: &mut StoredList, mut write: Operation) -> Result<Revision, StoreError> {
+        let key = self.keys.remote_logins(self.daemon);
         let reads = [Operation::Get(self.keys.head.clone()), Operation::Get(key.clone())];
-        for _ in 0..ATTEMPTS {
-            let known = match *stored {
-                Stored::Written(known) => known,
-                Stored::Deleted(revision) => return Ok(revision),
+
+        for _ in 0..MAX_ATTEMPTS {
+            let expected_revision = match *stored {
+                StoredList::Written(mod_revision) => mod_revision,
+                StoredList::Deleted(revision) => return Ok(revision),
             };
-            // A request can reach etcd after later ones. Then it must not replace their list.
+
+            // A delayed request can reach etcd after later ones, and must not overwrite their list.
             let transaction = Transaction {
-                when: vec![(key.clone(), known)],
+                when: vec![(key.clone(), expected_revision)],
                 then: [write.clone()].into_iter().chain(reads.clone()).collect(),
                 otherwise: reads.to_vec(),
                 ..Transaction::default()
             };
-            let answer = match self.client.transact(&transaction) {
+            let response = match self.client.transact(&transaction) {
                 Err(EtcdError::Full) => {
                     write = Operation::Delete(key.clone());
                     continue;
                 }
-                answer => answer.map_err(|error| Self::unreachable(&error))?,
+                result => result?,
             };
-            let Some(revision) = self.last_revision(&answer) else { break };
-            match answer.record(&key) {
-                None => *stored = Stored::Deleted(revision),
-                Some(list) if list.value.starts_with(&self.start) => *stored = Stored::Written(list.changed),
+
+            let Some(revision) = self.trusted_head_revision(&response) else { break };
+            *stored = match response.record(&key) {
+                None => StoredList::Deleted(revision),
+                Some(list) if list.value.starts_with(&self.start) => StoredList::Written(list.changed),
                 Some(_) => break,
-            }
-            if answer.succeeded || matches!(stored, Stored::Deleted(_)) {
+            };
+            if response.succeeded || matches!(stored, StoredList::Deleted(_)) {
                 return Ok(revision);
             }
         }
         Err(StoreError::Etcd("it doesn't accept the list of this daemon's guests".to_owned()))
     }
 
-    /// Returns the daemons that certainly apply a revision before they serve a program with another daemon's ticket. Returns none
-    /// if etcd doesn't answer.
-    pub(super) fn strangers_to(&self, program: ProgramId, revision: Revision) -> Vec<DaemonId> {
+    /// Returns the daemons that haven't registered a remote login of `program`. Each of them will apply
+    /// `revision` before it serves the program with another daemon's ticket. The result is empty if etcd
+    /// doesn't respond.
+    pub(super) fn daemons_without_login(&self, program: ProgramId, revision: Revision) -> Vec<DaemonId> {
         let then = vec![
             Operation::Get(self.keys.head.clone()),
-            Operation::GetAll(self.keys.daemons.clone()),
-            Operation::GetAll(self.keys.all_guests.clone()),
+            Operation::GetAll(self.keys.presences.clone()),
+            Operation::GetAll(self.keys.all_remote_logins.clone()),
         ];
-        let answer = self.client.transact(&Transaction { then, ..Transaction::default() }).ok();
-        // Some versions of etcd can answer from before the commit.
-        let Some(answer) = answer.filter(|answer| self.last_revision(answer) >= Some(revision)) else {
+        let Ok(response) = self.client.transact(&Transaction { then, ..Transaction::default() }) else {
             return Vec::new();
         };
+
+        // A stale response from before the logout's commit could miss a registration.
+        if self.trusted_head_revision(&response).is_none_or(|head| head < revision) {
+            return Vec::new();
+        }
+
         let bit = program.bit();
-        let stranger = |record: &EtcdRecord| {
-            let Kind::Daemon(id) = self.keys.kind(&record.key) else { return None };
-            let start = decode::<Presence>(&record.value).ok()?.start;
-            let list = answer.record(&self.keys.guests(id))?.value.strip_prefix(&start)?;
-            (list.len() == BITS / 8 && list[bit / 8] & (1 << (bit % 8)) == 0).then_some(id)
-        };
-        answer.records.iter().filter_map(stranger).collect()
+        response
+            .records
+            .iter()
+            .filter_map(|record| self.bitmap_for_presence(&response, record))
+            .filter(|(_, bitmap)| bitmap[bit / 8] & (1 << (bit % 8)) == 0)
+            .map(|(id, _)| id)
+            .collect()
     }
 
-    /// Returns the revision of the last commit in an answer; `None` if it can't be read, or comes from another etcd.
-    fn last_revision(&self, answer: &TxnResponse) -> Option<Revision> {
-        if answer.cluster != self.state.lock().cluster {
+    /// If `record` is a daemon's presence, returns the daemon's ID and its bitmap in `response`. Returns
+    /// `None` if the daemon has no valid list from its current start.
+    fn bitmap_for_presence<'a>(
+        &self,
+        response: &'a TxnResponse,
+        record: &EtcdRecord,
+    ) -> Option<(DaemonId, &'a [u8; BITMAP_BITS / 8])> {
+        let KeyKind::Presence(id) = self.keys.kind(&record.key) else { return None };
+        let start = decode::<Presence>(&record.value).ok()?.start;
+        let bitmap = response.record(&self.keys.remote_logins(id))?.value.strip_prefix(&start)?;
+        Some((id, bitmap.try_into().ok()?))
+    }
+
+    /// Returns the store's revision in `response`, or `None` if it is unreadable or comes from another etcd
+    /// cluster.
+    fn trusted_head_revision(&self, response: &TxnResponse) -> Option<Revision> {
+        if response.cluster != self.state.lock().cluster_id {
             return None;
         }
-        let Some(head) = answer.record(&self.keys.head) else { return Some(0) };
-        decode::<Head>(&head.value).ok().map(|head| head.revision)
+        self.head_revision(response).ok()
     }
 }

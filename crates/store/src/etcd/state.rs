@@ -1,4 +1,6 @@
-//! What this daemon knows of the store in etcd, and the watch that brings news.
+//! This daemon's view of the store in etcd, and the watcher that keeps the view up to date.
+//!
+//! Every `Duration` that denotes a point in time is a reading of [`EtcdClient::now`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -6,294 +8,367 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use strongroom_formats::v2::{self, Presence};
+use strongroom_formats::v2::{Head, Presence};
 
-use super::client::{EtcdEvent, EtcdRecord, EtcdRevision, Signal, Watcher};
-use super::keys::{Keys, Kind, decode};
-use super::{CURRENT_FOR, DaemonId};
-use crate::{Revision, StoreError};
+use super::client::{EtcdClient, EtcdEvent, EtcdRecord, EtcdRevision, Signal, Watcher};
+use super::keys::{KeyKind, Keys, decode};
+use super::{DaemonId, READ_LEASE};
+use crate::{Revision, StoreError, Write};
 
-/// The state of the store, as far as this daemon knows it.
+/// The state that the store's callers share with the thread that delivers watch events.
 pub(super) struct State {
     keys: Arc<Keys>,
-    own: DaemonId,
+    own_id: DaemonId,
     inner: Mutex<Inner>,
-    /// Wakes those that wait for other daemons.
+    /// Wakes the threads that wait for a change of the state.
     pub(super) signal: Signal,
-    /// Until when the caller's state is certainly current, in milliseconds of the client's time.
-    current_until: AtomicU64,
+    /// The time at which this daemon's read lease ends, in milliseconds. Every request reads it, without the
+    /// lock.
+    lease_end_ms: AtomicU64,
 }
 
+/// The part of [`State`] that is protected by the lock.
 #[derive(Default)]
 pub(super) struct Inner {
-    /// The last commit that the caller knows.
+    /// The last commit that the store's caller has loaded, made or received. The next commit is based on it.
     pub(super) head: Position,
-    /// The revision of the last commit that is known here.
-    pub(super) known: Revision,
-    /// Commits that the caller doesn't know yet.
-    pub(super) news: VecDeque<EncryptedCommit>,
-    /// Whether some commits are missing in `news`.
+    /// The revision of the newest commit that this daemon has seen, including those in `pending_commits`.
+    pub(super) latest_commit: Revision,
+    /// The commits that the watch has delivered, but the store's caller hasn't taken yet.
+    pending_commits: VecDeque<EncryptedCommit>,
+    /// Whether commits are missing from `pending_commits`, so that the caller must reload the store.
     pub(super) must_reload: bool,
-    /// Since when etcd has a commit that the watch hasn't reported.
+    /// When a heartbeat first found a commit that the watch still hasn't delivered.
     pub(super) behind_since: Option<Duration>,
-    /// The number of the present watch. Reports of earlier ones don't count.
-    watch: u64,
-    /// The changes of a revision of etcd that isn't reported completely.
-    partial: Partial,
-    /// The revision of etcd that changed this daemon's fence last, and its presence.
-    pub(super) fence: EtcdRevision,
-    pub(super) presence: EtcdRevision,
-    /// The revision of etcd that wrote this daemon's checkpoint last, and the store's revision at that time.
-    pub(super) checkpoint: EtcdRevision,
+    /// The number of the current watch. Events from earlier watches are ignored.
+    watch_generation: u64,
+    /// The writes of the etcd transaction that the watch is currently delivering.
+    partial: PartialCommit,
+
+    /// The etcd revision that last modified this daemon's fence.
+    pub(super) fence_revision: EtcdRevision,
+    /// The etcd revision that last modified this daemon's presence.
+    pub(super) presence_revision: EtcdRevision,
+    /// The etcd revision that last wrote this daemon's checkpoint.
+    pub(super) checkpoint_revision: EtcdRevision,
+    /// The store's revision when the checkpoint was last written.
     pub(super) checkpointed: Revision,
-    /// The revision of etcd that changed the record of a loss last.
-    pub(super) loss: EtcdRevision,
-    /// The last revision of etcd that an answer had.
-    pub(super) newest: EtcdRevision,
-    /// The revision of etcd in which this daemon began.
-    pub(super) began: EtcdRevision,
-    /// The id of the etcd cluster.
-    pub(super) cluster: u64,
-    /// What a commit without an answer writes into the fence. It's unknown whether it was made.
-    pub(super) unclear: Option<[u8; 16]>,
-    pub(super) others: BTreeMap<DaemonId, Seen>,
-    /// The last revision that all nodes of this daemon have, and the last that the others know of.
+    /// The etcd revision that last modified the loss record.
+    pub(super) loss_revision: EtcdRevision,
+    /// The highest etcd revision in the response to any heartbeat.
+    pub(super) latest_etcd_revision: EtcdRevision,
+    /// The etcd revision at which this daemon opened the store.
+    pub(super) start_revision: EtcdRevision,
+    /// The ID of the etcd cluster.
+    pub(super) cluster_id: u64,
+    /// The random ID of a commit that got no response, so that its outcome is still unknown.
+    pub(super) unresolved_commit: Option<[u8; 16]>,
+
+    /// The other daemons that use the store.
+    pub(super) peers: BTreeMap<DaemonId, Peer>,
+    /// The last revision that all nodes of this daemon have applied.
     pub(super) applied: Revision,
-    pub(super) told: Revision,
-    /// Whether the others wait for this daemon.
+    /// The last applied revision that this daemon has reported in its presence.
+    pub(super) reported: Revision,
+    /// Whether the other daemons wait for this daemon when they commit.
     pub(super) is_awaited: bool,
-    /// When etcd was last asked for its revision, and the answer.
-    pub(super) asked: Option<(Duration, Revision)>,
+    /// The latest query on which the read lease can be based.
+    pub(super) last_query: Option<HeadQuery>,
+    /// The error that has stopped this daemon's use of the store.
     pub(super) stopped: Option<StoreError>,
-    /// The state of this daemon's nodes, and whether the others have to learn it.
+    /// The encoded state of this daemon's nodes, which is published in its presence.
     pub(super) nodes: Vec<u8>,
-    pub(super) has_new_nodes: bool,
-    pub(super) next_pulse: Duration,
-    pub(super) next_write: Duration,
-    /// When this daemon tries again to tell the others something, after that failed.
-    pub(super) retry: Duration,
-    /// Since when etcd's answers are older than earlier ones.
-    pub(super) older_since: Option<Duration>,
-    /// A logout that didn't wait for all daemons, and when those that still lack it are marked as out.
-    pub(super) unawaited: Option<(Revision, Duration)>,
+    /// Whether the other daemons need a new presence, because `nodes` has changed or a daemon has started.
+    pub(super) must_publish: bool,
+
+    /// When the next regular heartbeat is scheduled.
+    pub(super) next_heartbeat: Duration,
+    /// When a heartbeat must next rewrite the presence, even if nothing has changed.
+    pub(super) next_presence_write: Duration,
+    /// After a failed heartbeat, the earliest time at which this daemon tries to report again.
+    pub(super) retry_at: Duration,
+    /// When etcd's responses started to be older than earlier responses.
+    pub(super) stale_since: Option<Duration>,
+    pub(super) unsynced_logout: Option<UnsyncedLogout>,
     /// Whether etcd is full, so that no daemon can write its presence.
     pub(super) is_full: bool,
 }
 
-/// A revision of the store, and the revision of etcd that wrote it.
+/// A revision of the store, together with the etcd revision that committed it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
     pub(super) revision: Revision,
-    pub(super) changed: EtcdRevision,
+    pub(super) etcd_revision: EtcdRevision,
 }
 
-/// The encrypted key of a record, and its new value; `None` if it was deleted.
-pub(super) type EncryptedWrite = (Vec<u8>, Option<Vec<u8>>);
+/// A request that has shown the store's latest revision. Once this daemon has applied `revision`, its read
+/// lease runs from `sent_at`.
+#[derive(Clone, Copy)]
+pub(super) struct HeadQuery {
+    pub(super) sent_at: Duration,
+    pub(super) revision: Revision,
+}
 
-/// A commit with the keys as etcd has them.
+/// A logout that didn't wait for all daemons. Daemons that haven't applied it by `exclude_at` are excluded.
+pub(super) struct UnsyncedLogout {
+    pub(super) revision: Revision,
+    pub(super) exclude_at: Duration,
+}
+
+/// A commit of another daemon, whose keys are still in the encrypted form that etcd stores.
 pub(super) struct EncryptedCommit {
     pub(super) position: Position,
-    /// `None` for a large commit, whose writes are elsewhere.
-    pub(super) writes: Option<Vec<EncryptedWrite>>,
+    /// `None` for a large commit, whose writes aren't part of its transaction (see `large_commits.rs`).
+    pub(super) writes: Option<Vec<Write>>,
 }
 
+/// The events of one etcd transaction that the watch has delivered so far.
 #[derive(Default)]
-struct Partial {
-    changed: EtcdRevision,
-    writes: Vec<EncryptedWrite>,
+struct PartialCommit {
+    etcd_revision: EtcdRevision,
+    writes: Vec<Write>,
     is_large: bool,
 }
 
-/// Another daemon, as it was last seen.
-pub(super) struct Seen {
-    pub(super) changed: EtcdRevision,
+/// What this daemon knows about another daemon.
+#[derive(Clone)]
+pub(super) struct Peer {
     pub(super) presence: Presence,
-    /// When it last wrote that, as far as this daemon knows.
-    pub(super) written: Duration,
-    /// When this daemon learned that the others have stopped waiting for it.
-    pub(super) out_since: Option<Duration>,
+    /// The etcd revision that wrote `presence`.
+    pub(super) mod_revision: EtcdRevision,
+    /// When this daemon last saw a new presence of the peer.
+    pub(super) last_seen: Duration,
+    /// When this daemon learned that the peer is excluded.
+    pub(super) excluded_since: Option<Duration>,
 }
 
 impl State {
-    pub(super) fn new(keys: Arc<Keys>, own: DaemonId) -> Self {
-        let (inner, signal) = (Mutex::default(), Signal::default());
-        Self { keys, own, inner, signal, current_until: AtomicU64::new(0) }
+    pub(super) fn new(keys: Arc<Keys>, own_id: DaemonId) -> Self {
+        Self {
+            keys,
+            own_id,
+            inner: Mutex::default(),
+            signal: Signal::default(),
+            lease_end_ms: AtomicU64::new(0),
+        }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock()
     }
 
-    pub(super) fn is_current(&self, now: Duration) -> bool {
-        now.as_millis() < u128::from(self.current_until.load(Ordering::Acquire))
+    /// Returns whether this daemon holds a read lease at `now`.
+    pub(super) fn has_lease(&self, now: Duration) -> bool {
+        now.as_millis() < u128::from(self.lease_end_ms.load(Ordering::Acquire))
     }
 
-    /// Extends the time for which the caller's state is current, if it has what etcd had when it was asked.
-    pub(super) fn update_current(&self, inner: &Inner) {
-        let until = match inner.asked {
-            _ if inner.stopped.is_some() => 0,
-            Some((asked, revision)) if inner.applied >= revision => (asked + CURRENT_FOR).as_millis(),
-            _ => return,
-        };
-        self.current_until.store(u64::try_from(until).unwrap_or(u64::MAX), Ordering::Release);
+    /// Extends the read lease if this daemon has applied the revision that its last query found. Revokes the
+    /// lease if the store has stopped.
+    pub(super) fn update_lease(&self, inner: &Inner) {
+        if inner.stopped.is_some() {
+            self.lease_end_ms.store(0, Ordering::Release);
+        } else if let Some(query) = inner.last_query
+            && inner.applied >= query.revision
+        {
+            let end_ms = u64::try_from((query.sent_at + READ_LEASE).as_millis()).unwrap_or(u64::MAX);
+            self.lease_end_ms.store(end_ms, Ordering::Release);
+        }
     }
 
-    /// Stops this daemon's use of the store for good.
-    pub(super) fn stop(&self, inner: &mut Inner, why: String) -> StoreError {
-        tracing::error!("{why}");
-        let error = StoreError::Stopped(why);
+    /// Permanently stops this daemon's use of the store. Logs `message`, and returns it as an error.
+    pub(super) fn stop(&self, inner: &mut Inner, message: String) -> StoreError {
+        tracing::error!("{message}");
+        let error = StoreError::Stopped(message);
         inner.stopped = Some(error.clone());
-        self.update_current(inner);
+
+        self.update_lease(inner);
         self.signal.notify();
         error
     }
 
-    /// Ends this daemon's use of the store because it closes.
-    pub(super) fn stop_quietly(&self, inner: &mut Inner) {
+    /// Stops this daemon's use of the store for a regular shutdown, without logging an error.
+    pub(super) fn close(&self, inner: &mut Inner) {
         inner.stopped = Some(StoreError::Poisoned);
-        self.update_current(inner);
+        self.update_lease(inner);
     }
 
-    /// Begins anew with what was loaded at a revision of etcd. Returns the number for the watch from there on.
-    pub(super) fn begin(&self, inner: &mut Inner, head: Position) -> u64 {
-        inner.head = head;
-        inner.known = head.revision;
-        inner.news.clear();
-        inner.partial = Partial::default();
-        inner.must_reload = false;
-        inner.behind_since = None;
-        inner.watch += 1;
-        inner.watch
-    }
-
-    /// Records a commit of this daemon.
-    pub(super) fn committed(&self, inner: &mut Inner, position: Position) {
-        inner.head = position;
-        inner.known = inner.known.max(position.revision);
-        // The watch may have been faster than the answer.
-        while inner.news.front().is_some_and(|commit| commit.position.revision <= position.revision) {
-            inner.news.pop_front();
-        }
-    }
-
-    /// Records the present state of other daemons. `records` has those of all daemons.
-    pub(super) fn note_daemons(&self, inner: &mut Inner, records: &[EtcdRecord], now: Duration) {
-        let mut present = Vec::new();
+    /// Updates the peers from `records`, which must include the presences of all daemons.
+    pub(super) fn update_peers(&self, inner: &mut Inner, records: &[EtcdRecord], now: Duration) {
+        let mut present_ids = Vec::new();
         for record in records {
-            if let Kind::Daemon(id) = self.keys.kind(&record.key) {
-                present.push(id);
-                self.note_daemon(inner, id, Some(&record.value), record.changed, now);
+            if let KeyKind::Presence(id) = self.keys.kind(&record.key) {
+                present_ids.push(id);
+                self.update_peer(inner, id, Some(&record.value), record.changed, now);
             }
         }
-        inner.others.retain(|id, _| present.contains(id));
+
+        inner.peers.retain(|id, _| present_ids.contains(id));
     }
 
-    fn note_daemon(
+    /// Records a new presence of the daemon `id`. A `value` of `None` means that the presence was deleted.
+    fn update_peer(
         &self,
         inner: &mut Inner,
         id: DaemonId,
         value: Option<&[u8]>,
-        changed: EtcdRevision,
+        mod_revision: EtcdRevision,
         now: Duration,
     ) {
-        let known = inner.others.get(&id);
-        if id == self.own || known.is_some_and(|seen| seen.changed >= changed) {
+        let previous = inner.peers.get(&id);
+        if id == self.own_id || previous.is_some_and(|peer| peer.mod_revision >= mod_revision) {
             return;
         }
         let Some(value) = value else {
-            inner.others.remove(&id);
+            inner.peers.remove(&id);
             return;
         };
-        // A daemon of another version that this one can't read isn't waited for: it can't read this one's commits either.
+
+        // An unreadable presence comes from an incompatible version. Commits don't wait for such a daemon,
+        // because it can't read them either.
         let Ok(presence) = decode::<Presence>(value) else { return };
-        let out_since = match known.and_then(|seen| seen.out_since) {
-            _ if !presence.is_out => None,
-            Some(since) => Some(since),
-            None => Some(now),
+        let excluded_since = if presence.is_excluded {
+            Some(previous.and_then(|peer| peer.excluded_since).unwrap_or(now))
+        } else {
+            None
         };
-        // A daemon that has started compares the clocks.
-        let has_started = known.is_none_or(|seen| seen.presence.start != presence.start);
-        inner.has_new_nodes |= has_started;
-        inner.others.insert(id, Seen { changed, presence, written: now, out_since });
+
+        // A daemon that has just started needs a fresh presence from this daemon, to compare the clocks.
+        let has_started = previous.is_none_or(|peer| peer.presence.start != presence.start);
+        inner.must_publish |= has_started;
+        inner.peers.insert(id, Peer { presence, mod_revision, last_seen: now, excluded_since });
     }
 
-    fn changed(&self, watch: u64, events: Vec<EtcdEvent>, now: Duration) {
+    /// Applies events from the watch with the number `generation`.
+    fn apply_events(&self, generation: u64, events: Vec<EtcdEvent>, now: Duration) {
         let mut inner = self.lock();
-        if inner.watch != watch {
+        if inner.watch_generation != generation {
             return;
         }
-        for EtcdEvent { key, value, changed } in events {
-            if inner.partial.changed != changed {
-                // Writes without a new head complete a large commit, and are known.
-                inner.partial = Partial { changed, ..Partial::default() };
+
+        for EtcdEvent { key, value, mod_revision } in events {
+            // If the previous transaction wrote records but no head, it only completed a large commit. The
+            // reload for that commit covers those writes, so they are dropped here.
+            if inner.partial.etcd_revision != mod_revision {
+                inner.partial = PartialCommit { etcd_revision: mod_revision, ..PartialCommit::default() };
             }
+
             match self.keys.kind(&key) {
-                Kind::Record(encrypted) => inner.partial.writes.push((encrypted.to_vec(), value)),
-                Kind::Large => inner.partial.is_large |= value.is_some(),
-                Kind::Head => self.note_head(&mut inner, value.as_deref(), changed),
-                Kind::Daemon(id) => {
-                    self.note_daemon(&mut inner, id, value.as_deref(), changed, now);
+                KeyKind::Record(_) => inner.partial.writes.push(Write { key, value }),
+                KeyKind::LargeCommit => inner.partial.is_large |= value.is_some(),
+                KeyKind::Head => inner.finish_partial_commit(value.as_deref(), mod_revision),
+                KeyKind::Presence(id) => {
+                    self.update_peer(&mut inner, id, value.as_deref(), mod_revision, now)
                 }
-                Kind::Other => {}
+                KeyKind::Other => {}
             }
         }
+
         drop(inner);
         self.signal.notify();
-    }
-
-    /// Completes a commit. Its head is the last record that it writes.
-    fn note_head(&self, inner: &mut Inner, value: Option<&[u8]>, changed: EtcdRevision) {
-        let Partial { writes, is_large, .. } = std::mem::take(&mut inner.partial);
-        let head = value.and_then(|value| decode::<v2::Head>(value).ok());
-        match head {
-            Some(head) if head.revision <= inner.known => {}
-            Some(head) if head.base == inner.known => {
-                inner.known = head.revision;
-                let position = Position { revision: head.revision, changed };
-                inner.news.push_back(EncryptedCommit { position, writes: (!is_large).then_some(writes) });
-            }
-            _ => inner.must_reload = true,
-        }
-        inner.behind_since = None;
     }
 }
 
 impl Inner {
-    /// Returns whether the others must learn something of this daemon.
-    pub(super) fn must_tell(&self, now: Duration) -> bool {
-        now >= self.retry
-            && self.may_tell()
-            && (self.has_new_nodes
-                || !self.is_awaited
-                || (self.told < self.applied && !self.others.is_empty()))
+    /// Resets the commit tracking after the store was loaded at `head`. Returns the number for the new watch.
+    pub(super) fn reset(&mut self, head: Position) -> u64 {
+        self.head = head;
+        self.latest_commit = head.revision;
+        self.pending_commits.clear();
+        self.partial = PartialCommit::default();
+        self.must_reload = false;
+        self.behind_since = None;
+
+        self.watch_generation += 1;
+        self.watch_generation
     }
 
-    /// Returns whether this daemon has all commits that it knows. Before that, the others needn't wait for it.
-    pub(super) fn may_tell(&self) -> bool {
-        self.applied >= self.known
+    /// Records a successful commit of this daemon.
+    pub(super) fn record_own_commit(&mut self, position: Position) {
+        self.head = position;
+        self.latest_commit = self.latest_commit.max(position.revision);
+        self.fence_revision = position.etcd_revision;
+
+        // The watch may have delivered this commit before the transaction's response arrived.
+        while self.pending_commits.front().is_some_and(|commit| commit.position.revision <= position.revision)
+        {
+            self.pending_commits.pop_front();
+        }
     }
 
-    /// Returns whether etcd has a commit that the watch hasn't reported.
+    /// Returns whether the store's caller has commits to take, or must reload.
+    pub(super) fn has_events(&self) -> bool {
+        self.must_reload || !self.pending_commits.is_empty()
+    }
+
+    /// Takes the commits that the watch has delivered, or returns `None` if the caller must reload instead.
+    pub(super) fn take_pending_commits(&mut self) -> Option<VecDeque<EncryptedCommit>> {
+        if self.must_reload || self.pending_commits.iter().any(|commit| commit.writes.is_none()) {
+            return None;
+        }
+
+        let commits = std::mem::take(&mut self.pending_commits);
+        if let Some(last) = commits.back() {
+            self.head = last.position;
+        }
+        Some(commits)
+    }
+
+    /// Returns whether this daemon should write its presence immediately, instead of at the next regular
+    /// interval.
+    pub(super) fn must_report(&self, now: Duration) -> bool {
+        let has_unreported_commits = self.reported < self.applied && !self.peers.is_empty();
+        let is_needed = self.must_publish || !self.is_awaited || has_unreported_commits;
+        is_needed && now >= self.retry_at && self.may_report()
+    }
+
+    /// Returns whether this daemon has applied all commits that it has seen. Until then it writes no
+    /// presence, because a new presence would make other daemons wait for it.
+    pub(super) fn may_report(&self) -> bool {
+        self.applied >= self.latest_commit
+    }
+
+    /// Returns whether the watch has yet to deliver the commits up to `revision`.
     pub(super) fn is_behind(&self, revision: Revision) -> bool {
-        self.known < revision
+        self.latest_commit < revision
+    }
+
+    /// Completes the partial commit when the watch delivers its head record, which is a commit's last write.
+    fn finish_partial_commit(&mut self, head_value: Option<&[u8]>, etcd_revision: EtcdRevision) {
+        let PartialCommit { writes, is_large, .. } = std::mem::take(&mut self.partial);
+        let head = head_value.and_then(|value| decode::<Head>(value).ok());
+
+        match head {
+            // This daemon has made, loaded or received the commit already.
+            Some(head) if head.revision <= self.latest_commit => {}
+            Some(head) if head.base == self.latest_commit => {
+                self.latest_commit = head.revision;
+                let position = Position { revision: head.revision, etcd_revision };
+                let writes = if is_large { None } else { Some(writes) };
+                self.pending_commits.push_back(EncryptedCommit { position, writes });
+            }
+            // There is a gap before the commit, or the head was deleted or is unreadable.
+            _ => self.must_reload = true,
+        }
+        self.behind_since = None;
     }
 }
 
-/// Passes the changes of one watch to the state.
-pub(super) struct Reporter {
+/// Passes the events of one watch to the [`State`].
+pub(super) struct StateWatcher {
     pub(super) state: Arc<State>,
-    pub(super) watch: u64,
-    pub(super) client: Arc<dyn super::EtcdClient>,
+    /// The number that [`Inner::reset`] returned for this watch.
+    pub(super) generation: u64,
+    pub(super) client: Arc<dyn EtcdClient>,
 }
 
-impl Watcher for Reporter {
-    fn changed(&self, events: Vec<EtcdEvent>) {
-        self.state.changed(self.watch, events, self.client.now());
+impl Watcher for StateWatcher {
+    fn on_events(&self, events: Vec<EtcdEvent>) {
+        self.state.apply_events(self.generation, events, self.client.now());
     }
 
-    fn lost(&self) {
+    fn on_compacted(&self) {
         let mut inner = self.state.lock();
-        if inner.watch == self.watch {
+        if inner.watch_generation == self.generation {
             inner.must_reload = true;
             drop(inner);
             self.state.signal.notify();

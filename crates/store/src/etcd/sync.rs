@@ -1,123 +1,168 @@
-//! How a commit waits for the other daemons.
+//! Waits until the other daemons have applied a commit, or can no longer serve the state from before it.
 //!
-//! A daemon that doesn't tell in time is marked as *out*. Its questions then don't count until it has told what it has. So after
-//! [`SILENT_AFTER`], later commits needn't wait for it.
+//! A daemon that doesn't report a commit in time is marked as *excluded* in its presence. An excluded daemon
+//! can't renew its read lease until it has written a new presence. So once [`LEASE_EXPIRY`] has passed, later
+//! commits don't have to wait for that daemon.
 
 use std::time::Duration;
 
 use strongroom_formats::v2::Presence;
 
 use super::client::*;
-use super::heartbeat::SILENT_AFTER;
+use super::heartbeat::LEASE_EXPIRY;
 use super::keys::encode;
-use super::state::{Inner, Seen};
+use super::state::{Inner, Peer, UnsyncedLogout};
 use super::{DaemonId, EtcdStore, ProgramId};
 use crate::Revision;
 
-/// How long a commit waits for another daemon before it marks it as out.
-const MARK_OUT_AFTER: Duration = Duration::from_secs(1);
-/// How long a logout waits for all daemons, before it asks etcd which of them may serve its ticket. Those that work are faster.
-const PROMPT: Duration = Duration::from_millis(50);
+/// How long a commit waits for another daemon before it excludes that daemon.
+const EXCLUSION_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a logout waits for all daemons before it asks etcd which of them may serve its ticket. Healthy
+/// daemons report a commit well within this time.
+const LOGOUT_FAST_PATH_TIMEOUT: Duration = Duration::from_millis(50);
 
 impl EtcdStore {
-    /// Waits until the daemons that may serve a program's ticket have a revision, or don't answer without it.
-    pub(super) fn settle_for_program(&self, revision: Revision, program: ProgramId, issuer: DaemonId) {
-        let committed = self.client.now();
-        if self.settles_until(revision, committed + PROMPT) {
+    /// Waits until no daemon can serve the ticket of `program` from a state before `revision`.
+    pub(super) fn sync_for_program(&self, revision: Revision, program: ProgramId, issuer: DaemonId) {
+        let committed_at = self.client.now();
+        if self.try_sync_until(revision, committed_at + LOGOUT_FAST_PATH_TIMEOUT) {
             return;
         }
-        self.state.lock().unawaited.get_or_insert((revision, committed + MARK_OUT_AFTER));
-        let mut strangers = self.strangers_to(program, revision);
-        strangers.retain(|id| *id != issuer);
-        self.settle_without(&strangers, revision, committed);
+
+        let logout = UnsyncedLogout { revision, exclude_at: committed_at + EXCLUSION_TIMEOUT };
+        self.state.lock().unsynced_logout.get_or_insert(logout);
+
+        // The issuer serves the ticket without registering a remote login, so it can never be skipped.
+        let mut skipped = self.daemons_without_login(program, revision);
+        skipped.retain(|id| *id != issuer);
+        self.sync_except(&skipped, revision, committed_at);
     }
 
-    /// Waits for the daemons that aren't out, until a deadline. Returns whether none may answer from before a revision any more.
-    fn settles_until(&self, revision: Revision, deadline: Duration) -> bool {
-        loop {
-            let (seen, now) = (self.state.signal.count(), self.client.now());
-            let inner = self.state.lock();
-            if now >= deadline || inner.missing(revision, now).all(|(_, seen)| seen.presence.is_out) {
-                return inner.missing(revision, now).next().is_none();
-            }
-            drop(inner);
-            self.client.rest(&self.state.signal, seen, deadline - now);
-        }
-    }
-
-    /// Waits until each daemon but `ignored` has a revision that was committed by that time, or doesn't answer without it.
-    pub(super) fn settle_without(&self, ignored: &[DaemonId], revision: Revision, committed: Duration) {
-        let mut has_marked = false;
+    /// Waits until all daemons that aren't excluded have applied `revision`, or until `deadline`. Returns
+    /// whether no daemon at all can still serve an older state.
+    fn try_sync_until(&self, revision: Revision, deadline: Duration) -> bool {
         loop {
             let seen = self.state.signal.count();
             let now = self.client.now();
-            let (silent, out_since): (Vec<_>, Vec<_>) = {
-                let inner = self.state.lock();
-                let missing = inner.missing(revision, now).filter(|(id, _)| !ignored.contains(id));
-                missing.map(|(id, seen)| ((*id, seen.changed, seen.presence.clone()), seen.out_since)).unzip()
-            };
-            if silent.is_empty() || now >= committed + SILENT_AFTER {
-                return;
+
+            let inner = self.state.lock();
+            if now >= deadline
+                || inner.lagging_peers(revision, now).all(|(_, peer)| peer.presence.is_excluded)
+            {
+                return inner.lagging_peers(revision, now).next().is_none();
             }
-            if !has_marked && now >= committed + MARK_OUT_AFTER {
-                has_marked = true;
-                self.mark_out(silent.into_iter().filter(|(.., presence)| !presence.is_out).collect());
-                continue;
-            }
-            let next = committed + if has_marked { SILENT_AFTER } else { MARK_OUT_AFTER };
-            // No signal comes when a daemon that is out has certainly stopped answering.
-            let next =
-                out_since.into_iter().flatten().fold(next, |next, since| next.min(since + SILENT_AFTER));
-            self.client.rest(&self.state.signal, seen, next.saturating_sub(now));
+            drop(inner);
+
+            self.wait_for_signal(seen, deadline - now);
         }
     }
 
-    /// Marks the daemons as out that still lack a logout which didn't wait for them, so that later commits needn't wait either.
-    pub(super) fn mark_unawaited(&self) {
-        let now = self.client.now();
-        let silent = {
-            let mut inner = self.state.lock();
-            let Some((revision, _)) = inner.unawaited.take_if(|(_, due)| now >= *due) else { return };
-            let silent = inner.missing(revision, now).filter(|(_, seen)| !seen.presence.is_out);
-            silent.map(|(id, seen)| (*id, seen.changed, seen.presence.clone())).collect()
-        };
-        self.mark_out(silent);
+    /// Waits until every daemon except those in `skipped` has applied `revision`, or has lost its read lease.
+    /// `committed_at` is a time at which the revision had already been committed.
+    pub(super) fn sync_except(&self, skipped: &[DaemonId], revision: Revision, committed_at: Duration) {
+        let exclude_at = committed_at + EXCLUSION_TIMEOUT;
+        let leases_expire_at = committed_at + LEASE_EXPIRY;
+        let mut has_excluded = false;
+
+        loop {
+            let seen = self.state.signal.count();
+            let now = self.client.now();
+            let lagging = self.state.lock().copy_lagging_peers(revision, now, skipped);
+            if lagging.is_empty() || now >= leases_expire_at {
+                return;
+            }
+
+            if !has_excluded && now >= exclude_at {
+                has_excluded = true;
+                self.exclude(lagging);
+                continue;
+            }
+
+            // No signal arrives when the lease of an excluded daemon expires, so wake up at that time too.
+            let deadline = if has_excluded { leases_expire_at } else { exclude_at };
+            let wake_at =
+                lagging.iter().filter_map(|(_, peer)| peer.lease_expiry()).fold(deadline, Duration::min);
+            self.wait_for_signal(seen, wake_at.saturating_sub(now));
+        }
     }
 
-    /// Marks daemons as out.
-    fn mark_out(&self, silent: Vec<(DaemonId, EtcdRevision, Presence)>) {
-        for (id, changed, presence) in silent {
-            let key = self.keys.daemon(id);
+    /// Excludes the daemons that still haven't applied a logout that skipped them. This spares later commits
+    /// from waiting for those daemons.
+    pub(super) fn exclude_peers_missing_logout(&self) {
+        let now = self.client.now();
+        let lagging = {
+            let mut inner = self.state.lock();
+            let Some(logout) = inner.unsynced_logout.take_if(|logout| now >= logout.exclude_at) else {
+                return;
+            };
+            inner.copy_lagging_peers(logout.revision, now, &[])
+        };
+        self.exclude(lagging);
+    }
+
+    /// Marks each of `peers` as excluded in its presence, unless it is excluded already.
+    fn exclude(&self, peers: Vec<(DaemonId, Peer)>) {
+        for (id, peer) in peers {
+            if peer.presence.is_excluded {
+                continue;
+            }
+
+            let key = self.keys.presence(id);
             let transaction = Transaction {
-                when: vec![(key.clone(), changed)],
+                when: vec![(key.clone(), peer.mod_revision)],
                 then: vec![
-                    Operation::Put(key, encode(&Presence { is_out: true, ..presence })),
-                    Operation::GetAll(self.keys.daemons.clone()),
+                    Operation::Put(key, encode(&Presence { is_excluded: true, ..peer.presence })),
+                    Operation::GetAll(self.keys.presences.clone()),
                 ],
-                // It may have told meanwhile, and this daemon's watch is slow.
-                otherwise: vec![Operation::GetAll(self.keys.daemons.clone())],
+                // The peer may have written a new presence that this daemon's watch hasn't delivered yet.
+                otherwise: vec![Operation::GetAll(self.keys.presences.clone())],
                 ..Transaction::default()
             };
-            // Without an answer, the commit waits as long as the daemon may answer.
-            let Ok(answer) = self.client.transact(&transaction) else { continue };
-            if answer.succeeded {
+
+            // If the request fails, the commit simply waits until the peer's lease has expired.
+            let Ok(response) = self.client.transact(&transaction) else { continue };
+            if response.succeeded {
                 tracing::warn!(
                     "daemon {id} doesn't report whether it has the latest changes: commits no longer wait for it"
                 );
             }
+
             let now = self.client.now();
-            self.state.note_daemons(&mut self.state.lock(), &answer.records, now);
+            self.state.update_peers(&mut self.state.lock(), &response.records, now);
         }
     }
 }
 
 impl Inner {
-    /// Returns the daemons that may answer from a state before this revision.
-    fn missing(&self, revision: Revision, now: Duration) -> impl Iterator<Item = (&DaemonId, &Seen)> {
-        self.others.iter().filter(move |(_, Seen { presence, out_since, .. })| {
-            let is_silent =
-                presence.is_starting || out_since.is_some_and(|since| now >= since + SILENT_AFTER);
-            presence.applied < revision && !is_silent
-        })
+    /// Returns the daemons that may still serve requests from a state before `revision`.
+    fn lagging_peers(&self, revision: Revision, now: Duration) -> impl Iterator<Item = (&DaemonId, &Peer)> {
+        self.peers.iter().filter(move |(_, peer)| peer.presence.applied < revision && peer.may_serve(now))
+    }
+
+    /// Returns a copy of [`Self::lagging_peers`] without the `skipped` daemons, for use after the lock is
+    /// released.
+    fn copy_lagging_peers(
+        &self,
+        revision: Revision,
+        now: Duration,
+        skipped: &[DaemonId],
+    ) -> Vec<(DaemonId, Peer)> {
+        self.lagging_peers(revision, now)
+            .filter(|(id, _)| !skipped.contains(id))
+            .map(|(id, peer)| (*id, peer.clone()))
+            .collect()
+    }
+}
+
+impl Peer {
+    /// Returns whether the daemon may hold a read lease at `now`.
+    fn may_serve(&self, now: Duration) -> bool {
+        !self.presence.is_starting && self.lease_expiry().is_none_or(|expiry| now < expiry)
+    }
+
+    /// Returns when the read lease of an excluded daemon has certainly expired, or `None` if it isn't
+    /// excluded.
+    fn lease_expiry(&self) -> Option<Duration> {
+        self.excluded_since.map(|since| since + LEASE_EXPIRY)
     }
 }

@@ -1,4 +1,4 @@
-//! A store in one file, which others may copy, overwrite or delete at any time.
+//! A store in a single append-only file, which other programs may copy, overwrite or delete at any time.
 
 mod entry;
 
@@ -11,19 +11,21 @@ use parking_lot::Mutex;
 use strongroom_os::files::{self, IfExists};
 
 use self::entry::{Checksum, Content, End, MAGIC};
-use crate::write_set::{Plan, plan};
+use crate::write_set::{WriteSet, check_size, validate_commit};
 use crate::{Revision, Snapshot, Store, StoreError, Write};
 
-/// The largest file, in MiB.
-const MAX_MIB: u64 = 1024;
+/// The maximum size of the file, in MiB.
+const MAX_FILE_MIB: u64 = 1024;
+/// The maximum size of the file, in bytes.
+const MAX_FILE_SIZE: usize = (MAX_FILE_MIB << 20) as usize;
 /// The file is compacted when it exceeds twice the size of its records by this many bytes.
 const MAX_GARBAGE: usize = 256 * 1024;
 
-/// A store that appends each commit to a file, for the tokens of tests.
+/// A store that appends each commit to a file. It holds the tokens that test suites create in SoftHSM mode.
 ///
-/// It promises less than the others. A commit survives the end of the process, but isn't flushed. An older
-/// copy of the file is accepted, because scripts go back to one on purpose. The file is open only during a
-/// call, and the caller must keep other writers away.
+/// This store gives weaker guarantees than the other stores. A commit survives the exit of the process, but
+/// isn't flushed. An older copy of the file is accepted, because scripts restore such copies on purpose. The
+/// file is open only during a call, and the caller must prevent concurrent writers.
 #[derive(Debug)]
 pub struct FileStore {
     path: PathBuf,
@@ -34,9 +36,10 @@ pub struct FileStore {
 struct State {
     content: Content,
     end: End,
-    /// The file's length, including an entry that is cut off.
+    /// The file's length, including a truncated last entry.
     len: usize,
-    /// The keys of records that have changed only in memory, and whether the file has a record for each.
+    /// The keys of the records that have changed only in memory. The value says whether the file contains a
+    /// record with that key.
     deferred: BTreeMap<Vec<u8>, bool>,
 }
 
@@ -44,56 +47,60 @@ impl FileStore {
     /// The content of a file without records.
     pub const EMPTY: &[u8] = &MAGIC;
 
-    /// Reads a file.
+    /// Reads the store in the file at `path`.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Io`] and [`StoreError::Damaged`].
+    /// [`StoreError::Io`] if the file can't be read, or [`StoreError::Damaged`] if it is corrupt.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         Self::open_with_history(path, |_| {})
     }
 
-    /// Reads a file, and calls `on_replaced` with the key of each old value that is still in the file.
+    /// Like [`Self::open`], but calls `on_replaced` with the key of each old value that is still in the file.
     ///
     /// # Errors
     ///
-    /// As for [`Self::open`].
+    /// The same as for [`Self::open`].
     pub fn open_with_history(path: &Path, on_replaced: impl FnMut(&[u8])) -> Result<Self, StoreError> {
-        let file = files::read_regular(path, MAX_MIB).map_err(|error| StoreError::io("read", path, error))?;
+        let file =
+            files::read_regular(path, MAX_FILE_MIB).map_err(|error| StoreError::io("read", path, error))?;
         if entry::is_of_later_version(&file) {
             let error = io::Error::other("a later version has written it: upgrade Strongroom");
             return Err(StoreError::io("read", path, error));
         }
 
-        let (content, end) =
-            entry::decode(&file, on_replaced).map_err(|what| StoreError::damaged(path, what))?;
+        let (content, end) = entry::decode(&file, on_replaced)
+            .map_err(|error| StoreError::damaged(path, error.to_string()))?;
         let state = State { content, end, len: file.len(), deferred: BTreeMap::new() };
         Ok(Self { path: path.to_owned(), state: Mutex::new(state) })
     }
 
-    /// Returns whether the file is as this store has read or written it.
+    /// Returns whether the file is unchanged since this store last read or wrote it.
     pub fn is_current(&self) -> bool {
         let state = self.state.lock();
         self.path.is_file() && File::open(&self.path).is_ok_and(|file| state.matches(&file))
     }
 
-    /// Commits without writing. The next commit that is written includes these changes.
+    /// Commits changes without writing them to the file. The next regular commit writes them too.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Conflict`] and [`StoreError::TooLarge`].
+    /// [`StoreError::Conflict`] or [`StoreError::TooLarge`], as for [`Store::commit`].
     pub fn commit_in_memory(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError> {
         let mut state = self.state.lock();
-        let plan = plan(base, state.content.revision, changes)?;
-        for (key, value) in &plan {
+        let write_set = validate_commit(base, state.content.revision, changes)?;
+
+        for (key, value) in &write_set {
             let exists = state.content.records.contains_key(*key);
             let is_in_file = *state.deferred.entry(key.to_vec()).or_insert(exists);
+
+            // Deleting a record that never reached the file leaves nothing to write.
             if value.is_none() && !is_in_file {
                 state.deferred.remove(*key);
             }
         }
 
-        state.apply(&plan, base + changes.len() as u64);
+        state.apply(&write_set, base + changes.len() as u64);
         Ok(state.content.revision)
     }
 
@@ -101,51 +108,38 @@ impl FileStore {
     ///
     /// # Errors
     ///
-    /// The file can't be replaced, or the new file would have another owner.
+    /// Fails if the file can't be replaced, or if the new file would have a different owner.
     pub fn compact(&self) -> io::Result<()> {
         self.compact_locked(&mut self.state.lock())
     }
 
+    /// Appends one entry with `changes` and all deferred changes, and compacts the file if it has grown too
+    /// large.
     fn append(&self, base: Revision, changes: &[Vec<Write>], revision: Revision) -> Result<(), StoreError> {
         let mut state = self.state.lock();
-        let plan = plan(base, state.content.revision, changes)?;
+        let write_set = validate_commit(base, state.content.revision, changes)?;
         if changes.is_empty() {
             return Ok(());
         }
 
-        let failed = |error: io::Error| match error.kind() {
-            io::ErrorKind::NotFound => StoreError::Replaced,
-            io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => StoreError::ReadOnly,
-            _ => StoreError::io("write", &self.path, error),
-        };
-        let file = File::options().read(true).write(true).open(&self.path).map_err(failed)?;
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .open(&self.path)
+            .map_err(|error| self.write_error(error))?;
         if !state.matches(&file) {
             return Err(StoreError::Replaced);
         }
 
-        let deferred =
-            state.deferred.keys().map(|key| (&key[..], state.content.records.get(key).map(Vec::as_slice)));
-        let (entry, end) =
-            state.end.append(revision, deferred.chain(plan.iter().map(|(key, value)| (*key, *value))));
-        if end.offset as u64 > MAX_MIB << 20 {
-            return Err(StoreError::TooLarge {
-                what: "file",
-                size: end.offset,
-                limit: (MAX_MIB << 20) as usize,
-            });
-        }
-
-        let offset = state.end.offset as u64;
-        if state.len != state.end.offset {
-            file.set_len(offset).map_err(failed)?;
-            state.len = state.end.offset;
-        }
-        files::write_at(&file, &entry, offset).inspect_err(|_| _ = file.set_len(offset)).map_err(failed)?;
+        let (entry, end) = state.encode_entry(&write_set, revision);
+        check_size("file", end.offset, MAX_FILE_SIZE)?;
+        state.write_entry(&file, &entry).map_err(|error| self.write_error(error))?;
         drop(file);
 
-        state.move_end(end);
+        state.set_end(end);
         state.deferred.clear();
-        state.apply(&plan, revision);
+        state.apply(&write_set, revision);
+
         if state.len > 2 * state.content.size + MAX_GARBAGE
             && let Err(error) = self.compact_locked(&mut state)
         {
@@ -154,35 +148,54 @@ impl FileStore {
         Ok(())
     }
 
-    fn compact_locked(&self, state: &mut State) -> io::Result<()> {
-        let draft = self.path.with_extension("new");
-        // A killed process may have left one.
-        let _ = fs::remove_file(&draft);
-        self.replace_with_draft(state, &draft).inspect_err(|_| _ = fs::remove_file(&draft))
+    fn write_error(&self, error: io::Error) -> StoreError {
+        match error.kind() {
+            io::ErrorKind::NotFound => StoreError::Replaced,
+            io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem => StoreError::ReadOnly,
+            _ => StoreError::io("write", &self.path, error),
+        }
     }
 
-    fn replace_with_draft(&self, state: &mut State, draft: &Path) -> io::Result<()> {
-        let mut file = files::create(draft, files::access(&self.path)?.mode, IfExists::Fail)?;
+    fn compact_locked(&self, state: &mut State) -> io::Result<()> {
+        // A killed process may have left its temporary file behind.
+        let temp_path = self.path.with_extension("new");
+        let _ = fs::remove_file(&temp_path);
+
+        let result = self.rewrite(state, &temp_path);
+        if result.is_err() {
+            let _ = fs::remove_file(&temp_path);
+        }
+        result
+    }
+
+    /// Writes all records to `temp_path` as a single entry, and renames that file over the store's file.
+    fn rewrite(&self, state: &mut State, temp_path: &Path) -> io::Result<()> {
+        let mut file = files::create(temp_path, files::access(&self.path)?.mode, IfExists::Fail)?;
         if !files::copy_access(&self.path, &file)? {
             return Err(io::Error::other("it would get another owner"));
         }
+
         let records = state.content.records.iter().map(|(key, value)| (&key[..], Some(&value[..])));
         let (entry, end) = End::EMPTY.append(state.content.revision, records);
         file.write_all(&MAGIC)?;
         file.write_all(&entry)?;
-        // A power failure may cost the last commits, but not all.
+
+        // Flush before the rename: a power failure may lose the last commits, but must not lose the whole
+        // store.
         file.sync_all()?;
         drop(file);
+
         if !state.matches(&File::open(&self.path)?) {
             return Err(io::Error::other("it was replaced meanwhile"));
         }
-        files::rename(draft, &self.path)?;
-        state.move_end(end);
+        files::rename(temp_path, &self.path)?;
+        state.set_end(end);
         Ok(())
     }
 }
 
 impl State {
+    /// Returns whether `file` has the expected length and final checksum.
     fn matches(&self, file: &File) -> bool {
         let mut checksum = Checksum::default();
         file.metadata().is_ok_and(|found| found.len() == self.len as u64)
@@ -190,13 +203,37 @@ impl State {
             && checksum == self.end.checksum
     }
 
-    const fn move_end(&mut self, end: End) {
+    /// Encodes the next entry, which contains the deferred changes followed by `write_set`.
+    fn encode_entry(&self, write_set: &WriteSet<'_>, revision: Revision) -> (Vec<u8>, End) {
+        let deferred =
+            self.deferred.keys().map(|key| (&key[..], self.content.records.get(key).map(Vec::as_slice)));
+        let writes = write_set.iter().map(|(key, value)| (*key, *value));
+        self.end.append(revision, deferred.chain(writes))
+    }
+
+    /// Writes `entry` after the last complete entry, replacing a truncated entry if there is one.
+    fn write_entry(&mut self, file: &File, entry: &[u8]) -> io::Result<()> {
+        let offset = self.end.offset as u64;
+        if self.len != self.end.offset {
+            file.set_len(offset)?;
+            self.len = self.end.offset;
+        }
+
+        let result = files::write_at(file, entry, offset);
+        if result.is_err() {
+            // Remove any partial entry, so that the file still has the expected length at the next commit.
+            let _ = file.set_len(offset);
+        }
+        result
+    }
+
+    const fn set_end(&mut self, end: End) {
         self.end = end;
         self.len = end.offset;
     }
 
-    fn apply(&mut self, plan: &Plan<'_>, revision: Revision) {
-        for (key, value) in plan {
+    fn apply(&mut self, write_set: &WriteSet<'_>, revision: Revision) {
+        for (key, value) in write_set {
             self.content.apply(key, *value);
         }
         self.content.revision = revision;
@@ -211,7 +248,8 @@ impl Store for FileStore {
 
     fn commit(&self, base: Revision, changes: &[Vec<Write>]) -> Result<Revision, StoreError> {
         let revision = base.saturating_add(changes.len() as u64);
-        self.append(base, changes, revision).map(|()| revision)
+        self.append(base, changes, revision)?;
+        Ok(revision)
     }
 
     fn copy(&self, base: Revision, writes: Vec<Write>, revision: Revision) -> Result<(), StoreError> {

@@ -1,4 +1,4 @@
-//! Opens a store if its files belong together, and replaces a commit marker that doesn't.
+//! Opens a store after verifying it against its commit marker, and replaces a marker that doesn't match.
 
 use std::fs::{self, File};
 use std::io::{BufReader, Read};
@@ -8,28 +8,31 @@ use std::sync::{Arc, Mutex};
 
 use strongroom_os::files;
 
-use super::{Entry, Index, Inner, Records, SledStore};
+use super::{Index, IndexEntry, Inner, Records, SledStore};
 use crate::commit_marker::CommitMarker;
 use crate::database::Database;
+use crate::disk::{self, data_file};
 use crate::fingerprint::State;
 use crate::trial::Trial;
-use crate::{Revision, StoreError, disk};
+use crate::{Revision, StoreError};
 
-/// More bytes other than zero than the data file has before the first commit.
-const MAX_UNUSED: usize = 1024;
+/// An upper bound for the number of nonzero bytes in a data file that has never had a commit.
+const MAX_NONZERO_BYTES_UNUSED: usize = 1024;
 
 /// The result of [`SledStore::accept`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Accepted {
-    /// The revision that the store has.
+    /// The store's revision.
     pub revision: Revision,
-    /// The revision in the former commit marker, if that was readable. A higher one means lost changes.
+    /// The revision in the previous commit marker, if the marker was readable. If it is higher than
+    /// `revision`, acknowledged changes were lost.
     pub acknowledged: Option<Revision>,
-    /// A copy of the data file as it was found; `None` if the marker was right and nothing has changed.
+    /// The path of a backup copy of the data file, or `None` if the marker already matched and nothing was
+    /// changed.
     pub copy: Option<PathBuf>,
 }
 
-/// What opening keeps of a store's copy.
+/// The records and their index, collected while the store's copy is verified.
 #[derive(Default)]
 struct Content {
     index: Index,
@@ -37,36 +40,42 @@ struct Content {
 }
 
 impl SledStore {
-    /// Opens the store in `dir`, and verifies all of it. Creates the store if there is none.
+    /// Opens the store in `dir`, and verifies all its records. Creates the store if it doesn't exist.
     ///
     /// A new directory has mode 0700. While the store is open, no other process can open it.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Locked`] if another process has opened it. [`StoreError::Behind`] and
-    /// [`StoreError::Damaged`] if the content isn't the last acknowledged state. No file has changed then.
+    /// [`StoreError::Locked`] if another process has opened the store. [`StoreError::Behind`] or
+    /// [`StoreError::Damaged`] if the content isn't the last acknowledged state, in which case no file is
+    /// changed.
     pub fn open(dir: &Path) -> Result<Self, StoreError> {
         disk::create_dir(dir)?;
-        let (dir, lock, trial) = examine(dir)?;
+        let (dir, lock, trial) = lock_and_verify(dir)?;
+
         let marker_path = CommitMarker::path_for(&dir);
         let marker = CommitMarker::open(&marker_path)?;
         match &marker {
             Some(marker) => marker.check(&trial.state, &dir)?,
-            None if trial.state == State::default() => check_unused(&dir.join("db"))?,
+            None if trial.state == State::default() => check_unused(&data_file(&dir))?,
             None => {
                 let what = format!("it's missing, but the store holds revision {}", trial.state.revision);
                 return Err(StoreError::damaged(&marker_path, what));
             }
         }
 
-        let database = open_tried(&dir, &trial)?;
-        let data = open_durable(&dir.join("db"))?;
+        let database = open_verified(&dir, &trial)?;
+        let data = open_durable(&data_file(&dir))?;
         disk::sync_dir(&dir)?;
         if let Some(parent) = dir.parent() {
             disk::sync_dir(parent)?;
         }
+
         let marker = match marker {
-            Some(mut marker) => marker.accept(&trial.state, &dir).map(|()| marker)?,
+            Some(mut marker) => {
+                marker.accept(&trial.state, &dir)?;
+                marker
+            }
             None => CommitMarker::create(&marker_path, &trial.state)?,
         };
 
@@ -75,7 +84,7 @@ impl SledStore {
             database: Some(database),
             poisoned: false,
             data_status: files::status_of(&data)
-                .map_err(|error| StoreError::io("stat", &dir.join("db"), error))?,
+                .map_err(|error| StoreError::io("stat", &data_file(&dir), error))?,
             is_overwritten: false,
             data,
             marker,
@@ -88,92 +97,108 @@ impl SledStore {
         Ok(Self { dir, inner: Arc::new(Mutex::new(inner)), acknowledged, _lock: lock })
     }
 
-    /// Makes the state in `dir` the acknowledged one, whatever its commit marker says.
+    /// Makes the current content of `dir` the acknowledged state, by replacing a commit marker that doesn't
+    /// match.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Damaged`] if the store has no complete commit, [`StoreError::Locked`] while it's open.
+    /// [`StoreError::Damaged`] if the store has no complete commit, or [`StoreError::Locked`] while it is
+    /// open.
     pub fn accept(dir: &Path) -> Result<Accepted, StoreError> {
-        let (dir, _lock, Trial { state, .. }) = examine(dir)?;
+        let (dir, _lock, Trial { state, .. }) = lock_and_verify(dir)?;
         let marker_path = CommitMarker::path_for(&dir);
         let marker = match CommitMarker::open(&marker_path) {
             Err(StoreError::Damaged { .. }) => None,
             marker => marker?,
         };
+
         let acknowledged = marker.as_ref().map(CommitMarker::revision);
         if marker.is_some_and(|marker| marker.check(&state, &dir).is_ok()) {
             return Ok(Accepted { revision: state.revision, acknowledged, copy: None });
         }
-        let data = dir.join("db");
+
         if state == State::default() {
             if let Some(acknowledged) = acknowledged {
                 return Err(StoreError::behind(&dir, 0, acknowledged));
             }
-            check_unused(&data)?;
+            check_unused(&data_file(&dir))?;
         }
-        // Later commits may lie behind a damaged place, and the next opening erases them.
-        let copy = copy_before_accept(&dir, Self::times_accepted(&dir) + 1);
-        if let Err(error) = fs::copy(&data, &copy).and_then(|_| files::flush_file(&copy)) {
-            let _ = fs::remove_file(&copy);
-            return Err(StoreError::io("copy", &data, error));
-        }
-        disk::sync_dir(&dir)?;
+
+        // The log may contain later commits after a corrupt region, and the next opening would erase them.
+        let copy = back_up_data_file(&dir)?;
         CommitMarker::create(&marker_path, &state)?;
         Ok(Accepted { revision: state.revision, acknowledged, copy: Some(copy) })
     }
 
     /// Returns how often [`Self::accept`] has changed the store in `dir`.
     pub fn times_accepted(dir: &Path) -> usize {
-        (1..usize::MAX).take_while(|number| copy_before_accept(dir, *number).exists()).count()
+        (1..usize::MAX).take_while(|number| data_backup_path(dir, *number).exists()).count()
     }
 }
 
-fn copy_before_accept(dir: &Path, number: usize) -> PathBuf {
+/// Durably copies the data file to the next unused backup path, and returns that path.
+fn back_up_data_file(dir: &Path) -> Result<PathBuf, StoreError> {
+    let data = data_file(dir);
+    let copy = data_backup_path(dir, SledStore::times_accepted(dir) + 1);
+    if let Err(error) = fs::copy(&data, &copy).and_then(|_| files::flush_file(&copy)) {
+        let _ = fs::remove_file(&copy);
+        return Err(StoreError::io("copy", &data, error));
+    }
+
+    disk::sync_dir(dir)?;
+    Ok(copy)
+}
+
+fn data_backup_path(dir: &Path, number: usize) -> PathBuf {
     dir.join(format!("db.before-accept-{number}"))
 }
 
-/// Locks a store, and reads a copy of it. Returns its canonical path, the lock, and what the copy contained.
-fn examine(dir: &Path) -> Result<(PathBuf, File, Trial<Content>), StoreError> {
+/// Locks a store, and verifies a copy of it. Returns the store's canonical path, the lock, and the copy's
+/// content.
+fn lock_and_verify(dir: &Path) -> Result<(PathBuf, File, Trial<Content>), StoreError> {
     let dir = files::canonical(dir).map_err(|error| StoreError::io("open", dir, error))?;
     let lock = disk::lock(&dir)?;
     Database::wait_until_closed(&dir)?;
-    disk::settle(&dir.join("db"))?;
+    disk::sync_and_evict(&data_file(&dir))?;
+
     let trial = Trial::<Content>::run(&dir, |content, key, value, hash| {
-        content.index.insert(key[..].into(), Entry::new(hash, &value));
+        content.index.insert(key[..].into(), IndexEntry::new(hash, &value));
         content.records.push((key, value));
     })?;
     Ok((dir, lock, trial))
 }
 
-/// Opens the database whose copy has passed. The same bytes give the same records, so this compares only
-/// the state.
-pub(super) fn open_tried<T: Default>(dir: &Path, trial: &Trial<T>) -> Result<Database, StoreError> {
+/// Opens the real database after `trial` has verified its copy. Identical bytes yield identical records, so
+/// only the state is compared again.
+pub(super) fn open_verified<T: Default>(dir: &Path, trial: &Trial<T>) -> Result<Database, StoreError> {
     trial.repair(dir)?;
     let database = Database::open(dir)?;
     if database.state()?.as_ref() != Some(&trial.state) {
-        return Err(StoreError::damaged(&dir.join("db"), "it changed while it was opened"));
+        return Err(StoreError::damaged(&data_file(dir), "it changed while it was opened"));
     }
     Ok(database)
 }
 
-/// Checks that a data file without a readable commit never had one. Damage at its start looks the same.
+/// Checks that a data file without a readable commit really never had one. A file whose log is corrupt at the
+/// very start also opens as an empty database, but contains far more nonzero bytes.
 fn check_unused(data: &Path) -> Result<(), StoreError> {
-    if disk::len(data)? == 0 {
+    if disk::file_len(data)? == 0 {
         return Ok(());
     }
-    let failed = |error| StoreError::io("read", data, error);
-    let mut used = 0;
-    for byte in BufReader::new(File::open(data).map_err(failed)?).bytes() {
-        used += usize::from(byte.map_err(failed)? != 0);
-        if used > MAX_UNUSED {
+
+    let read_error = |error| StoreError::io("read", data, error);
+    let mut nonzero_bytes = 0;
+    for byte in BufReader::new(File::open(data).map_err(read_error)?).bytes() {
+        nonzero_bytes += usize::from(byte.map_err(read_error)? != 0);
+        if nonzero_bytes > MAX_NONZERO_BYTES_UNUSED {
             return Err(StoreError::damaged(data, "it has content, but no readable commit"));
         }
     }
     Ok(())
 }
 
-/// Opens sled's data file a second time, and flushes it: an earlier process may have been killed before it
-/// did.
+/// Opens a second descriptor of sled's data file, and flushes the file. An earlier process may have been
+/// killed between a write and its flush.
 fn open_durable(path: &Path) -> Result<File, StoreError> {
     let file = File::options()
         .read(true)

@@ -119,7 +119,7 @@ fn unflushed_store_reuses_its_space_and_outlasts_closing() {
         let writes = [put("large", &large), put(&format!("small {revision}"), "1")].concat();
         store.commit(revision, &[writes]).unwrap();
     }
-    let len = disk::len(&dir.join("db")).unwrap();
+    let len = disk::file_len(&dir.join("db")).unwrap();
     assert!(len < 16 << 20, "{len} bytes");
 
     drop(store);

@@ -1,5 +1,5 @@
-//! Notices that the files of an open store were removed or replaced. Writes to the open descriptors would
-//! still succeed, and the next start would lose them.
+//! Detects that the files of an open store were removed or replaced. Writes to the open descriptors would
+//! still succeed, but the next start would open other files, and lose those writes.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,12 +8,13 @@ use std::sync::{Arc, Mutex, Weak};
 use strongroom_os::files;
 
 use super::{Inner, SledStore};
+use crate::disk::data_file;
 use crate::{Revision, StoreError};
 
-/// The size of sled's segments, in bytes. sled shortens its file only to a multiple of it.
-const SEGMENT: u64 = 512 * 1024;
+/// The size of sled's segments, in bytes. sled truncates its data file only to a multiple of this size.
+const SEGMENT_SIZE: u64 = 512 * 1024;
 
-/// A view of a store that doesn't keep the store open.
+/// A weak handle for monitoring a [`SledStore`]. It doesn't keep the store open.
 #[derive(Clone, Debug)]
 pub struct StoreWatch {
     dir: PathBuf,
@@ -22,7 +23,7 @@ pub struct StoreWatch {
 }
 
 impl SledStore {
-    /// Returns a view of the store.
+    /// Returns a handle for monitoring this store.
     pub fn watch(&self) -> StoreWatch {
         StoreWatch {
             dir: self.dir.clone(),
@@ -38,11 +39,11 @@ impl StoreWatch {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Checks that the store had at least the revision `acknowledged`.
+    /// Checks that the store has reached at least the revision `acknowledged`.
     ///
     /// # Errors
     ///
-    /// [`StoreError::Behind`].
+    /// [`StoreError::Behind`] if the store's revision is lower.
     pub fn check_revision(&self, acknowledged: Revision) -> Result<(), StoreError> {
         if self.revision() < acknowledged {
             return Err(StoreError::behind(&self.dir, self.revision(), acknowledged));
@@ -50,7 +51,8 @@ impl StoreWatch {
         Ok(())
     }
 
-    /// Returns a file that was removed or replaced, if the store is still open.
+    /// Returns the path of a store file that was removed or replaced. Returns `None` if the files are intact,
+    /// or the store is closed.
     pub fn detached_file(&self) -> Option<PathBuf> {
         let inner = self.inner.upgrade()?;
         let checked = inner.lock().ok()?.check_files(&self.dir);
@@ -62,26 +64,28 @@ impl StoreWatch {
 impl Inner {
     /// Checks that the next start would open the files that this store writes.
     pub(super) fn check_files(&mut self, dir: &Path) -> Result<(), StoreError> {
-        let path = dir.join("db");
+        let path = data_file(dir);
         let found = match files::status(&path) {
             Ok(found) if found.identity == self.data_status.identity && !self.is_overwritten => found,
             _ => return Err(StoreError::Detached { file: path }),
         };
         self.marker.check_file()?;
 
-        // `cp` writes into the same file. Only its content can tell a shorter copy from the work of sled's
-        // cleaner, which may have shortened the file and then written more.
-        let is_cut =
-            found.len < self.data_status.len && (found.len == 0 || !found.len.is_multiple_of(SEGMENT));
+        // `cp` overwrites a file in place, so the file keeps its identity, and only a shorter length hints at
+        // it. sled's cleaner may also have truncated the file and then appended to it, so the content must
+        // decide.
+        let may_be_overwritten =
+            found.len < self.data_status.len && (found.len == 0 || !found.len.is_multiple_of(SEGMENT_SIZE));
         self.data_status = found;
-        if is_cut && !self.poisoned {
-            let reopened = self.reopen(dir);
-            self.is_overwritten = matches!(reopened, Err(StoreError::Damaged { .. }));
-            if self.is_overwritten {
-                return Err(StoreError::Detached { file: path });
-            }
-            reopened?;
+        if !may_be_overwritten || self.poisoned {
+            return Ok(());
         }
-        Ok(())
+
+        let reopened = self.reopen(dir);
+        if matches!(reopened, Err(StoreError::Damaged { .. })) {
+            self.is_overwritten = true;
+            return Err(StoreError::Detached { file: path });
+        }
+        reopened
     }
 }

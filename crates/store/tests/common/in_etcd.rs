@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use strongroom_store::StoreError;
-use strongroom_store::etcd::{DaemonId, EtcdClient, EtcdParts, EtcdStore, MemoryMemo, PlainKeys};
+use strongroom_store::etcd::{DaemonId, EtcdClient, EtcdParts, EtcdStore, MemoryMarker, PlainKeys};
 
 /// Opens the store of a daemon in a place.
 pub(crate) fn open_at<C: EtcdClient + 'static>(
     client: &Arc<C>,
     daemon: u8,
     place: &[u8],
-    memo: &MemoryMemo,
+    memo: &MemoryMarker,
 ) -> Result<Arc<EtcdStore>, StoreError> {
     EtcdStore::open(parts_at(client, daemon, place, memo)).map(Arc::new)
 }
@@ -20,7 +20,7 @@ pub(crate) fn parts_at<C: EtcdClient + 'static>(
     client: &Arc<C>,
     daemon: u8,
     place: &[u8],
-    memo: &MemoryMemo,
+    memo: &MemoryMarker,
 ) -> EtcdParts {
     EtcdParts {
         checkpoints: b"/checkpoints/".to_vec(),

@@ -19,9 +19,9 @@ impl Logouts {
         let clients = [client(), client()];
         let [one, two] = [1, 2].map(|daemon: u8| {
             let client = &clients[usize::from(daemon) - 1];
-            let store = open_at(client, daemon, &[daemon], &MemoryMemo::default()).unwrap();
-            store.applied(store.load().unwrap().revision);
-            store.pulse(true);
+            let store = open_at(client, daemon, &[daemon], &MemoryMarker::default()).unwrap();
+            store.set_applied(store.load().unwrap().revision);
+            store.heartbeat(true);
             store
         });
         Self { clients, one, two }
@@ -30,8 +30,8 @@ impl Logouts {
     /// Commits the first logout, and returns whether it has waited until the second daemon doesn't answer any more.
     fn waits(&self, program: ProgramId, issuer: u8) -> bool {
         self.one.commit(0, &[put("logout", b"")]).unwrap();
-        self.one.applied(1);
-        self.one.settle_logout(1, program, DaemonId([issuer; 16]));
+        self.one.set_applied(1);
+        self.one.sync_logout(1, program, DaemonId([issuer; 16]));
         !self.two.is_current()
     }
 }
@@ -40,7 +40,7 @@ impl Logouts {
 fn logout_waits_for_issuer_and_guest_hosts() {
     for (program, issuer, waits) in [(OTHER, 1, false), (OTHER, 2, true), (GUEST, 1, true)] {
         let logouts = Logouts::new();
-        let _guest = logouts.two.admit(GUEST).unwrap();
+        let _guest = logouts.two.register_remote_login(GUEST).unwrap();
         assert_eq!(logouts.waits(program, issuer), waits, "{program:?} of daemon {issuer}");
     }
 }
@@ -49,10 +49,10 @@ fn logout_waits_for_issuer_and_guest_hosts() {
 fn daemon_reads_missed_logout_before_admitting_client() {
     let logouts = Logouts::new();
     assert!(!logouts.waits(GUEST, 1));
-    assert_eq!(logouts.two.admit(GUEST).unwrap().revision, 1);
+    assert_eq!(logouts.two.register_remote_login(GUEST).unwrap().revision, 1);
     // If it stays silent, later commits needn't wait for it either.
-    logouts.clients[0].etcd.pass(Duration::from_secs(1));
-    logouts.one.pulse(true);
+    logouts.clients[0].etcd.advance_clock(Duration::from_secs(1));
+    logouts.one.heartbeat(true);
     assert!(!logouts.one.others()[0].is_reachable);
 }
 
@@ -61,11 +61,11 @@ fn a_guest_costs_one_write_and_leaves_the_list_when_it_has_gone() {
     let logouts = Logouts::new();
     let calls = || logouts.clients[1].calls.load(Ordering::Relaxed);
     let before = calls();
-    drop([GUEST, GUEST].map(|program| logouts.two.admit(program).unwrap()));
+    drop([GUEST, GUEST].map(|program| logouts.two.register_remote_login(program).unwrap()));
     assert_eq!(calls(), before + 1);
-    let _other = logouts.two.admit(OTHER).unwrap();
+    let _other = logouts.two.register_remote_login(OTHER).unwrap();
     assert!(!logouts.waits(GUEST, 1));
-    assert_eq!(logouts.two.admit(GUEST).unwrap().revision, 1);
+    assert_eq!(logouts.two.register_remote_login(GUEST).unwrap().revision, 1);
 }
 
 #[test]
@@ -74,13 +74,13 @@ fn a_late_list_of_guests_does_not_replace_a_newer_one() {
         let logouts = Logouts::new();
         let client = &logouts.clients[1];
         client.is_late.store(true, Ordering::Relaxed);
-        assert!(logouts.two.admit(OTHER).is_err());
+        assert!(logouts.two.register_remote_login(OTHER).is_err());
         client.is_late.store(false, Ordering::Relaxed);
         let late = client.late.lock().remove(0);
         if arrives_first {
             client.transact(&late).unwrap();
         }
-        let _guest = logouts.two.admit(GUEST).unwrap();
+        let _guest = logouts.two.register_remote_login(GUEST).unwrap();
         client.transact(&late).unwrap();
         assert!(logouts.waits(GUEST, 1));
     }
@@ -91,7 +91,7 @@ fn every_logout_waits_for_a_daemon_without_a_list_of_guests() {
     // While etcd is full, a daemon can only delete its list.
     let logouts = Logouts::new();
     logouts.clients[1].is_full.store(true, Ordering::Relaxed);
-    let _guest = logouts.two.admit(GUEST).unwrap();
+    let _guest = logouts.two.register_remote_login(GUEST).unwrap();
     assert!(logouts.waits(OTHER, 1));
 
     // An earlier version writes none, and leaves that of the last start.

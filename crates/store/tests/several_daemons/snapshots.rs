@@ -1,6 +1,6 @@
 //! A daemon notices that etcd was restored from a snapshot, whatever the others have done since.
 
-use strongroom_store::etcd::{Acknowledged, EtcdParts, KEPT_CHECKPOINTS};
+use strongroom_store::etcd::{Acknowledged, EtcdParts, MAX_CHECKPOINTS};
 
 use super::in_etcd::parts_at;
 use super::*;
@@ -12,12 +12,12 @@ const LOST_ELSEWHERE: &str = "lacks changes that another machine has acknowledge
 struct Machine {
     client: Arc<Altered>,
     number: u8,
-    memo: MemoryMemo,
+    memo: MemoryMarker,
 }
 
 impl Machine {
     fn new(etcd: &Arc<MemoryEtcd>, number: u8) -> Self {
-        Self { client: Arc::new(Altered::skipping_waits(etcd)), number, memo: MemoryMemo::default() }
+        Self { client: Arc::new(Altered::skipping_waits(etcd)), number, memo: MemoryMarker::default() }
     }
 
     fn parts(&self) -> EtcdParts {
@@ -44,8 +44,8 @@ fn machines() -> (Arc<MemoryEtcd>, Machine, Machine) {
 
 fn catch_up(store: &EtcdStore) -> u64 {
     let revision = store.load().unwrap().revision;
-    store.applied(revision);
-    store.pulse(true);
+    store.set_applied(revision);
+    store.heartbeat(true);
     revision
 }
 
@@ -53,13 +53,13 @@ fn catch_up(store: &EtcdStore) -> u64 {
 fn change(store: &EtcdStore, count: usize) {
     for _ in 0..count {
         let revision = store.commit(catch_up(store), &[put("key", b"value")]).unwrap();
-        store.settle(revision);
+        store.sync(revision);
     }
 }
 
 #[track_caller]
 fn expect_stop(store: &EtcdStore, expected: &str) {
-    store.pulse(true);
+    store.heartbeat(true);
     let stopped = store.stopped().expect("the daemon goes on").to_string();
     assert!(stopped.contains(expected) && !store.is_current(), "{stopped}");
 }
@@ -180,7 +180,7 @@ fn snapshot_with_all_commits_needs_no_accepting() {
     change(&store, 1);
     let snapshot = etcd.snapshot();
     for _ in 0..3 {
-        etcd.pass(CURRENT_FOR);
+        etcd.advance_clock(READ_LEASE);
         catch_up(&store);
     }
 
@@ -196,7 +196,7 @@ fn outdated_read_stops_no_daemon() {
     change(&store, 1);
 
     *first.client.outdated.lock() = Some(old);
-    store.pulse(true);
+    store.heartbeat(true);
     assert!(matches!(EtcdStore::open(first.parts()), Err(StoreError::Etcd(_))));
     *first.client.outdated.lock() = None;
     change(&store, 1);
@@ -207,9 +207,9 @@ fn old_copy_of_a_home_is_verified_or_says_that_it_cannot_be() {
     let (etcd, first, second) = machines();
     change(&first.start(), 1);
     let copy =
-        Machine { memo: MemoryMemo(Arc::new(Mutex::new(*first.memo.0.lock()))), ..Machine::new(&etcd, 1) };
+        Machine { memo: MemoryMarker(Arc::new(Mutex::new(*first.memo.0.lock()))), ..Machine::new(&etcd, 1) };
 
-    for _ in 1..KEPT_CHECKPOINTS {
+    for _ in 1..MAX_CHECKPOINTS {
         first.start();
     }
     EtcdStore::check_history(copy.parts()).unwrap();
@@ -246,9 +246,9 @@ fn commit_and_its_confirmation_take_one_request_each() {
     for base in 0..10 {
         writing.commit(base, &[put("key", b"value")]).unwrap();
         assert_eq!(commits(&reading).len(), 1);
-        reading.applied(base + 1);
-        reading.pulse(false);
-        writing.settle(base + 1);
+        reading.set_applied(base + 1);
+        reading.heartbeat(false);
+        writing.sync(base + 1);
         assert_eq!(calls(), [1, 1]);
     }
 }

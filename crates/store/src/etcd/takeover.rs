@@ -1,0 +1,119 @@
+//! Opens the store in etcd by taking over from the previous process that had this daemon's ID.
+
+use std::time::Duration;
+
+use strongroom_formats::v2::Presence;
+
+use super::client::*;
+use super::heartbeat::{LEASE_EXPIRY, PRESENCE_INTERVAL};
+use super::keys::{decode, encode};
+use super::{Acknowledged, EtcdStore, contention_error};
+use crate::{Revision, StoreError};
+
+/// How often the takeover is attempted while other daemons keep invalidating its conditions.
+const MAX_ATTEMPTS: usize = 20;
+/// How long to observe a daemon's presence to find out whether the daemon is alive. Within this time, the
+/// daemon either rewrites its presence or loses its read lease.
+pub(super) const LIVENESS_TIMEOUT: Duration = PRESENCE_INTERVAL.saturating_add(LEASE_EXPIRY);
+/// The maximum delay between two reads of the presences during [`LIVENESS_TIMEOUT`].
+pub(super) const LIVENESS_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+impl EtcdStore {
+    /// Verifies etcd's history, checks that no other process runs with this daemon's ID, and registers this
+    /// start.
+    pub(super) fn take_over(&self) -> Result<(), StoreError> {
+        for _ in 0..MAX_ATTEMPTS {
+            let (metadata, acknowledged) = self.verify_against_marker()?;
+            self.check_no_duplicate_daemon(&metadata)?;
+
+            let response = self.transact(self.takeover_transaction(&metadata, acknowledged))?;
+            if !response.succeeded {
+                continue;
+            }
+
+            if acknowledged.is_some_and(|state| state.start.is_none() && state.revision > 0) {
+                tracing::warn!(
+                    "an earlier version left no checkpoint in etcd, so only revisions were compared"
+                );
+            }
+            let loss_revision = metadata.changed(&self.keys.loss);
+            self.record_takeover(&response, loss_revision, acknowledged.map_or(0, |state| state.revision));
+            return Ok(());
+        }
+        Err(contention_error())
+    }
+
+    /// Returns the transaction that writes this start's fence, presence, list of remote logins and
+    /// checkpoint. It fails if the history that was verified in `metadata` no longer holds.
+    fn takeover_transaction(
+        &self,
+        metadata: &TxnResponse,
+        acknowledged: Option<Acknowledged>,
+    ) -> Transaction {
+        let last_checkpoint = acknowledged.and_then(|state| self.find_checkpoint(metadata, state));
+
+        let mut then = vec![
+            self.put_fence([0; 16]),
+            // The presence is marked as starting, so the other daemons don't wait for this daemon yet.
+            Operation::Put(self.keys.own_presence.clone(), encode(&self.presence(0, true))),
+            self.put_remote_logins([]),
+            self.put_checkpoint(),
+        ];
+        then.extend(self.delete_old_checkpoints(metadata, last_checkpoint));
+
+        Transaction {
+            when: vec![(self.keys.loss.clone(), metadata.changed(&self.keys.loss))],
+            not_before: Vec::from_iter(last_checkpoint.map(|record| (record.key.clone(), record.changed))),
+            then,
+            ..Transaction::default()
+        }
+    }
+
+    /// Checks that no daemon with the same ID is running from a copy of this home directory.
+    fn check_no_duplicate_daemon(&self, metadata: &TxnResponse) -> Result<(), StoreError> {
+        let initial = metadata.record(&self.keys.own_presence);
+        let presence = initial.and_then(|record| decode::<Presence>(&record.value).ok());
+
+        // Only one process at a time can use a home directory, so a presence from the same place is left over
+        // from a process that has exited.
+        if presence.is_none_or(|presence| presence.place == self.place) {
+            return Ok(());
+        }
+
+        let deadline = self.client.now() + LIVENESS_TIMEOUT;
+        while self.client.now() < deadline {
+            self.sleep(LIVENESS_POLL_INTERVAL);
+
+            let response = self.read_metadata()?;
+            if response.record(&self.keys.own_presence).is_some_and(|current| Some(current) != initial) {
+                return Err(StoreError::Stopped(format!(
+                    "another daemon with the id {} runs, probably from a copy of this home directory: stop one of them; \
+                     to add a machine, use `strongroom join` with a new home directory",
+                    self.daemon
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Initializes the state from the response to the takeover. `acknowledged` is the store's revision that
+    /// earlier starts of this daemon have acknowledged.
+    fn record_takeover(&self, response: &TxnResponse, loss_revision: EtcdRevision, acknowledged: Revision) {
+        self.remote_logins.set_created(response.revision);
+        {
+            let mut inner = self.state.lock();
+            inner.loss_revision = loss_revision;
+            inner.latest_etcd_revision = response.revision;
+            inner.fence_revision = response.revision;
+            inner.presence_revision = response.revision;
+            inner.start_revision = response.revision;
+            inner.cluster_id = response.cluster;
+        }
+
+        // A failure isn't fatal, because the marker then still names the previous checkpoint, which remains
+        // valid.
+        if let Err(error) = self.record_checkpoint(response.revision, acknowledged) {
+            tracing::warn!("{error}");
+        }
+    }
+}
